@@ -15,8 +15,8 @@ import (
 // backoff is the next attempt of a run in which nothing runs until then.
 type backoff db.RunsInBackoffRow
 
-// backoffs finds the runs among these that only wait for the next attempt of a job.
-func backoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.Workflow]backoff, error) {
+// findBackoffs finds the runs among these that only wait for the next attempt of a job.
+func findBackoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.Workflow]backoff, error) {
 	if len(runs) == 0 {
 		return nil, nil
 	}
@@ -39,44 +39,44 @@ func (b backoff) String() string {
 	return fmt.Sprintf("attempt %d of %d of its job %s is due at %s", b.Attempt+1, b.MaxAttempts, b.Kind, due)
 }
 
-// blocks says what the backoff means for the schedule, and what to do.
-func (b backoff) blocks() string {
+// blockedMessage says what the backoff means for the schedule, and what to do.
+func (b backoff) blockedMessage() string {
 	return fmt.Sprintf("no run can start while run %s waits to retry: %s; run that job now or cancel the run, and give the work a deadline or fewer attempts", b.ID, b)
 }
 
-// costsTimes reports whether the run has kept a time from starting, or is about to.
-func (b backoff) costsTimes(v *heddlev1.ScheduleView) bool {
+// delaysSchedule reports whether the run has kept a time from starting, or is about to.
+func (b backoff) delaysSchedule(v *heddlev1.ScheduleView) bool {
 	return v.GetWaiting() > 0 || len(v.GetFires()) > 0 && v.GetFires()[0].GetFate() == heddlev1.Fate_FATE_SKIPPED ||
 		len(v.GetNext()) > 0 && v.GetNext()[0].GetAt().AsTime().Before(b.RunAt.Time)
 }
 
 // explainSkips says so where a time is skipped or waits because of a run in backoff, which can
 // last for hours and looks like one that is at work.
-func (t *tick) explainSkips(ctx context.Context, q *db.Queries, all []decided) error {
-	held := func(f heddlev1.Fate) bool { return f == heddlev1.Fate_FATE_SKIPPED || f == heddlev1.Fate_FATE_WAITING }
+func (t *tick) explainSkips(ctx context.Context, q *db.Queries, all []decidedSchedule) error {
+	isKeptFromStarting := func(f heddlev1.Fate) bool { return f == heddlev1.Fate_FATE_SKIPPED || f == heddlev1.Fate_FATE_WAITING }
 	var runs []uid.Workflow
 	for _, d := range all {
-		for _, f := range d.out.Fires {
-			if held(f.Fate) && len(d.in.Going) > 0 && d.in.Rules.WaitsForRuns() {
-				runs = append(runs, d.in.Going[0].ID)
+		for _, f := range d.decision.Fires {
+			if isKeptFromStarting(f.Fate) && len(d.situation.Going) > 0 && d.situation.Rules.WaitsForRuns() {
+				runs = append(runs, d.situation.Going[0].ID)
 				break
 			}
 		}
 	}
-	found, err := backoffs(ctx, q, runs)
+	found, err := findBackoffs(ctx, q, runs)
 	if err != nil || len(found) == 0 {
 		return err
 	}
 	t.blocked = map[string]string{}
 	for _, d := range all {
-		if len(d.in.Going) == 0 {
+		if len(d.situation.Going) == 0 {
 			continue
 		}
-		b, waits := found[d.in.Going[0].ID]
-		for i := range d.out.Fires {
-			if f := &d.out.Fires[i]; waits && held(f.Fate) {
+		b, waits := found[d.situation.Going[0].ID]
+		for i := range d.decision.Fires {
+			if f := &d.decision.Fires[i]; waits && isKeptFromStarting(f.Fate) {
 				f.Reason = "an earlier run was waiting to retry: " + b.String()
-				t.blocked[d.row.name] = b.blocks()
+				t.blocked[d.row.name] = b.blockedMessage()
 			}
 		}
 	}

@@ -21,7 +21,7 @@ func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequ
 	s := req.GetSchedule()
 	rules, err := recur.New(&heddlev1.Schedule{Name: "preview", Cron: s.GetCron(), Zone: s.GetZone(), Start: s.GetStart(), End: s.GetEnd()}, now)
 	if err != nil {
-		return nil, wire.Within("schedule", outward(err))
+		return nil, wire.Within("schedule", toAPIError(err))
 	}
 	out := &heddlev1.ScheduleServicePreviewResponse{Words: rules.Spec.Words(), Next: rules.Coming(now, int(req.GetTimes()))}
 	whole := proto.CloneOf(s)
@@ -34,9 +34,9 @@ func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequ
 }
 
 const (
-	maxEntries  = 5000
-	maxCalendar = 31 * 24 * time.Hour
-	week        = 7 * 24 * time.Hour
+	maxCalendarEntries = 5000
+	maxCalendarSpan    = 31 * 24 * time.Hour
+	week               = 7 * 24 * time.Hour
 )
 
 // Calendar shows the coming times of all schedules, those of an hour together.
@@ -55,19 +55,19 @@ func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.Sche
 	if to.IsZero() {
 		to = from.Add(week)
 	}
-	if !from.Before(to) || to.Sub(from) > maxCalendar {
+	if !from.Before(to) || to.Sub(from) > maxCalendarSpan {
 		return nil, wire.Invalid("to", "%s is not within 31 days after %s", to.Format(time.RFC3339), from.Format(time.RFC3339))
 	}
 	out := &heddlev1.ScheduleServiceCalendarResponse{}
 	for after := ""; ; {
-		rows, err := k.read.ScheduleSpecs(ctx, db.ScheduleSpecsParams{After: after, MaxRows: 1000})
+		rows, err := k.queries.ScheduleSpecs(ctx, db.ScheduleSpecsParams{After: after, MaxRows: 1000})
 		if err != nil {
 			return nil, fmt.Errorf("calendar: %w", err)
 		}
 		for _, r := range rows {
-			l := locked{created: r.CreatedAt.Time, spec: r.Spec}
-			if rules, err := l.rules(); err == nil {
-				out.Entries = append(out.Entries, hours(r.Name, rules, from, to)...)
+			l := lockedSchedule{created: r.CreatedAt.Time, spec: r.Spec}
+			if rules, err := l.parseRules(); err == nil {
+				out.Entries = append(out.Entries, entriesByHour(r.Name, rules, from, to)...)
 			}
 		}
 		if len(rows) < 1000 {
@@ -76,16 +76,16 @@ func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.Sche
 		after = rows[len(rows)-1].Name
 	}
 	slices.SortStableFunc(out.Entries, func(a, b *heddlev1.CalendarEntry) int { return a.GetAt().AsTime().Compare(b.GetAt().AsTime()) })
-	if len(out.Entries) > maxEntries {
-		out.Entries, out.More = out.Entries[:maxEntries], true
+	if len(out.Entries) > maxCalendarEntries {
+		out.Entries, out.More = out.Entries[:maxCalendarEntries], true
 	}
 	return out, nil
 }
 
-// hours are the times in [from, to), an entry for each hour that has some.
-func hours(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.CalendarEntry {
+// entriesByHour are the times in [from, to), an entry for each hour that has some.
+func entriesByHour(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.CalendarEntry {
 	var out []*heddlev1.CalendarEntry
-	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to) && len(out) < maxEntries; {
+	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to) && len(out) < maxCalendarEntries; {
 		end := at.Truncate(time.Hour).Add(time.Hour)
 		if end.After(to) {
 			end = to

@@ -24,31 +24,31 @@ type change struct {
 	q  *db.Queries
 }
 
-func (k *Keeper) change(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*Turned, error) {
-	t := &tick{k: k, now: now}
+func (k *Keeper) runChange(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*Turned, error) {
+	t := &tick{keeper: k, now: now}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		return do(&change{tick: t, tx: tx, q: db.New(tx)})
 	})
 	if err != nil {
 		return nil, err
 	}
-	return t.done(), nil
+	return t.result(), nil
 }
 
-// upToNow decides what the clock has reached of locked schedules, jitter or not.
-func (c *change) upToNow(ctx context.Context, rows []db.Schedule) error {
-	var due []locked
+// decideUpToNow decides what the clock has reached of locked schedules, jitter or not.
+func (c *change) decideUpToNow(ctx context.Context, rows []db.Schedule) error {
+	var due []lockedSchedule
 	for _, r := range rows {
 		if !r.PausedAt.Valid {
-			due = append(due, lockedRow(&r))
+			due = append(due, toLockedSchedule(&r))
 		}
 	}
-	c.atOnce = true
+	c.beforeChange = true
 	return c.decide(ctx, c.tx, due)
 }
 
-func lockedRow(r *db.Schedule) locked {
-	return locked{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
+func toLockedSchedule(r *db.Schedule) lockedSchedule {
+	return lockedSchedule{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
 }
 
 // lock finds and locks one schedule.
@@ -58,15 +58,15 @@ func (c *change) lock(ctx context.Context, name string) (*db.Schedule, error) {
 		return nil, err
 	}
 	if len(rows) == 0 {
-		return nil, unknown(name)
+		return nil, notFoundError(name)
 	}
 	return &rows[0], nil
 }
 
-func unknown(name string) error { return fmt.Errorf("%w: schedule %q", model.ErrNotFound, name) }
+func notFoundError(name string) error { return fmt.Errorf("%w: schedule %q", model.ErrNotFound, name) }
 
-// note leaves an entry in the audit.
-func (c *change) note(ctx context.Context, action, name, note string) error {
+// audit leaves an entry in the audit.
+func (c *change) audit(ctx context.Context, action, name, note string) error {
 	if note != "" {
 		name += ": " + note
 	}
@@ -76,7 +76,7 @@ func (c *change) note(ctx context.Context, action, name, note string) error {
 
 // Delete removes a schedule and what is known of its times, for good. Its runs go on.
 func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*Turned, error) {
-	return k.change(ctx, reign, now, func(c *change) error {
+	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if errors.Is(err, model.ErrNotFound) {
 			return c.forgetRemoved(ctx, name)
@@ -90,18 +90,18 @@ func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, n
 		if err := c.q.DeleteSchedules(ctx, []int64{row.ID}); err != nil {
 			return err
 		}
-		return c.note(ctx, "delete schedule", name, "")
+		return c.audit(ctx, "delete schedule", name, "")
 	})
 }
 
 // Pause lets the times of a schedule pass, without a fate.
 func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, name, note string) (*Turned, error) {
-	return k.change(ctx, reign, now, func(c *change) error {
+	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil || row.PausedAt.Valid {
 			return err
 		}
-		if err := c.upToNow(ctx, []db.Schedule{*row}); err != nil {
+		if err := c.decideUpToNow(ctx, []db.Schedule{*row}); err != nil {
 			return err
 		}
 		at := tables.TimeParam(now)
@@ -110,19 +110,19 @@ func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, na
 		}); err != nil {
 			return err
 		}
-		return c.note(ctx, "pause schedule", name, note)
+		return c.audit(ctx, "pause schedule", name, note)
 	})
 }
 
 // Resume goes on from now. With catchUp, the newest time of the pause starts, too.
 func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, name string, catchUp bool) (*Turned, error) {
-	return k.change(ctx, reign, now, func(c *change) error {
+	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil || !row.PausedAt.Valid {
 			return err
 		}
-		l := lockedRow(row)
-		rules, err := l.rules()
+		l := toLockedSchedule(row)
+		rules, err := l.parseRules()
 		if err != nil {
 			return err
 		}
@@ -136,6 +136,6 @@ func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, n
 		if err := c.q.SetSchedulePaused(ctx, db.SetSchedulePausedParams{ID: row.ID, DueAt: at, DecidedTo: at}); err != nil {
 			return err
 		}
-		return c.note(ctx, "resume schedule", name, "")
+		return c.audit(ctx, "resume schedule", name, "")
 	})
 }

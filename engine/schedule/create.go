@@ -16,26 +16,26 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// starting is a time whose run is to be created.
-type starting struct {
+// runToStart is a time whose run is to be created.
+type runToStart struct {
 	*recur.Fire
-	row     *locked
+	row     *lockedSchedule
 	rules   *recur.Rules
 	lastRan time.Time // the newest earlier time that ran
 	startBy time.Time // of its first job; zero: no limit
 }
 
-// create writes the runs that start. Who is at fault gets the fate failed.
-func (t *tick) create(ctx context.Context, tx pgx.Tx, all []decided) error {
-	var starts []*starting
+// createRuns writes the runs that start. Who is at fault gets the fate failed.
+func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, all []decidedSchedule) error {
+	var starts []*runToStart
 	for _, d := range all {
-		for i := range d.out.Fires {
-			switch f := &d.out.Fires[i]; {
+		for i := range d.decision.Fires {
+			switch f := &d.decision.Fires[i]; {
 			case f.Fate != heddlev1.Fate_FATE_STARTED:
-			case t.fault != nil:
-				fail(f, t.fault)
+			case t.createErr != nil:
+				markFailed(f, t.createErr)
 			default:
-				starts = append(starts, &starting{Fire: f, row: d.row, rules: d.in.Rules})
+				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules})
 			}
 		}
 	}
@@ -43,39 +43,39 @@ func (t *tick) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 		return err
 	}
 	var subs []model.Submission
-	var of []*starting
+	var startOfSub []*runToStart
 	for _, s := range starts {
-		sub, err := t.k.submission(s)
+		sub, err := t.keeper.submissionFor(s)
 		if err != nil {
-			fail(s.Fire, err)
+			markFailed(s.Fire, err)
 			continue
 		}
 		if sub.Unique != nil && s.Asked != recur.ByClock { // what somebody asked for waits until the key is free
 			sub.Unique.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE
 		}
-		subs, of = append(subs, sub), append(of, s)
+		subs, startOfSub = append(subs, sub), append(startOfSub, s)
 	}
 	if len(subs) == 0 {
 		return nil
 	}
-	creation, err := t.k.store.CreateWithin(ctx, tx, subs)
+	creation, err := t.keeper.store.CreateWithin(ctx, tx, subs)
 	if err != nil {
 		return err
 	}
 	t.creation = creation
 	var timely db.AddTimelyRunsParams
-	for i, b := range creation.Each() {
-		s := of[i]
-		s.Run = b.Run
+	for i, created := range creation.Each() {
+		s := startOfSub[i]
+		s.Run = created.Run
 		switch {
-		case b.Moving: // it may go on in a moment
+		case created.Moving: // it may go on in a moment
 			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, "its unique key was just changing hands"
-		case errors.Is(b.Err, model.ErrKeyTaken) && s.Asked != recur.ByClock:
-			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, keyHeld
-		case b.Err != nil:
-			fail(s.Fire, b.Err)
-		case b.Joined:
-			s.Fate, s.Reason = heddlev1.Fate_FATE_JOINED, keyHeld
+		case errors.Is(created.Err, model.ErrKeyTaken) && s.Asked != recur.ByClock:
+			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, reasonKeyTaken
+		case created.Err != nil:
+			markFailed(s.Fire, created.Err)
+		case created.Joined:
+			s.Fate, s.Reason = heddlev1.Fate_FATE_JOINED, reasonKeyTaken
 		case s.Asked == recur.ByClock && !s.startBy.IsZero():
 			timely.Runs, timely.StartBys = append(timely.Runs, s.Run), append(timely.StartBys, tables.TimeParam(s.startBy))
 			timely.Reasons = append(timely.Reasons, s.rules.TooLate())
@@ -89,15 +89,15 @@ func (t *tick) create(ctx context.Context, tx pgx.Tx, all []decided) error {
 
 // findLastRuns tells each time which one before it ran last, those that start with it included.
 // The times of one schedule stand together.
-func findLastRuns(ctx context.Context, q *db.Queries, starts []*starting) error {
+func findLastRuns(ctx context.Context, q *db.Queries, starts []*runToStart) error {
 	if len(starts) == 0 {
 		return nil
 	}
-	var ask db.LastTimesThatRanParams
+	var params db.LastTimesThatRanParams
 	for _, s := range starts {
-		ask.Schedules, ask.FireAts = append(ask.Schedules, s.row.id), append(ask.FireAts, tables.TimeParam(s.At))
+		params.Schedules, params.FireAts = append(params.Schedules, s.row.id), append(params.FireAts, tables.TimeParam(s.At))
 	}
-	rows, err := q.LastTimesThatRan(ctx, ask)
+	rows, err := q.LastTimesThatRan(ctx, params)
 	if err != nil {
 		return err
 	}
@@ -112,17 +112,17 @@ func findLastRuns(ctx context.Context, q *db.Queries, starts []*starting) error 
 	return nil
 }
 
-const keyHeld = "another run held its unique key"
+const reasonKeyTaken = "another run held its unique key"
 
-func fail(f *recur.Fire, err error) {
-	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, reason(err)
+func markFailed(f *recur.Fire, err error) {
+	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, reasonText(err)
 }
 
-// submission makes the run of a schedule's work for a time, and notes by when it must begin.
-func (k *Keeper) submission(s *starting) (model.Submission, error) {
+// submissionFor makes the run of a schedule's work for a time, and notes by when it must begin.
+func (k *Keeper) submissionFor(s *runToStart) (model.Submission, error) {
 	var work heddlev1.Submission
 	if err := proto.Unmarshal(s.row.work, &work); err != nil {
-		return model.Submission{}, damaged(err)
+		return model.Submission{}, explainDamage(err)
 	}
 	s.rules.Stamp(&work, s.At, s.lastRan)
 	sub, err := k.limits.Submission(&work)

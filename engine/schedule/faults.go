@@ -25,69 +25,69 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// asidePause is after how long a schedule is looked at again that was sound when it
+// setAsideFor is after how long a schedule is looked at again that was sound when it
 // was put, and is no longer: its time zone has left the list of this engine, say.
-const asidePause = time.Hour
+const setAsideFor = time.Hour
 
-// oneByOne gives each schedule a transaction of its own, after a shared one has failed.
+// decideOneByOne gives each schedule a transaction of its own, after a shared one has failed.
 // The error is the first of those that another try may cure.
-func (k *Keeper) oneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
-	due, err := k.read.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.TimeParam(now), MaxRows: schedulesPerTurn, Woken: woken})
+func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
+	due, err := k.queries.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.TimeParam(now), MaxRows: schedulesPerTick, Woken: woken})
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}
 	// Those that fail slowly must not always use up the time of the same others.
 	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
-	all := &Turned{More: len(due) >= schedulesPerTurn, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Skipped: map[string]int64{}, Aside: map[string]error{}, Blocked: map[string]string{}}
-	var failed error
+	total := &Turned{More: len(due) >= schedulesPerTick, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Skipped: map[string]int64{}, Aside: map[string]error{}, Blocked: map[string]string{}}
+	var firstErr error
 	began := time.Now()
 	for _, s := range due {
-		if time.Since(began) > turnTime {
-			all.More = true
+		if time.Since(began) > tickTimeout {
+			total.More = true
 			break
 		}
-		done, err := k.alone(ctx, reign, now, s.ID, s.Name)
+		done, err := k.decideOne(ctx, reign, now, s.ID, s.Name)
 		if err == nil {
-			all.add(done)
+			total.add(done)
 			pace.Progress(ctx)
 			continue
 		}
 		err = fmt.Errorf("schedule %q: %w", s.Name, err)
-		if final(ctx, err) {
-			return all, err
+		if stopsAllSchedules(ctx, err) {
+			return total, err
 		}
-		failed = cmp.Or(failed, err)
+		firstErr = cmp.Or(firstErr, err)
 	}
-	return all, failed
+	return total, firstErr
 }
 
-// alone decides about one schedule. If the fault is its own, its times fail. If not even
+// decideOne decides about one schedule. If the fault is its own, its times fail. If not even
 // that can be written, it is set aside.
-func (k *Keeper) alone(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
-	own := func(err error) bool { return err != nil && !final(ctx, err) && !store.Transient(err) }
-	done, err := k.turn(ctx, reign, &tick{k: k, now: now}, []int64{id}, 0)
-	if own(err) {
-		done, err = k.turn(ctx, reign, &tick{k: k, now: now, fault: err}, []int64{id}, 0)
+func (k *Keeper) decideOne(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
+	isOwnFault := func(err error) bool { return err != nil && !stopsAllSchedules(ctx, err) && !store.Transient(err) }
+	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, []int64{id}, 0)
+	if isOwnFault(err) {
+		done, err = k.runTick(ctx, reign, &tick{keeper: k, now: now, createErr: err}, []int64{id}, 0)
 	}
-	if !own(err) {
+	if !isOwnFault(err) {
 		return done, err
 	}
-	t, l := &tick{k: k, now: now}, &locked{id: id, name: name, fault: err}
+	t, l := &tick{keeper: k, now: now}, &lockedSchedule{id: id, name: name, fault: err}
 	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, l) }); err != nil {
 		return nil, err
 	}
-	return t.done(), nil
+	return t.result(), nil
 }
 
-// final reports whether an error ends the work on all schedules.
-func final(ctx context.Context, err error) bool {
+// stopsAllSchedules reports whether an error ends the work on all schedules.
+func stopsAllSchedules(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, takeover.ErrFenced) || errors.Is(err, model.ErrDoubt)
 }
 
 // setAside puts off a schedule that has a fault, and says why among its fates.
-func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
+func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *lockedSchedule) error {
 	n, err := db.New(tx).SetScheduleAside(ctx, db.SetScheduleAsideParams{
-		ID: l.id, Now: tables.TimeParam(t.now), Until: tables.TimeParam(t.now.Add(asidePause)), Reason: reason(l.fault),
+		ID: l.id, Now: tables.TimeParam(t.now), Until: tables.TimeParam(t.now.Add(setAsideFor)), Reason: reasonText(l.fault),
 	})
 	if err != nil || n == 0 {
 		return err
@@ -96,7 +96,7 @@ func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *locked) error {
 		t.aside = map[string]error{}
 	}
 	t.aside[l.name] = l.fault
-	t.count(l.name, nil, &recur.Fire{Fate: heddlev1.Fate_FATE_FAILED, Times: 1})
+	t.countFate(l.name, nil, &recur.Fire{Fate: heddlev1.Fate_FATE_FAILED, Times: 1})
 	return nil
 }
 
@@ -116,24 +116,24 @@ func (d *Turned) add(more *Turned) {
 	}
 }
 
-// survive turns a panic into an error, so that it costs one schedule and not the
+// recoverAsError turns a panic into an error, so that it costs one schedule and not the
 // engine. It must be deferred.
-func survive(err *error) {
+func recoverAsError(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 	}
 }
 
-// damaged explains an error in reading a stored message. It returns nil for nil.
-func damaged(err error) error {
+// explainDamage explains an error in reading a stored message. It returns nil for nil.
+func explainDamage(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("the stored schedule is damaged: %w; delete it and put it again", err)
 }
 
-// reason returns the first line of an error, as a text that Postgres takes.
-func reason(err error) string {
+// reasonText returns the first line of an error, as a text that Postgres takes.
+func reasonText(err error) string {
 	line, _, _ := strings.Cut(err.Error(), "\n")
 	return textcut.ForPostgres(line)
 }

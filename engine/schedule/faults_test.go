@@ -87,10 +87,10 @@ func TestErrorOfOneStopsNoOther(t *testing.T) {
 
 func TestPanicIsAnError(t *testing.T) {
 	err := func() (err error) {
-		defer survive(&err)
+		defer recoverAsError(&err)
 		panic(errors.New("a bug"))
 	}()
-	if reason(err) != "panic: a bug" || !strings.Contains(err.Error(), "faults_test.go") {
+	if reasonText(err) != "panic: a bug" || !strings.Contains(err.Error(), "faults_test.go") {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -21,14 +21,14 @@ import (
 // Keeper decides about schedules. It is safe for concurrent use: whoever comes
 // second waits for the rows of the first.
 type Keeper struct {
-	store  *store.Store
-	limits wire.Limits
-	read   *db.Queries // outside of the leader's transactions
+	store   *store.Store
+	limits  wire.Limits
+	queries *db.Queries // outside of the leader's transactions
 }
 
 // New makes a Keeper.
 func New(s *store.Store, limits wire.Limits, server *pg.Server) *Keeper {
-	return &Keeper{store: s, limits: limits, read: db.New(server.Main)}
+	return &Keeper{store: s, limits: limits, queries: db.New(server.Main)}
 }
 
 // Turned is what one transaction has done.
@@ -60,36 +60,36 @@ type Turned struct {
 // and looks at those that were woken. If some of them fail, the others are decided all
 // the same: then Turn returns what it has done together with an error.
 func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
-	done, err := k.turn(ctx, reign, &tick{k: k, now: now}, woken, schedulesPerTurn)
-	if err == nil || final(ctx, err) {
+	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, woken, schedulesPerTick)
+	if err == nil || stopsAllSchedules(ctx, err) {
 		return done, err
 	}
-	return k.oneByOne(ctx, reign, now, woken)
+	return k.decideOneByOne(ctx, reign, now, woken)
 }
 
-func (k *Keeper) turn(ctx context.Context, reign model.Reign, t *tick, woken []int64, limit int32) (*Turned, error) {
-	ctx, cancel := context.WithTimeout(ctx, turnTime)
+func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken []int64, limit int32) (*Turned, error) {
+	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
 	defer cancel()
 	if woken == nil {
 		woken = []int64{}
 	}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
-		defer survive(&err)
+		defer recoverAsError(&err)
 		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{Now: tables.TimeParam(t.now), MaxRows: limit, Woken: woken})
 		if err != nil {
 			return err
 		}
-		t.more = limit > 0 && len(rows) >= int(limit)
-		due := make([]locked, len(rows))
+		t.moreIsDue = limit > 0 && len(rows) >= int(limit)
+		due := make([]lockedSchedule, len(rows))
 		for i, r := range rows {
-			due[i] = locked{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
+			due[i] = lockedSchedule{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
 		}
 		return t.decide(ctx, tx, due)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return t.done(), nil
+	return t.result(), nil
 }
 
 // never is later than any time of a schedule.
@@ -97,7 +97,7 @@ var never = time.Date(10_001, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // NextDue is when something is due next; far in the future if nothing is.
 func (k *Keeper) NextDue(ctx context.Context) (time.Time, error) {
-	due, err := k.read.NextDue(ctx)
+	due, err := k.queries.NextDue(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("schedules: %w", err)
 	}
@@ -109,7 +109,7 @@ func (k *Keeper) NextDue(ctx context.Context) (time.Time, error) {
 
 // Waiting are the schedules of which a time waits.
 func (k *Keeper) Waiting(ctx context.Context) ([]int64, error) {
-	ids, err := k.read.SchedulesThatWait(ctx)
+	ids, err := k.queries.SchedulesThatWait(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}

@@ -363,7 +363,7 @@ func TestManyAtOnce(t *testing.T) {
 		started += len(l.must(l.Turn(l.ctx, l.reign, clock(2, 0), nil)).Submitted)
 	}
 	t.Logf("started in %d transactions, %v", turns, time.Since(begin))
-	if most := n/schedulesPerTurn + 1; turns > most {
+	if most := n/schedulesPerTick + 1; turns > most {
 		t.Errorf("%d transactions, want %d at most", turns, most)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// latePage is how many runs Overdue returns at most.
-const latePage = 200
+// maxOverdueRuns is how many runs Overdue returns at most.
+const maxOverdueRuns = 200
 
 // Overdue is a run that should have begun by now.
 type Overdue struct {
@@ -25,12 +25,12 @@ type Overdue struct {
 
 // Overdue returns runs whose time to begin is over, and when that of the next one is.
 func (k *Keeper) Overdue(ctx context.Context, now time.Time) (runs []Overdue, next time.Time, err error) {
-	rows, err := k.read.TimelyRuns(ctx, db.TimelyRunsParams{Now: orNever(now), MaxRows: latePage + 1})
+	rows, err := k.queries.TimelyRuns(ctx, db.TimelyRunsParams{Now: timeOrInfinity(now), MaxRows: maxOverdueRuns + 1})
 	if err != nil {
 		return nil, next, fmt.Errorf("runs that must begin in time: %w", err)
 	}
 	for _, r := range rows {
-		if r.StartBy.Time.After(now) || len(runs) == latePage {
+		if r.StartBy.Time.After(now) || len(runs) == maxOverdueRuns {
 			return runs, r.StartBy.Time, nil
 		}
 		runs = append(runs, Overdue{Run: r.Run, Reason: r.Reason, Begun: r.Begun})

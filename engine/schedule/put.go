@@ -19,20 +19,20 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// put is a schedule on its way into the table.
-type put struct {
-	name       string
-	nodes      int32
-	spec, work []byte
-	digest     []byte    // of what the program put
-	onCreate   time.Time // the time that it has if it is new; zero: none
+// checkedSchedule is a schedule on its way into the table.
+type checkedSchedule struct {
+	name         string
+	nodes        int32
+	spec, work   []byte
+	digest       []byte    // of what the program put
+	timeOnCreate time.Time // the time that it has if it is new; zero: none
 }
 
-// prepare checks a schedule as a whole.
-func (k *Keeper) prepare(s *heddlev1.Schedule, now time.Time) (*put, error) {
+// checkSchedule checks a schedule as a whole.
+func (k *Keeper) checkSchedule(s *heddlev1.Schedule, now time.Time) (*checkedSchedule, error) {
 	rules, err := recur.New(s, now)
 	if err != nil {
-		return nil, outward(err)
+		return nil, toAPIError(err)
 	}
 	nodes, err := checkWork(s.GetWork())
 	if err != nil {
@@ -41,8 +41,8 @@ func (k *Keeper) prepare(s *heddlev1.Schedule, now time.Time) (*put, error) {
 	if _, err := k.limits.Submission(proto.CloneOf(s.GetWork())); err != nil {
 		return nil, wire.Within("work", err)
 	}
-	p := &put{name: s.GetName(), nodes: int32(nodes), onCreate: rules.OnCreate()}
-	p.spec, p.work, err = encode(s)
+	p := &checkedSchedule{name: s.GetName(), nodes: int32(nodes), timeOnCreate: rules.OnCreate()}
+	p.spec, p.work, err = encodeSchedule(s)
 	if err != nil {
 		return nil, err
 	}
@@ -58,12 +58,12 @@ func (k *Keeper) prepare(s *heddlev1.Schedule, now time.Time) (*put, error) {
 // A repeated Put changes nothing, whatever version it names.
 func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServicePutRequest) (changed bool, done *Turned, err error) {
 	overwrite := req.GetOverwrite()
-	p, err := k.prepare(req.GetSchedule(), now)
+	p, err := k.checkSchedule(req.GetSchedule(), now)
 	if err != nil {
 		return false, nil, wire.Within("schedule", err)
 	}
-	done, err = k.change(ctx, reign, now, func(c *change) error {
-		back, err := c.restore(ctx, "", []string{p.name})
+	done, err = k.runChange(ctx, reign, now, func(c *change) error {
+		restored, err := c.restore(ctx, "", []string{p.name})
 		if err != nil {
 			return err
 		}
@@ -71,12 +71,12 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 		if err != nil {
 			return err
 		}
-		want := req.GetVersion()
-		if len(rows) == 0 || back[p.name] {
-			if want != "" && want != newVersion {
-				return unknown(p.name)
+		wantVersion := req.GetVersion()
+		if len(rows) == 0 || restored[p.name] {
+			if wantVersion != "" && wantVersion != newVersion {
+				return notFoundError(p.name)
 			}
-			want = ""
+			wantVersion = ""
 		}
 		if len(rows) == 0 {
 			digest := p.digest
@@ -87,15 +87,15 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 			return c.insert(ctx, p, "", digest)
 		}
 		differs := p.differs(&rows[0], overwrite)
-		changed = differs || back[p.name]
+		changed = differs || restored[p.name]
 		if !differs {
 			return nil
 		}
-		if err := isStill(&rows[0], want); err != nil {
+		if err := checkVersion(&rows[0], wantVersion); err != nil {
 			return err
 		}
-		if !back[p.name] { // what still waits of one that is back gets the new work
-			if err := c.upToNow(ctx, rows); err != nil {
+		if !restored[p.name] { // what still waits of one that is back gets the new work
+			if err := c.decideUpToNow(ctx, rows); err != nil {
 				return err
 			}
 		}
@@ -112,8 +112,8 @@ func version(changed pgtype.Timestamptz) string {
 	return strconv.FormatInt(changed.Time.UnixMicro(), 36)
 }
 
-// isStill checks that a schedule has the version from which a change was made.
-func isStill(row *db.Schedule, want string) error {
+// checkVersion checks that a schedule has the version from which a change was made.
+func checkVersion(row *db.Schedule, want string) error {
 	switch want {
 	case "", version(row.ChangedAt):
 		return nil
@@ -124,14 +124,14 @@ func isStill(row *db.Schedule, want string) error {
 }
 
 // differs tells whether a Put changes a schedule.
-func (p *put) differs(old *db.Schedule, overwrite bool) bool {
+func (p *checkedSchedule) differs(old *db.Schedule, overwrite bool) bool {
 	if overwrite {
 		return !bytes.Equal(p.spec, old.Spec) || !bytes.Equal(p.work, old.Work)
 	}
 	return !bytes.Equal(p.digest, old.PutDigest)
 }
 
-func (c *change) insert(ctx context.Context, p *put, owner string, digest []byte) error {
+func (c *change) insert(ctx context.Context, p *checkedSchedule, owner string, digest []byte) error {
 	ids, err := c.q.InsertSchedule(ctx, db.InsertScheduleParams{
 		Now: tables.TimeParam(c.now), Nodes: p.nodes, Name: p.name, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
 	})
@@ -141,16 +141,16 @@ func (c *change) insert(ctx context.Context, p *put, owner string, digest []byte
 	if err != nil {
 		return err
 	}
-	if !p.onCreate.IsZero() { // the schedule is due now, so the next turn starts it
-		fills := db.FillFiresParams{Schedule: ids[0], FireAts: timestamps([]time.Time{p.onCreate}), Now: tables.TimeParam(c.now), Filled: int16(recur.ByClock)}
+	if !p.timeOnCreate.IsZero() { // the schedule is due now, so the next turn starts it
+		fills := db.FillFiresParams{Schedule: ids[0], FireAts: timestamps([]time.Time{p.timeOnCreate}), Now: tables.TimeParam(c.now), Filled: int16(recur.ByClock)}
 		if _, err := c.q.FillFires(ctx, fills); err != nil {
 			return err
 		}
 	}
-	return c.note(ctx, "put schedule", p.name, "")
+	return c.audit(ctx, "put schedule", p.name, "")
 }
 
-func (c *change) replace(ctx context.Context, old *db.Schedule, p *put, owner string, overwrite bool) error {
+func (c *change) replace(ctx context.Context, old *db.Schedule, p *checkedSchedule, owner string, overwrite bool) error {
 	digest := p.digest
 	if overwrite {
 		digest = old.PutDigest
@@ -161,5 +161,5 @@ func (c *change) replace(ctx context.Context, old *db.Schedule, p *put, owner st
 	if err != nil {
 		return err
 	}
-	return c.note(ctx, "put schedule", p.name, "")
+	return c.audit(ctx, "put schedule", p.name, "")
 }

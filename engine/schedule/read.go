@@ -22,24 +22,24 @@ import (
 )
 
 const (
-	// shownFires and shownNext are how many times a view of a schedule has.
-	shownFires = 20
-	shownNext  = 10
-	// nextInList are those of a list's views.
-	nextInList = 1
+	// firesInView and shownNext are how many times a view of a schedule has.
+	firesInView     = 20
+	nextTimesInView = 10
+	// nextTimesInList are those of a list's views.
+	nextTimesInList = 1
 )
 
 // Get shows a schedule with its work.
 func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1.ScheduleView, error) {
-	rows, err := k.read.GetSchedule(ctx, name)
+	rows, err := k.queries.GetSchedule(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("schedule %q: %w", name, err)
 	}
 	if len(rows) == 0 {
-		return nil, unknown(name)
+		return nil, notFoundError(name)
 	}
 	r := rows[0]
-	views, err := k.views(ctx, now, shownNext, []db.ListSchedulesRow{{
+	views, err := k.buildViews(ctx, now, nextTimesInView, []db.ListSchedulesRow{{
 		ID: r.ID, CreatedAt: r.CreatedAt, ChangedAt: r.ChangedAt, PausedAt: r.PausedAt, PausedBy: r.PausedBy, PauseNote: r.PauseNote,
 		Name: r.Name, Owner: r.Owner, Spec: r.Spec, Runs: r.Runs,
 	}})
@@ -60,7 +60,7 @@ func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1
 // List pages through schedules by name, without their work.
 func (k *Keeper) List(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error) {
 	size := int(req.GetPageSize())
-	rows, err := k.read.ListSchedules(ctx, db.ListSchedulesParams{
+	rows, err := k.queries.ListSchedules(ctx, db.ListSchedulesParams{
 		After: req.GetPageToken(), Owner: req.GetOwner(), Search: req.GetSearch(), MaxRows: int32(size + 1),
 	})
 	if err != nil {
@@ -71,40 +71,40 @@ func (k *Keeper) List(ctx context.Context, now time.Time, req *heddlev1.Schedule
 		rows = rows[:size]
 		out.NextPageToken = rows[size-1].Name
 	}
-	out.Schedules, err = k.views(ctx, now, nextInList, rows)
+	out.Schedules, err = k.buildViews(ctx, now, nextTimesInList, rows)
 	return out, err
 }
 
-// views shows schedules with their latest fates.
-func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.ListSchedulesRow) ([]*heddlev1.ScheduleView, error) {
+// buildViews shows schedules with their latest fates.
+func (k *Keeper) buildViews(ctx context.Context, now time.Time, nextTimes int, rows []db.ListSchedulesRow) ([]*heddlev1.ScheduleView, error) {
 	ids := make([]int64, len(rows))
 	var runs []uid.Workflow
 	for i, r := range rows {
 		ids[i] = r.ID
 		runs = append(runs, r.Runs...)
 	}
-	latest, err := k.read.LatestFires(ctx, db.LatestFiresParams{Ids: ids, MaxRows: shownFires})
+	latest, err := k.queries.LatestFires(ctx, db.LatestFiresParams{Ids: ids, MaxRows: firesInView})
 	if err != nil {
 		return nil, fmt.Errorf("fates of schedules: %w", err)
 	}
-	waiting, err := k.read.CountWaitingFires(ctx, ids)
+	waiting, err := k.queries.CountWaitingFires(ctx, ids)
 	if err != nil {
 		return nil, fmt.Errorf("fates of schedules: %w", err)
 	}
-	states, err := k.states(ctx, latest, runs...)
+	states, err := k.runStates(ctx, latest, runs...)
 	if err != nil {
 		return nil, err
 	}
-	retrying, err := backoffs(ctx, k.read, runs)
+	retrying, err := findBackoffs(ctx, k.queries, runs)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]*heddlev1.ScheduleView, len(rows))
 	for i, r := range rows {
-		v, rules := view(&r, now, next)
+		v, rules := viewOfRow(&r, now, nextTimes)
 		for _, f := range latest {
 			if f.Schedule == r.ID {
-				v.Fires = append(v.Fires, fire(&f, states))
+				v.Fires = append(v.Fires, fireToProto(&f, states))
 			}
 		}
 		for _, w := range waiting {
@@ -116,8 +116,8 @@ func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.L
 			if states[id] == heddlev1.State_STATE_RUNNING {
 				v.Running = append(v.Running, id.String())
 			}
-			if b, waits := retrying[id]; waits && rules != nil && rules.WaitsForRuns() && !r.PausedAt.Valid && b.costsTimes(v) {
-				v.Blocked = b.blocks()
+			if b, waits := retrying[id]; waits && rules != nil && rules.WaitsForRuns() && !r.PausedAt.Valid && b.delaysSchedule(v) {
+				v.Blocked = b.blockedMessage()
 			}
 		}
 		out[i] = v
@@ -125,9 +125,9 @@ func (k *Keeper) views(ctx context.Context, now time.Time, next int, rows []db.L
 	return out, nil
 }
 
-// states are those of the runs of fires, and of others. Runs that are no longer kept
+// runStates are those of the runs of fires, and of others. Runs that are no longer kept
 // have none.
-func (k *Keeper) states(ctx context.Context, fires []db.ScheduleFire, others ...uid.Workflow) (map[uid.Workflow]heddlev1.State, error) {
+func (k *Keeper) runStates(ctx context.Context, fires []db.ScheduleFire, others ...uid.Workflow) (map[uid.Workflow]heddlev1.State, error) {
 	ids := others
 	for i := range fires {
 		if f := &fires[i]; hasRun(f) {
@@ -135,7 +135,7 @@ func (k *Keeper) states(ctx context.Context, fires []db.ScheduleFire, others ...
 		}
 	}
 	slices.SortFunc(ids, uid.Compare)
-	rows, err := k.read.StatesOfRuns(ctx, slices.Compact(ids))
+	rows, err := k.queries.StatesOfRuns(ctx, slices.Compact(ids))
 	if err != nil {
 		return nil, fmt.Errorf("runs of schedules: %w", err)
 	}
@@ -153,15 +153,15 @@ func hasRun(f *db.ScheduleFire) bool {
 	return f.Run != nil && (fate == heddlev1.Fate_FATE_STARTED || fate == heddlev1.Fate_FATE_JOINED)
 }
 
-// view shows what the row of a schedule says. The rules are nil if it cannot be read.
-func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleView, *recur.Rules) {
+// viewOfRow shows what the row of a schedule says. The rules are nil if it cannot be read.
+func viewOfRow(r *db.ListSchedulesRow, now time.Time, nextTimes int) (*heddlev1.ScheduleView, *recur.Rules) {
 	s := &heddlev1.Schedule{}
-	damage := proto.Unmarshal(r.Spec, s)
-	if damage != nil {
+	decodeErr := proto.Unmarshal(r.Spec, s)
+	if decodeErr != nil {
 		s.Reset()
 	}
 	s.Name = r.Name
-	v := &heddlev1.ScheduleView{Schedule: s, Owner: r.Owner, CreatedAt: stamp(r.CreatedAt), ChangedAt: stamp(r.ChangedAt), PausedAt: stamp(r.PausedAt), Version: version(r.ChangedAt)}
+	v := &heddlev1.ScheduleView{Schedule: s, Owner: r.Owner, CreatedAt: protoTimeOrNil(r.CreatedAt), ChangedAt: protoTimeOrNil(r.ChangedAt), PausedAt: protoTimeOrNil(r.PausedAt), Version: version(r.ChangedAt)}
 	if r.PausedBy != nil {
 		v.PausedBy = *r.PausedBy
 	}
@@ -169,29 +169,29 @@ func view(r *db.ListSchedulesRow, now time.Time, next int) (*heddlev1.ScheduleVi
 		v.PauseNote = *r.PauseNote
 	}
 	rules, err := recur.New(s, r.CreatedAt.Time)
-	err = cmp.Or(damaged(damage), err)
+	err = cmp.Or(explainDamage(decodeErr), err)
 	if err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
 		v.Words = err.Error()
 		return v, nil
 	}
 	v.Words = rules.Spec.Words()
 	if !r.PausedAt.Valid {
-		v.Next = rules.Coming(now, next)
+		v.Next = rules.Coming(now, nextTimes)
 	}
 	return v, rules
 }
 
-func stamp(t pgtype.Timestamptz) *timestamppb.Timestamp {
+func protoTimeOrNil(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	if !t.Valid || t.InfinityModifier != pgtype.Finite {
 		return nil
 	}
 	return tables.ProtoTime(t.Time)
 }
 
-// fire shows what became of a time, and of its run.
-func fire(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *heddlev1.Fire {
+// fireToProto shows what became of a time, and of its run.
+func fireToProto(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *heddlev1.Fire {
 	out := &heddlev1.Fire{
-		At: stamp(f.FireAt), Fate: heddlev1.Fate(f.Fate), DecidedAt: stamp(f.DecidedAt), Since: stamp(f.Since),
+		At: protoTimeOrNil(f.FireAt), Fate: heddlev1.Fate(f.Fate), DecidedAt: protoTimeOrNil(f.DecidedAt), Since: protoTimeOrNil(f.Since),
 		Times: int64(max(f.Times, 1)), Triggered: f.Times == 0, Backfilled: recur.Asked(f.Filled) != recur.ByClock,
 	}
 	if f.Run != nil {
@@ -208,12 +208,12 @@ func fire(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *heddlev1.
 
 // Runs pages through what became of the times, newest first.
 func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequest) (*heddlev1.ScheduleServiceRunsResponse, error) {
-	rows, err := k.read.GetSchedule(ctx, req.GetName())
+	rows, err := k.queries.GetSchedule(ctx, req.GetName())
 	if err != nil {
 		return nil, fmt.Errorf("schedule %q: %w", req.GetName(), err)
 	}
 	if len(rows) == 0 {
-		return nil, unknown(req.GetName())
+		return nil, notFoundError(req.GetName())
 	}
 	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
@@ -224,18 +224,18 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 		return nil, err
 	}
 	size := int(req.GetPageSize())
-	ask := db.ListFiresParams{Schedule: rows[0].ID, Before: orNever(to), Since: orBefore(from), Fates: make([]int16, len(req.GetFates())), MaxRows: int32(size + 1)}
+	params := db.ListFiresParams{Schedule: rows[0].ID, Before: timeOrInfinity(to), Since: timeOrMinusInfinity(from), Fates: make([]int16, len(req.GetFates())), MaxRows: int32(size + 1)}
 	for i, f := range req.GetFates() {
-		ask.Fates[i] = int16(f)
+		params.Fates[i] = int16(f)
 	}
 	if token := req.GetPageToken(); token != "" {
-		at, times, err := readToken(token)
+		at, times, err := parsePageToken(token)
 		if err != nil {
 			return nil, wire.Invalid("page_token", "%q is not one that Runs has returned", token)
 		}
-		ask.Before, ask.BeforeTimes = tables.TimeParam(at), times
+		params.Before, params.BeforeTimes = tables.TimeParam(at), times
 	}
-	found, err := k.read.ListFires(ctx, ask)
+	found, err := k.queries.ListFires(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("runs of schedule %q: %w", req.GetName(), err)
 	}
@@ -245,18 +245,18 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 		last := found[size-1]
 		out.NextPageToken = fmt.Sprintf("%d.%d", last.FireAt.Time.UnixMicro(), last.Times)
 	}
-	states, err := k.states(ctx, found)
+	states, err := k.runStates(ctx, found)
 	if err != nil {
 		return nil, err
 	}
 	for i := range found {
-		out.Fires = append(out.Fires, fire(&found[i], states))
+		out.Fires = append(out.Fires, fireToProto(&found[i], states))
 	}
 	return out, nil
 }
 
-// readToken reads the place where a page ended.
-func readToken(token string) (at time.Time, times int32, err error) {
+// parsePageToken reads the place where a page ended.
+func parsePageToken(token string) (at time.Time, times int32, err error) {
 	micros, rest, _ := strings.Cut(token, ".")
 	m, err := strconv.ParseInt(micros, 10, 64)
 	if err != nil {

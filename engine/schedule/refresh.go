@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// refreshPage is how many schedules a statement of Refresh looks at.
-const refreshPage = 1000
+// refreshPageSize is how many schedules a statement of Refresh looks at.
+const refreshPageSize = 1000
 
 // Refresh is for a new leader, and for a clock that was set back. It computes anew
 // when everything is due, as this engine's rules of time zones may be newer, and
@@ -32,12 +32,12 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 	})
 	for after := int64(0); err == nil; {
 		var rows []db.SchedulesAfterRow
-		rows, err = k.read.SchedulesAfter(ctx, db.SchedulesAfterParams{After: after, MaxRows: refreshPage})
+		rows, err = k.queries.SchedulesAfter(ctx, db.SchedulesAfterParams{After: after, MaxRows: refreshPageSize})
 		if err != nil {
 			break
 		}
-		err = k.setDue(ctx, reign, now, rows)
-		if err != nil || len(rows) < refreshPage {
+		err = k.updateDueTimes(ctx, reign, now, rows)
+		if err != nil || len(rows) < refreshPageSize {
 			break
 		}
 		after = rows[len(rows)-1].ID
@@ -49,29 +49,29 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 	return nil
 }
 
-func (k *Keeper) setDue(ctx context.Context, reign model.Reign, now time.Time, rows []db.SchedulesAfterRow) error {
-	var set db.SetDueParams
+func (k *Keeper) updateDueTimes(ctx context.Context, reign model.Reign, now time.Time, rows []db.SchedulesAfterRow) error {
+	var params db.SetDueParams
 	for _, r := range rows {
-		l := locked{created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, name: r.Name, spec: r.Spec}
-		due, err := l.due()
+		l := lockedSchedule{created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, name: r.Name, spec: r.Spec}
+		due, err := l.nextDue()
 		if err != nil {
 			continue // the next turn says so
 		}
 		if r.DueAt.Valid && !r.DueAt.Time.After(now) || r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.TimeParam(due).Time) {
 			continue
 		}
-		set.Ids, set.DecidedTos, set.DueAts = append(set.Ids, r.ID), append(set.DecidedTos, r.DecidedTo), append(set.DueAts, orNever(due))
+		params.Ids, params.DecidedTos, params.DueAts = append(params.Ids, r.ID), append(params.DecidedTos, r.DecidedTo), append(params.DueAts, timeOrInfinity(due))
 	}
-	if len(set.Ids) == 0 {
+	if len(params.Ids) == 0 {
 		return nil
 	}
-	return k.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, set) })
+	return k.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, params) })
 }
 
-// due returns when the first time without a fate starts.
-func (l *locked) due() (at time.Time, err error) {
-	defer survive(&err)
-	rules, err := l.rules()
+// nextDue returns when the first time without a fate starts.
+func (l *lockedSchedule) nextDue() (at time.Time, err error) {
+	defer recoverAsError(&err)
+	rules, err := l.parseRules()
 	if err != nil {
 		return at, err
 	}
@@ -82,9 +82,9 @@ func (l *locked) due() (at time.Time, err error) {
 // schedule, and schedules that were removed long before it.
 func (k *Keeper) Retain(ctx context.Context, before time.Time) error {
 	err := errors.Join(
-		k.read.RetainFires(ctx, tables.TimeParam(before)),
-		k.read.RetainTimelyRuns(ctx),
-		k.read.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Before: tables.TimeParam(before.Add(-keepRemoved))}),
+		k.queries.RetainFires(ctx, tables.TimeParam(before)),
+		k.queries.RetainTimelyRuns(ctx),
+		k.queries.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Before: tables.TimeParam(before.Add(-removedRetention))}),
 	)
 	if err != nil {
 		return fmt.Errorf("remove fates of schedules: %w", err)

@@ -10,25 +10,25 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// keepRemoved is how long a schedule can return at least. The rollback of a release may last
+// removedRetention is how long a schedule can return at least. The rollback of a release may last
 // for weeks.
-const keepRemoved = 30 * 24 * time.Hour
+const removedRetention = 30 * 24 * time.Hour
 
-// setApart removes schedules that their owner no longer lists, and keeps all about them: the
+// removeRestorably removes schedules that their owner no longer lists, and keeps all about them: the
 // list may be that of an old release, which is about to be replaced.
-func (c *change) setApart(ctx context.Context, ids []int64, names []string) error {
+func (c *change) removeRestorably(ctx context.Context, ids []int64, names []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
 	// An engine of an earlier release creates a schedule anew where this one restores it.
-	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: names, Before: orBefore(time.Time{})}); err != nil {
+	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: names, Before: timeOrMinusInfinity(time.Time{})}); err != nil {
 		return err
 	}
 	if err := c.q.RemoveSchedules(ctx, db.RemoveSchedulesParams{Ids: ids, Now: tables.TimeParam(c.now)}); err != nil {
 		return err
 	}
 	for _, name := range names {
-		if err := c.note(ctx, "delete schedule", name, ""); err != nil {
+		if err := c.audit(ctx, "delete schedule", name, ""); err != nil {
 			return err
 		}
 	}
@@ -37,13 +37,13 @@ func (c *change) setApart(ctx context.Context, ids []int64, names []string) erro
 
 // forgetRemoved keeps a removed schedule from returning as it was.
 func (c *change) forgetRemoved(ctx context.Context, name string) error {
-	if is, err := c.q.IsRemovedSchedule(ctx, name); err != nil || !is {
-		return cmp.Or(err, unknown(name))
+	if isRemoved, err := c.q.IsRemovedSchedule(ctx, name); err != nil || !isRemoved {
+		return cmp.Or(err, notFoundError(name))
 	}
-	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: []string{name}, Before: orBefore(time.Time{})}); err != nil {
+	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: []string{name}, Before: timeOrMinusInfinity(time.Time{})}); err != nil {
 		return err
 	}
-	return c.note(ctx, "delete schedule", name, "")
+	return c.audit(ctx, "delete schedule", name, "")
 }
 
 // restore brings back the removed schedules of these names, and returns which there were.
@@ -53,22 +53,22 @@ func (c *change) restore(ctx context.Context, owner string, names []string) (map
 	if err != nil {
 		return nil, err
 	}
-	back, gaps := make(map[string]bool, len(rows)), newFires(c.now)
+	restored, gaps := make(map[string]bool, len(rows)), newFireRows(c.now)
 	for _, r := range rows {
-		back[r.Name] = true
-		l := locked{created: r.CreatedAt.Time, spec: r.Spec}
-		if rules, err := l.rules(); err == nil && !r.PausedAt.Valid {
+		restored[r.Name] = true
+		l := lockedSchedule{created: r.CreatedAt.Time, spec: r.Spec}
+		if rules, err := l.parseRules(); err == nil && !r.PausedAt.Valid {
 			if f := rules.Stretch(r.DecidedTo.Time, c.now, "its owner did not list the schedule"); f != (recur.Fire{}) {
 				gaps.add(r.ID, f)
-				c.count(r.Name, rules, &f)
+				c.countFate(r.Name, rules, &f)
 			}
 		}
-		if err := c.note(ctx, "put schedule", r.Name, "it is back, as it was when it was removed"); err != nil {
+		if err := c.audit(ctx, "put schedule", r.Name, "it is back, as it was when it was removed"); err != nil {
 			return nil, err
 		}
 	}
 	if len(gaps.Schedules) > 0 { // a time that has a fate keeps it
 		_, err = c.q.AddFires(ctx, db.AddFiresParams(*gaps))
 	}
-	return back, err
+	return restored, err
 }

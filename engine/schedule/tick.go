@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	// schedulesPerTurn and rowsPerTurn bound one transaction.
-	schedulesPerTurn = 500
-	rowsPerTurn      = 4000
-	turnTime         = 30 * time.Second
+	// schedulesPerTick and rowsPerTurn bound one transaction.
+	schedulesPerTick = 500
+	nodesPerTick     = 4000
+	tickTimeout      = 30 * time.Second
 )
 
-// errDecided: a time had a fate already. The schedule's lock keeps it from coming
+// errAlreadyDecided: a time had a fate already. The schedule's lock keeps it from coming
 // to this.
-var errDecided = errors.New("a time of a schedule had a fate already")
+var errAlreadyDecided = errors.New("a time of a schedule had a fate already")
 
-// locked is a schedule whose row is locked.
-type locked struct {
+// lockedSchedule is a schedule whose row is locked.
+type lockedSchedule struct {
 	id         int64
 	created    time.Time
 	decidedTo  time.Time
@@ -39,38 +39,38 @@ type locked struct {
 	fault      error // of the stored schedule
 }
 
-// rules reads the stored schedule.
-func (l *locked) rules() (*recur.Rules, error) {
+// parseRules reads the stored schedule.
+func (l *lockedSchedule) parseRules() (*recur.Rules, error) {
 	var s heddlev1.Schedule
 	if err := proto.Unmarshal(l.spec, &s); err != nil {
-		return nil, damaged(err)
+		return nil, explainDamage(err)
 	}
 	return recur.New(&s, l.created)
 }
 
 // tick is one transaction that decides about locked schedules.
 type tick struct {
-	k     *Keeper
-	now   time.Time
-	fault error // why the runs of the one schedule could not be created; nil: nothing failed yet
-	// atOnce decides all times that the clock has reached, whatever their jitter and
+	keeper    *Keeper
+	now       time.Time
+	createErr error // why the runs of the one schedule could not be created; nil: nothing failed yet
+	// beforeChange decides all times that the clock has reached, whatever their jitter and
 	// however many there are: the schedules are about to change.
-	atOnce bool
+	beforeChange bool
 
-	more     bool
-	creation *store.Creation
-	cancel   []uid.Workflow
-	awaited  map[uid.Workflow]int64
-	waits    bool
-	fates    map[heddlev1.Fate]int64
-	skipped  map[string]int64
-	late     []time.Duration
-	aside    map[string]error
-	blocked  map[string]string
+	moreIsDue      bool
+	creation       *store.Creation
+	runsToCancel   []uid.Workflow
+	awaited        map[uid.Workflow]int64
+	hasWaitingTime bool
+	fates          map[heddlev1.Fate]int64
+	skipped        map[string]int64
+	late           []time.Duration
+	aside          map[string]error
+	blocked        map[string]string
 }
 
-func (t *tick) done() *Turned {
-	d := &Turned{Cancel: t.cancel, Awaited: t.awaited, Waits: t.waits, More: t.more, Fates: t.fates, Skipped: t.skipped, Late: t.late, Aside: t.aside, Blocked: t.blocked}
+func (t *tick) result() *Turned {
+	d := &Turned{Cancel: t.runsToCancel, Awaited: t.awaited, Waits: t.hasWaitingTime, More: t.moreIsDue, Fates: t.fates, Skipped: t.skipped, Late: t.late, Aside: t.aside, Blocked: t.blocked}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()
 	}
@@ -78,19 +78,19 @@ func (t *tick) done() *Turned {
 }
 
 // decide what is due of the schedules, create the runs and write every fate.
-func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
+func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []lockedSchedule) error {
 	if len(due) == 0 {
 		return nil
 	}
-	situations, err := t.look(ctx, tx, due)
+	situations, err := t.readSituations(ctx, tx, due)
 	if err != nil {
 		return err
 	}
-	all := make([]decided, 0, len(due))
-	room := rowsPerTurn
+	all := make([]decidedSchedule, 0, len(due))
+	remainingNodes := nodesPerTick
 	for i := range due {
-		if room <= 0 && !t.atOnce {
-			t.more = true
+		if remainingNodes <= 0 && !t.beforeChange {
+			t.moreIsDue = true
 			break
 		}
 		if due[i].fault != nil {
@@ -100,17 +100,17 @@ func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 			continue
 		}
 		s, nodes := situations[i], max(due[i].nodes, 1)
-		s.Room = max(room, 0) / nodes
-		if room == rowsPerTurn {
+		s.Room = max(remainingNodes, 0) / nodes
+		if remainingNodes == nodesPerTick {
 			s.Room = max(s.Room, 1)
 		}
-		d := decided{row: &due[i], in: s, out: recur.Decide(s)}
-		if s.Room == 0 && d.out.Due.Equal(t.now) {
-			d.out.Due = t.now.Add(-time.Microsecond) // next time, before those that took the room
+		d := decidedSchedule{row: &due[i], situation: s, decision: recur.Decide(s)}
+		if s.Room == 0 && d.decision.Due.Equal(t.now) {
+			d.decision.Due = t.now.Add(-time.Microsecond) // next time, before those that took the room
 		}
-		for _, f := range d.out.Fires {
+		for _, f := range d.decision.Fires {
 			if f.Fate == heddlev1.Fate_FATE_STARTED {
-				room -= nodes
+				remainingNodes -= nodes
 			}
 		}
 		all = append(all, d)
@@ -118,69 +118,69 @@ func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []locked) error {
 	if err := t.explainSkips(ctx, db.New(tx), all); err != nil {
 		return err
 	}
-	if err := t.create(ctx, tx, all); err != nil {
+	if err := t.createRuns(ctx, tx, all); err != nil {
 		return err
 	}
-	t.settle(all)
-	return write(ctx, db.New(tx), t.now, all)
+	t.recordDecisions(all)
+	return writeDecisions(ctx, db.New(tx), t.now, all)
 }
 
-// look reads what the decisions rest on, behind the locks.
-func (t *tick) look(ctx context.Context, tx pgx.Tx, due []locked) ([]*recur.Situation, error) {
+// readSituations reads what the decisions rest on, behind the locks.
+func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []lockedSchedule) ([]*recur.Situation, error) {
 	q := db.New(tx)
 	ids := make([]int64, len(due))
-	place := make(map[int64]int, len(due))
+	indexByID := make(map[int64]int, len(due))
 	for i, l := range due {
-		ids[i], place[l.id] = l.id, i
+		ids[i], indexByID[l.id] = l.id, i
 	}
-	lately, err := q.LatelyStarted(ctx, ids)
+	recentRuns, err := q.LatelyStarted(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range lately {
-		if l := &due[place[r.Schedule]]; !slices.Contains(l.runs, r.Run) {
+	for _, r := range recentRuns {
+		if l := &due[indexByID[r.Schedule]]; !slices.Contains(l.runs, r.Run) {
 			l.runs = append(l.runs, r.Run)
 		}
 	}
-	going, err := goOn(ctx, q, due)
+	openRuns, err := findOpenRuns(ctx, q, due)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]*recur.Situation, len(due))
+	situations := make([]*recur.Situation, len(due))
 	for i := range due {
 		l := &due[i]
 		s := &recur.Situation{DecidedTo: l.decidedTo, Now: t.now}
-		s.Rules, l.fault = l.rules()
-		if l.fault == nil && t.atOnce {
+		s.Rules, l.fault = l.parseRules()
+		if l.fault == nil && t.beforeChange {
 			s.Rules.AtOnce()
 		}
 		for _, id := range l.runs {
-			if run, on := going[id]; on {
+			if run, isOpen := openRuns[id]; isOpen {
 				s.Going = append(s.Going, recur.Run{ID: id, Asked: recur.Asked(run.Filled)})
 				if run.DecidedAt.Time.After(s.Since) {
 					s.Since = run.DecidedAt.Time
 				}
 			}
 		}
-		out[i] = s
+		situations[i] = s
 	}
 	fires, err := q.WaitingFires(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range fires {
-		s := out[place[f.Schedule]]
+		s := situations[indexByID[f.Schedule]]
 		if f.Waits {
 			s.Waits = append(s.Waits, recur.Wait{At: f.FireAt.Time, Asked: recur.Asked(f.Filled)})
 		} else {
 			s.Known = append(s.Known, f.FireAt.Time)
 		}
 	}
-	return out, nil
+	return situations, nil
 }
 
-// goOn finds the runs of schedules that have not ended.
-func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]db.RunsThatGoOnRow, error) {
+// findOpenRuns finds the runs of schedules that have not ended.
+func findOpenRuns(ctx context.Context, q *db.Queries, due []lockedSchedule) (map[uid.Workflow]db.RunsThatGoOnRow, error) {
 	var runs []uid.Workflow
 	for _, l := range due {
 		runs = append(runs, l.runs...)
@@ -192,43 +192,43 @@ func goOn(ctx context.Context, q *db.Queries, due []locked) (map[uid.Workflow]db
 	if err != nil {
 		return nil, err
 	}
-	going := make(map[uid.Workflow]db.RunsThatGoOnRow, len(rows))
+	openRuns := make(map[uid.Workflow]db.RunsThatGoOnRow, len(rows))
 	for _, r := range rows {
-		going[r.ID] = r
+		openRuns[r.ID] = r
 	}
-	return going, nil
+	return openRuns, nil
 }
 
-// settle notes which runs go on now, and who waits for them.
-func (t *tick) settle(all []decided) {
+// recordDecisions notes which runs go on now, and who waits for them.
+func (t *tick) recordDecisions(all []decidedSchedule) {
 	for i := range all {
 		d := &all[i]
-		for _, r := range d.in.Going {
-			d.runs = append(d.runs, r.ID)
+		for _, r := range d.situation.Going {
+			d.openRuns = append(d.openRuns, r.ID)
 		}
-		waits := d.out.Waiting > 0
-		for _, f := range d.out.Fires {
-			t.count(d.row.name, d.in.Rules, &f)
+		waits := d.decision.Waiting > 0
+		for _, f := range d.decision.Fires {
+			t.countFate(d.row.name, d.situation.Rules, &f)
 			waits = waits || f.Fate == heddlev1.Fate_FATE_WAITING // for its unique key
 			if f.Fate == heddlev1.Fate_FATE_STARTED {
-				d.runs = append(d.runs, f.Run)
+				d.openRuns = append(d.openRuns, f.Run)
 			}
 		}
-		t.cancel = append(t.cancel, d.out.Cancel...)
+		t.runsToCancel = append(t.runsToCancel, d.decision.Cancel...)
 		if !waits {
 			continue
 		}
-		t.waits = true
+		t.hasWaitingTime = true
 		if t.awaited == nil {
 			t.awaited = map[uid.Workflow]int64{}
 		}
-		for _, r := range d.runs {
+		for _, r := range d.openRuns {
 			t.awaited[r] = d.row.id
 		}
 	}
 }
 
-func (t *tick) count(name string, rules *recur.Rules, f *recur.Fire) {
+func (t *tick) countFate(name string, rules *recur.Rules, f *recur.Fire) {
 	if t.fates == nil {
 		t.fates, t.skipped = map[heddlev1.Fate]int64{}, map[string]int64{}
 	}

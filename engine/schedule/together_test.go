@@ -75,7 +75,7 @@ func TestRemovedScheduleReturns(t *testing.T) {
 	if v := l.get("paused"); v.GetPausedAt() == nil || v.GetOwner() != "" || v.GetSchedule().GetCron() != "7 * * * *" {
 		t.Errorf("put alone, and changed: %v", v)
 	}
-	if err := l.Retain(l.ctx, l.now.Add(keepRemoved+time.Hour)); err != nil {
+	if err := l.Retain(l.ctx, l.now.Add(removedRetention+time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	l.apply(slow)

@@ -16,13 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxFilled is the most past times that one Backfill starts.
-const maxFilled = 10_000
+// maxBackfillTimes is the most past times that one Backfill starts.
+const maxBackfillTimes = 10_000
 
 // Trigger starts a run now, even in a pause and beside others. A repeat with the id
 // of an earlier run starts nothing.
 func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, name string, id uid.Workflow) (run uid.Workflow, done *Turned, err error) {
-	done, err = k.change(ctx, reign, now, func(c *change) error {
+	done, err = k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil {
 			return err
@@ -31,16 +31,16 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 			run = id
 			return err
 		}
-		l := lockedRow(row)
-		rules, err := l.rules()
+		l := toLockedSchedule(row)
+		rules, err := l.parseRules()
 		if err != nil {
 			return err
 		}
-		s := &starting{Fire: &recur.Fire{At: now}, row: &l, rules: rules}
-		if err := findLastRuns(ctx, c.q, []*starting{s}); err != nil {
+		s := &runToStart{Fire: &recur.Fire{At: now}, row: &l, rules: rules}
+		if err := findLastRuns(ctx, c.q, []*runToStart{s}); err != nil {
 			return err
 		}
-		sub, err := k.submission(s)
+		sub, err := k.submissionFor(s)
 		if err != nil {
 			return err
 		}
@@ -49,40 +49,40 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		if err != nil {
 			return err
 		}
-		became := c.creation.Each()[0]
-		if became.Moving {
+		created := c.creation.Each()[0]
+		if created.Moving {
 			return fmt.Errorf("%w: the run that holds the unique key of schedule %q is about to end; trigger it again when that run has ended", model.ErrRefused, name)
 		}
-		if became.Err != nil {
-			return became.Err
+		if created.Err != nil {
+			return created.Err
 		}
-		fire := recur.Fire{At: now, Fate: heddlev1.Fate_FATE_STARTED, Run: became.Run} // no time of the schedule
-		if became.Joined {
-			fire.Fate, fire.Reason = heddlev1.Fate_FATE_JOINED, keyHeld
+		fire := recur.Fire{At: now, Fate: heddlev1.Fate_FATE_STARTED, Run: created.Run} // no time of the schedule
+		if created.Joined {
+			fire.Fate, fire.Reason = heddlev1.Fate_FATE_JOINED, reasonKeyTaken
 		}
-		run = became.Run
-		rows := newFires(now)
+		run = created.Run
+		rows := newFireRows(now)
 		rows.add(row.ID, fire)
 		if err := rows.write(ctx, c.q); err != nil {
 			return err
 		}
-		if !became.Joined {
+		if !created.Joined {
 			if err := c.q.AddRun(ctx, db.AddRunParams{ID: row.ID, Run: run}); err != nil {
 				return err
 			}
 		}
-		return c.note(ctx, "trigger schedule", name, "")
+		return c.audit(ctx, "trigger schedule", name, "")
 	})
 	return run, done, err
 }
 
 // Backfill has past times start that did not run. It answers how many there are.
 func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (n int, done *Turned, err error) {
-	how := recur.InTurn
+	asked := recur.InTurn
 	switch req.GetOverlap() {
 	case heddlev1.Overlap_OVERLAP_UNSPECIFIED, heddlev1.Overlap_OVERLAP_QUEUE:
 	case heddlev1.Overlap_OVERLAP_ALLOW:
-		how = recur.Beside
+		asked = recur.Beside
 	default:
 		return 0, nil, wire.Invalid("overlap", "past times run one after the other (queue) or beside each other (allow)")
 	}
@@ -103,40 +103,40 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 	if !from.Before(to) {
 		return 0, nil, wire.Invalid("from", "%s is not before %s; only past times can be started", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	done, err = k.change(ctx, reign, now, func(c *change) error {
-		times, row, err := c.missing(ctx, req.GetName(), from, to)
+	done, err = k.runChange(ctx, reign, now, func(c *change) error {
+		times, row, err := c.missingTimes(ctx, req.GetName(), from, to)
 		n = len(times)
 		if err != nil || n == 0 || req.GetDryRun() {
 			return err
 		}
-		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.TimeParam(now), Filled: int16(how)}
+		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.TimeParam(now), Filled: int16(asked)}
 		if _, err := c.q.FillFires(ctx, fills); err != nil {
 			return err
 		}
 		if err := c.q.WakeSchedule(ctx, db.WakeScheduleParams{ID: row.ID, Now: tables.TimeParam(now)}); err != nil {
 			return err
 		}
-		return c.note(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", n, from.Format(time.RFC3339), to.Format(time.RFC3339)))
+		return c.audit(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", n, from.Format(time.RFC3339), to.Format(time.RFC3339)))
 	})
 	return n, done, err
 }
 
-// missing are the times in [from, to) that did not run and do not wait.
-func (c *change) missing(ctx context.Context, name string, from, to time.Time) ([]time.Time, *db.Schedule, error) {
+// missingTimes are the times in [from, to) that did not run and do not wait.
+func (c *change) missingTimes(ctx context.Context, name string, from, to time.Time) ([]time.Time, *db.Schedule, error) {
 	row, err := c.lock(ctx, name)
 	if err != nil {
 		return nil, nil, err
 	}
-	if kept := row.KeptFrom; kept.Valid && from.Before(kept.Time) {
-		return nil, nil, wire.Invalid("from", "%s is too long ago: what became of times before %s is no longer known", from.Format(time.RFC3339), kept.Time.Format(time.RFC3339))
+	if knownFrom := row.KeptFrom; knownFrom.Valid && from.Before(knownFrom.Time) {
+		return nil, nil, wire.Invalid("from", "%s is too long ago: what became of times before %s is no longer known", from.Format(time.RFC3339), knownFrom.Time.Format(time.RFC3339))
 	}
 	if !row.PausedAt.Valid {
-		if err := c.upToNow(ctx, []db.Schedule{*row}); err != nil {
+		if err := c.decideUpToNow(ctx, []db.Schedule{*row}); err != nil {
 			return nil, nil, err
 		}
 	}
-	l := lockedRow(row)
-	rules, err := l.rules()
+	l := toLockedSchedule(row)
+	rules, err := l.parseRules()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -144,17 +144,17 @@ func (c *change) missing(ctx context.Context, name string, from, to time.Time) (
 	if err != nil {
 		return nil, nil, err
 	}
-	known := make(map[int64]bool, len(ran))
+	hasFate := make(map[int64]bool, len(ran))
 	for _, t := range ran {
-		known[t.Time.Unix()] = true
+		hasFate[t.Time.Unix()] = true
 	}
 	var times []time.Time
 	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to); at = rules.Next(at) {
-		if known[at.Unix()] {
+		if hasFate[at.Unix()] {
 			continue
 		}
-		if len(times) == maxFilled {
-			return nil, nil, wire.Invalid("from", "more than %d times did not run since %s; start them in parts", maxFilled, from.Format(time.RFC3339))
+		if len(times) == maxBackfillTimes {
+			return nil, nil, wire.Invalid("from", "more than %d times did not run since %s; start them in parts", maxBackfillTimes, from.Format(time.RFC3339))
 		}
 		times = append(times, at)
 	}

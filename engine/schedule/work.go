@@ -12,11 +12,11 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// maxWork is the most nodes that a run may have.
-const maxWork = 10_000
+// maxNodesPerRun is the most nodes that a run may have.
+const maxNodesPerRun = 10_000
 
-// outward turns a fault of the rules into an error of the API.
-func outward(err error) error {
+// toAPIError turns a fault of the rules into an error of the API.
+func toAPIError(err error) error {
 	var f *recur.Fault
 	if errors.As(err, &f) {
 		return wire.Invalid(f.Field, "%s", f.Problem)
@@ -37,8 +37,8 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 		return 0, wire.Invalid("work.on_conflict", "replace and run again are not for schedules; use the schedule's overlap")
 	}
 	nodes = len(work.GetGraph().GetNodes())
-	if nodes > maxWork {
-		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxWork)
+	if nodes > maxNodesPerRun {
+		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxNodesPerRun)
 	}
 	if at := flow.Spec(work).GetRunAt(); at != nil {
 		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule says when a run starts; use the option delay")
@@ -52,14 +52,14 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 }
 
 // spec is the stored form of a schedule without its work.
-func encode(s *heddlev1.Schedule) (spec, work []byte, err error) {
-	short := proto.CloneOf(s)
-	short.Work = nil
-	o := proto.MarshalOptions{Deterministic: true}
-	spec, err = o.Marshal(short)
+func encodeSchedule(s *heddlev1.Schedule) (spec, work []byte, err error) {
+	withoutWork := proto.CloneOf(s)
+	withoutWork.Work = nil
+	options := proto.MarshalOptions{Deterministic: true}
+	spec, err = options.Marshal(withoutWork)
 	if err != nil {
 		return nil, nil, err
 	}
-	work, err = o.Marshal(s.GetWork())
+	work, err = options.Marshal(s.GetWork())
 	return spec, work, err
 }

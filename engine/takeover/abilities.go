@@ -12,8 +12,8 @@ import (
 const CodeTooOld = "HD003"
 
 // AbilitiesInUse returns the level of abilities below which the database lets no engine lead.
-func (s *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
-	level, err := s.fdb.AbilitiesInUse(ctx)
+func (r *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
+	level, err := r.queries.AbilitiesInUse(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("read the level of abilities in use: %w", err)
 	}
@@ -22,8 +22,8 @@ func (s *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
 
 // RaiseAbilities has the database refuse leaders below level. It changes nothing if another cluster owns the database,
 // or if a leader has taken over since epoch. An epoch of 0 stands for any.
-func (s *Reader) RaiseAbilities(ctx context.Context, cluster uid.Workflow, epoch, level uint64) error {
-	err := s.fdb.RaiseAbilities(ctx, db.RaiseAbilitiesParams{Cluster: cluster, Epoch: int64(epoch), Level: int64(level)})
+func (r *Reader) RaiseAbilities(ctx context.Context, cluster uid.Workflow, epoch, level uint64) error {
+	err := r.queries.RaiseAbilities(ctx, db.RaiseAbilitiesParams{Cluster: cluster, Epoch: int64(epoch), Level: int64(level)})
 	if err != nil {
 		return fmt.Errorf("raise the level of abilities to %d: %w", level, err)
 	}

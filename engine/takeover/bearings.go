@@ -26,34 +26,34 @@ type Noted struct {
 	// Stored is the reading that the process has last stored there.
 	Stored time.Time
 
-	last  time.Time     // that reading, or a later one that was further ahead
-	at    time.Time     // when it came, by this process's monotonic clock
-	ahead time.Duration // by which the clock has been set forward, and not back again
+	reading      time.Time     // that reading, or a later one that was further ahead
+	readAt       time.Time     // when it came, by this process's monotonic clock
+	setForwardBy time.Duration // by which the clock has been set forward, and not back again
 }
 
-// wouldBe is what the database's clock shows at least, unless it has been set back.
-func (n Noted) wouldBe() time.Time { return n.last.Add(time.Since(n.at)) }
+// expectedNow is what the database's clock shows at least, unless it has been set back.
+func (n Noted) expectedNow() time.Time { return n.reading.Add(time.Since(n.readAt)) }
 
 // See takes a reading that has just arrived. It reports whether the clock seems to have been set.
 func (n *Noted) See(now time.Time) bool {
-	if n.at.IsZero() {
+	if n.readAt.IsZero() {
 		return false
 	}
-	step := now.Sub(n.wouldBe())
+	step := now.Sub(n.expectedNow())
 	if step > clockSlack {
-		n.last, n.at, n.ahead = now, time.Now(), n.ahead+step
+		n.reading, n.readAt, n.setForwardBy = now, time.Now(), n.setForwardBy+step
 	}
 	return step.Abs() > clockSlack
 }
 
 // Store takes a reading that has just been stored.
 func (n *Noted) Store(now time.Time) {
-	if !n.at.IsZero() {
-		if step := now.Sub(n.wouldBe()); step.Abs() > clockSlack {
-			n.ahead = max(n.ahead+step, 0)
+	if !n.readAt.IsZero() {
+		if step := now.Sub(n.expectedNow()); step.Abs() > clockSlack {
+			n.setForwardBy = max(n.setForwardBy+step, 0)
 		}
 	}
-	n.Stored, n.last, n.at = now, now, time.Now()
+	n.Stored, n.reading, n.readAt = now, now, time.Now()
 }
 
 // Bearings are what a new leader knows of its database.
@@ -68,8 +68,8 @@ type Bearings struct {
 // TakeBearings compares the database with what the last leader has noted of it. It logs that it was copied or
 // restored. If the clock has gone back, it makes the jobs due again that were. Call it after Takeover, before any job is
 // read. own is what this process has noted last.
-func (s *Reader) TakeBearings(ctx context.Context, reign model.Reign, own Noted) (Bearings, error) {
-	b, err := s.takeBearings(ctx, reign, own)
+func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Noted) (Bearings, error) {
+	b, err := r.takeBearings(ctx, reign, noted)
 	if pg.Code(err) == CodeFenced {
 		err = ErrFenced
 	}
@@ -79,8 +79,8 @@ func (s *Reader) TakeBearings(ctx context.Context, reign model.Reign, own Noted)
 	return b, nil
 }
 
-func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted) (Bearings, error) {
-	tx, err := s.flush.Begin(ctx)
+func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Noted) (Bearings, error) {
+	tx, err := r.pool.Begin(ctx)
 	if err != nil {
 		return Bearings{}, err
 	}
@@ -89,25 +89,25 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 	if err := q.Fence(ctx, db.FenceParams{Epoch: int64(reign.Epoch), Timeline: reign.Timeline}); err != nil {
 		return Bearings{}, err
 	}
-	was := own.wouldBe()
+	oldClock := noted.expectedNow()
 	row, err := q.Bearings(ctx)
 	if err != nil {
 		return Bearings{}, err
 	}
 	b, now := Bearings{Moved: row.Moved, MovedAt: row.MovedAt.Time}, row.Now.Time
-	moved := movement(row, reign.Timeline)
+	moved := describeMove(row, reign.Timeline)
 	if moved != "" {
 		b.Moved, b.MovedAt = moved, now
 	}
 	margin := clockSlack // by which the old clock may have been later than was
-	if !own.Stored.Equal(row.SeenAt.Time) {
-		was, margin = row.SeenAt.Time, NoteEvery
+	if !noted.Stored.Equal(row.SeenAt.Time) {
+		oldClock, margin = row.SeenAt.Time, NoteEvery
 	}
-	back, jobs := row.SeenAt.Valid && was.Sub(now) > clockSlack, int64(0)
-	if back {
-		until := was.Add(margin)
+	wentBack, jobs := row.SeenAt.Valid && oldClock.Sub(now) > clockSlack, int64(0)
+	if wentBack {
+		until := oldClock.Add(margin)
 		jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
-			Was: tables.TimeParam(until), TrulyWas: tables.TimeParam(until.Add(-own.ahead)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
+			Was: tables.TimeParam(until), TrulyWas: tables.TimeParam(until.Add(-noted.setForwardBy)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
 		})
 		if err != nil {
 			return b, err
@@ -128,17 +128,17 @@ func (s *Reader) takeBearings(ctx context.Context, reign model.Reign, own Noted)
 		return b, err
 	}
 	if moved != "" {
-		s.log.Warn("the database was copied or restored", "how", moved,
+		r.log.Warn("the database was copied or restored", "how", moved,
 			"advice", "its open jobs and its schedules run from here; if the original is still in use, the engines here need --paused")
 	}
-	if back {
-		s.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", was.Sub(now).Round(time.Second), "jobs", jobs)
+	if wentBack {
+		r.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", oldClock.Sub(now).Round(time.Second), "jobs", jobs)
 	}
 	return b, nil
 }
 
-// movement says how a database differs from the one that the last leader had; "": it does not.
-func movement(r db.BearingsRow, timeline int32) string {
+// describeMove says how a database differs from the one that the last leader had; "": it does not.
+func describeMove(r db.BearingsRow, timeline int32) string {
 	switch {
 	case r.WasDatabase == "":
 		return ""
@@ -156,9 +156,9 @@ func movement(r db.BearingsRow, timeline int32) string {
 
 // NoteTime stores the database's clock for the next leader. It returns ErrFenced if the leader has to take over
 // anew: the clock has gone back since last, or the reign is over.
-func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
-	seen, err := s.fdb.NoteTime(ctx, db.NoteTimeParams{
-		Earliest: tables.TimeParam(last.wouldBe().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
+func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
+	seen, err := r.queries.NoteTime(ctx, db.NoteTimeParams{
+		Earliest: tables.TimeParam(last.expectedNow().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = ErrFenced
@@ -171,11 +171,11 @@ func (s *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (t
 
 // PauseAll pauses all queues and schedules. With depose, a leader that may be running takes over anew at its next
 // write, and so learns of it.
-func (s *Reader) PauseAll(ctx context.Context, author string, depose bool) error {
-	paused, err := s.fdb.PauseAll(ctx, db.PauseAllParams{Author: author, Note: "the engine was started with --paused", Depose: depose})
+func (r *Reader) PauseAll(ctx context.Context, author string, depose bool) error {
+	paused, err := r.queries.PauseAll(ctx, db.PauseAllParams{Author: author, Note: "the engine was started with --paused", Depose: depose})
 	if err != nil {
 		return fmt.Errorf("pause all queues and schedules: %w", err)
 	}
-	s.log.Warn("all queues and schedules are paused; resume them on the admin page", "more_queues", paused.Queues, "more_schedules", paused.Schedules)
+	r.log.Warn("all queues and schedules are paused; resume them on the admin page", "more_queues", paused.Queues, "more_schedules", paused.Schedules)
 	return nil
 }

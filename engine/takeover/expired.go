@@ -27,8 +27,8 @@ type ExpiredJob struct {
 // Expired lists jobs whose time is over, the oldest first, leased ones among
 // them, and when the next one follows (zero: none in sight). While a workflow
 // is paused the waits of its jobs do not end.
-func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, next time.Time, err error) {
-	first, err := s.fdb.FirstExpiry(ctx)
+func (r *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, next time.Time, err error) {
+	first, err := r.queries.FirstExpiry(ctx)
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("find the first expiry: %w", err)
 	}
@@ -38,25 +38,25 @@ func (s *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 	if !first[0].Past { // mostly: an idle engine asks one thing
 		return nil, first[0].ExpiresAt.Time, nil
 	}
-	rows, err := s.fdb.ExpiredJobs(ctx, int32(min(limit, math.MaxInt32)))
+	rows, err := r.queries.ExpiredJobs(ctx, int32(min(limit, math.MaxInt32)))
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("find expired jobs: %w", err)
 	}
-	for _, r := range rows {
-		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route, Key: r.Key}, Priority: r.Priority}
-		j := ExpiredJob{Job: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lane: lane, Turn: r.Turn, Batch: -1, Reason: retry.PastWait}
-		if r.Batch != nil {
-			j.Batch = *r.Batch
+	for _, row := range rows {
+		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: row.Route, Key: row.Key}, Priority: row.Priority}
+		j := ExpiredJob{Job: uid.Job{Workflow: row.WorkflowID, Node: row.Node}, Lane: lane, Turn: row.Turn, Batch: -1, Reason: retry.PastWait}
+		if row.Batch != nil {
+			j.Batch = *row.Batch
 		}
-		if r.Flags != nil {
-			j.Flags = *r.Flags
+		if row.Flags != nil {
+			j.Flags = *row.Flags
 		}
-		if r.Deadline {
+		if row.Deadline {
 			j.Reason = retry.PastDeadline
 		}
 		jobs = append(jobs, j)
 	}
-	times, err := s.fdb.NextExpiry(ctx)
+	times, err := r.queries.NextExpiry(ctx)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return nil, time.Time{}, fmt.Errorf("find the next expiry: %w", err)
 	}

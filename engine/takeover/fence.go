@@ -48,13 +48,13 @@ const CodeFenced = "HD001"
 // starts meanwhile, and a leader that is frozen would never finish them, so the first
 // wait is short. Each further try waits twice as long.
 const (
-	firstWait     = 200 * time.Millisecond
+	firstLockWait = 200 * time.Millisecond
 	takeoverTries = 5
 )
 
 // Timeline is the database's timeline: a promotion raises it.
-func (s *Reader) Timeline(ctx context.Context) (int32, error) {
-	timeline, err := s.fdb.Timeline(ctx)
+func (r *Reader) Timeline(ctx context.Context) (int32, error) {
+	timeline, err := r.queries.Timeline(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("read the timeline: %w", err)
 	}
@@ -63,8 +63,8 @@ func (s *Reader) Timeline(ctx context.Context) (int32, error) {
 
 // Owner is the cluster that has taken the database over, and the epoch under
 // which it did so last; zero: none has.
-func (s *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64, err error) {
-	state, err := s.fdb.FenceState(ctx)
+func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64, err error) {
+	state, err := r.queries.FenceState(ctx)
 	if err != nil {
 		return cluster, 0, fmt.Errorf("read whose database it is: %w", err)
 	}
@@ -77,11 +77,11 @@ func (s *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64,
 // Disown makes the database nobody's if owner owns it: the cluster that takes
 // over next has it, and it is foreign to owner from then on. done tells whether
 // it was owner's.
-func (s *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err error) {
-	if err := s.fdb.RetireLeases(ctx, &owner); err != nil {
+func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err error) {
+	if err := r.queries.RetireLeases(ctx, &owner); err != nil {
 		return false, fmt.Errorf("set aside what the owner's attempts have logged: %w", err)
 	}
-	rows, err := s.fdb.DisownFence(ctx, &owner)
+	rows, err := r.queries.DisownFence(ctx, &owner)
 	if err != nil {
 		return false, fmt.Errorf("take the database from its owner: %w", err)
 	}
@@ -96,18 +96,18 @@ func (s *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err
 // that hold the lock for too long are ended. A commit in doubt is
 // model.ErrDoubt: the caller takes a higher epoch. An engine below the level of
 // abilities in use gets CodeTooOld.
-func (s *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
+func (r *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
 	for try := 1; ; try++ {
-		floor, err = s.takeover(ctx, cluster, epoch, s.FirstWait<<(try-1))
+		floor, err = r.tryTakeover(ctx, cluster, epoch, r.FirstWait<<(try-1))
 		if pg.Code(err) != pg.CodeLockTimeout || try == takeoverTries {
 			break
 		}
 		// Those of another role it may not end: the server does, when they have been
 		// idle for a while.
-		if ended, endErr := s.fdb.EndFenceHolders(ctx); endErr != nil {
-			s.log.Warn("cannot end the transactions of an earlier leader", "epoch", epoch, "error", endErr)
+		if ended, endErr := r.queries.EndFenceHolders(ctx); endErr != nil {
+			r.log.Warn("cannot end the transactions of an earlier leader", "epoch", epoch, "error", endErr)
 		} else {
-			s.log.Warn("ended the transactions of an earlier leader", "count", ended, "epoch", epoch)
+			r.log.Warn("ended the transactions of an earlier leader", "count", ended, "epoch", epoch)
 		}
 	}
 	if err != nil {
@@ -116,8 +116,8 @@ func (s *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	return floor, nil
 }
 
-func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint64, wait time.Duration) (floor uint64, err error) {
-	tx, err := s.flush.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch uint64, wait time.Duration) (floor uint64, err error) {
+	tx, err := r.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
 		return 0, err
 	}
@@ -130,7 +130,7 @@ func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	// them.
 	if state, err := q.FenceState(ctx); err != nil {
 		return 0, err
-	} else if err := notForeign(state, cluster); err != nil {
+	} else if err := checkOwner(state, cluster); err != nil {
 		return 0, err
 	}
 	key, err := q.FenceKey(ctx)
@@ -145,13 +145,13 @@ func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	if err != nil {
 		return 0, err
 	}
-	if err := notForeign(state, cluster); err != nil {
+	if err := checkOwner(state, cluster); err != nil {
 		return 0, err
 	}
 	if uint64(state.Epoch) >= epoch {
 		return uint64(state.Epoch), nil
 	}
-	if err := q.TellAbilities(ctx, strconv.FormatUint(s.Abilities, 10)); err != nil {
+	if err := q.TellAbilities(ctx, strconv.FormatUint(r.Abilities, 10)); err != nil {
 		return 0, err
 	}
 	if err := q.SetFence(ctx, db.SetFenceParams{Cluster: &cluster, Epoch: int64(epoch)}); err != nil {
@@ -160,8 +160,8 @@ func (s *Reader) takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	return 0, pg.Commit(ctx, tx)
 }
 
-// notForeign refuses a database that another cluster owns.
-func notForeign(state db.FenceStateRow, cluster uid.Workflow) error {
+// checkOwner refuses a database that another cluster owns.
+func checkOwner(state db.FenceStateRow, cluster uid.Workflow) error {
 	if state.ClusterID != nil && *state.ClusterID != cluster {
 		return &ForeignError{Owner: *state.ClusterID, Cluster: cluster}
 	}

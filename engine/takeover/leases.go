@@ -19,21 +19,21 @@ type LeaseFact struct {
 }
 
 // Leases reads the rows of leased jobs, in the order given.
-func (s *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, error) {
+func (r *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, error) {
 	facts := make([]LeaseFact, len(leases))
-	for start := 0; start < len(leases); start += leaseChunk {
-		p := db.LeasedRowsParams{}
-		for i, l := range leases[start:min(start+leaseChunk, len(leases))] {
-			p.Ords = append(p.Ords, int32(start+i))
-			p.Ids = append(p.Ids, l.Job.Workflow)
-			p.Nodes = append(p.Nodes, l.Job.Node)
+	for start := 0; start < len(leases); start += leasesPerQuery {
+		params := db.LeasedRowsParams{}
+		for i, l := range leases[start:min(start+leasesPerQuery, len(leases))] {
+			params.Ords = append(params.Ords, int32(start+i))
+			params.Ids = append(params.Ids, l.Job.Workflow)
+			params.Nodes = append(params.Nodes, l.Job.Node)
 			facts[start+i].Lease = l
 		}
-		rows, err := s.flush.Query(ctx, string(db.LeasedRowsQuery), p.Ords, p.Ids, p.Nodes)
+		rows, err := r.pool.Query(ctx, string(db.LeasedRowsQuery), params.Ords, params.Ids, params.Nodes)
 		if err == nil {
-			err = db.LeasedRowsQuery.ReadRows(rows, func(r db.ReadyView) {
-				row := ReadyRow(r)
-				f := &facts[r.Ord()]
+			err = db.LeasedRowsQuery.ReadRows(rows, func(view db.ReadyView) {
+				row := ReadyRow(view)
+				f := &facts[view.Ord()]
 				f.Row = &row
 				f.Held = row.Turn == f.Lease.Turn
 			})

@@ -21,13 +21,13 @@ type Reader struct {
 	// Abilities is this engine's level of fsm.Abilities. Only tests change it.
 	Abilities uint64
 
-	flush *pgxpool.Pool
-	fdb   *db.Queries // over flush
-	clock *pg.Clock
-	log   *slog.Logger
+	pool    *pgxpool.Pool
+	queries *db.Queries // over flush
+	clock   *pg.Clock
+	log     *slog.Logger
 }
 
 // NewReader reads over the connections that never wait for those of people.
 func NewReader(server *pg.Server, log *slog.Logger) *Reader {
-	return &Reader{FirstWait: firstWait, Abilities: fsm.AbilitiesNow, flush: server.Flush, fdb: db.New(server.Flush), clock: server.Clock, log: log}
+	return &Reader{FirstWait: firstLockWait, Abilities: fsm.AbilitiesNow, pool: server.Flush, queries: db.New(server.Flush), clock: server.Clock, log: log}
 }

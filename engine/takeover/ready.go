@@ -15,61 +15,61 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// beforeAll are the streams that workers can get, and behind those of waits.
-var beforeAll = dispatch.LanePriority{Lane: dispatch.Lane{Route: -1}, Priority: math.MaxInt16}
+// beforeAllStreams are the streams that workers can get, and behind those of waits.
+var beforeAllStreams = dispatch.LanePriority{Lane: dispatch.Lane{Route: -1}, Priority: math.MaxInt16}
 
 // Sizes of what one statement reads.
 const (
-	walkChunk  = 5_000
-	leaseChunk = 5_000
-	// manyRows of a stream are a sign that all that were asked for are there.
-	manyRows = 64
+	rowsPerWalkQuery = 5_000
+	leasesPerQuery   = 5_000
+	// preallocateAfterRows of a stream are a sign that all that were asked for are there.
+	preallocateAfterRows = 64
 )
 
 // Load reads the next rows of several streams in one round trip. Now of the
 // answers is the database's clock before the read's snapshot.
-func (s *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Loaded, error) {
+func (r *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Loaded, error) {
 	if len(loads) == 0 {
 		return nil, nil
 	}
-	p := db.LoadReadyParams{}
+	params := db.LoadReadyParams{}
 	for i, l := range loads {
-		p.Ords = append(p.Ords, int32(i))
-		p.Routes = append(p.Routes, l.Lane.Route)
-		p.Keys = append(p.Keys, l.Lane.Key)
-		p.Priorities = append(p.Priorities, l.Lane.Priority)
-		p.RunAts = append(p.RunAts, cursorTime(l.After.RunAt))
-		p.Ids = append(p.Ids, l.After.Job.Workflow)
-		p.Nodes = append(p.Nodes, l.After.Job.Node)
-		p.Lims = append(p.Lims, int32(min(l.Limit, math.MaxInt32)))
+		params.Ords = append(params.Ords, int32(i))
+		params.Routes = append(params.Routes, l.Lane.Route)
+		params.Keys = append(params.Keys, l.Lane.Key)
+		params.Priorities = append(params.Priorities, l.Lane.Priority)
+		params.RunAts = append(params.RunAts, cursorTime(l.After.RunAt))
+		params.Ids = append(params.Ids, l.After.Job.Workflow)
+		params.Nodes = append(params.Nodes, l.After.Job.Node)
+		params.Lims = append(params.Lims, int32(min(l.Limit, math.MaxInt32)))
 	}
 	loaded := make([]dispatch.Loaded, len(loads))
 	var now int64
 	batch := &pgx.Batch{}
-	s.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
-	db.LoadReadyQuery.Queue(batch, p.Ords, p.Routes, p.Keys, p.Priorities, p.RunAts, p.Ids, p.Nodes, p.Lims).ForEach(func(r db.ReadyView) {
-		i := r.Ord()
+	r.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
+	db.LoadReadyQuery.Queue(batch, params.Ords, params.Routes, params.Keys, params.Priorities, params.RunAts, params.Ids, params.Nodes, params.Lims).ForEach(func(row db.ReadyView) {
+		i := row.Ord()
 		l := &loaded[i]
-		if len(l.Rows) == manyRows {
-			l.Rows = slices.Grow(l.Rows, max(loads[i].Limit-manyRows, 0))
+		if len(l.Rows) == preallocateAfterRows {
+			l.Rows = slices.Grow(l.Rows, max(loads[i].Limit-preallocateAfterRows, 0))
 		}
-		l.Rows = append(l.Rows, ReadyRow(r))
+		l.Rows = append(l.Rows, ReadyRow(row))
 	})
-	if err := s.flush.SendBatch(ctx, batch).Close(); err != nil {
+	if err := r.pool.SendBatch(ctx, batch).Close(); err != nil {
 		return nil, fmt.Errorf("load windows: %w", err)
 	}
 	for i := range loaded {
 		loaded[i].Lane = loads[i].Lane
-		loaded[i].Rows = inOrder(loaded[i].Rows, loads[i].Limit)
+		loaded[i].Rows = sortAndLimit(loaded[i].Rows, loads[i].Limit)
 		loaded[i].End = len(loaded[i].Rows) < loads[i].Limit
 		loaded[i].Now = now
 	}
 	return loaded, nil
 }
 
-// inOrder sorts the rows of a stream, which the index has nearly in order, and cuts what was
+// sortAndLimit sorts the rows of a stream, which the index has nearly in order, and cuts what was
 // read beyond the limit.
-func inOrder(rows []dispatch.Row, limit int) []dispatch.Row {
+func sortAndLimit(rows []dispatch.Row, limit int) []dispatch.Row {
 	slices.SortFunc(rows, func(a, b dispatch.Row) int {
 		return dispatch.Cursor{RunAt: a.RunAt, Job: a.Job}.Compare(dispatch.Cursor{RunAt: b.RunAt, Job: b.Job})
 	})
@@ -84,46 +84,46 @@ func cursorTime(micros int64) pgTime {
 // Walk reads the ready index in order from behind after: the first perLane
 // rows of each stream, until about limit rows are read. more says that streams
 // may lie behind the last one.
-func (s *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bool, perLane, limit int) (loaded []dispatch.Loaded, more bool, err error) {
+func (r *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bool, perLane, limit int) (loaded []dispatch.Loaded, more bool, err error) {
 	w := walk{perLane: perLane, limit: limit}
 	if first {
-		after = beforeAll
+		after = beforeAllStreams
 	}
-	chunk := max(min(walkChunk, limit), perLane+1)
-	streams := func() (db.Query[db.ReadyView], []any) {
+	chunk := max(min(rowsPerWalkQuery, limit), perLane+1)
+	nextStreamsQuery := func() (db.Query[db.ReadyView], []any) {
 		return db.WalkStreamsQuery, []any{after.Route, after.Key, after.Priority, int32(chunk)}
 	}
-	query, args := streams()
+	query, args := nextStreamsQuery()
 	for {
 		var now int64
-		read := 0
+		rowsRead := 0
 		batch := &pgx.Batch{}
-		s.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
-		query.Queue(batch, args...).ForEach(func(r db.ReadyView) {
-			read++
-			w.row(r, now)
+		r.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
+		query.Queue(batch, args...).ForEach(func(row db.ReadyView) {
+			rowsRead++
+			w.addRow(row, now)
 		})
-		if err := s.flush.SendBatch(ctx, batch).Close(); err != nil {
+		if err := r.pool.SendBatch(ctx, batch).Close(); err != nil {
 			return nil, false, fmt.Errorf("walk the ready jobs: %w", err)
 		}
 		switch {
-		case w.done:
+		case w.reachedLimit:
 			return w.loaded, true, nil
-		case read < chunk:
-			w.end()
+		case rowsRead < chunk:
+			w.finishStream()
 			return w.loaded, false, nil
 		}
 		last := &w.loaded[len(w.loaded)-1]
 		if len(last.Rows) < perLane {
-			r := &last.Rows[len(last.Rows)-1]
-			query, args = db.WalkRowsQuery, []any{r.Lane.Route, r.Lane.Key, r.Priority, cursorTime(r.RunAt), r.Job.Workflow, r.Job.Node, int32(chunk)}
+			row := &last.Rows[len(last.Rows)-1]
+			query, args = db.WalkRowsQuery, []any{row.Lane.Route, row.Lane.Key, row.Priority, cursorTime(row.RunAt), row.Job.Workflow, row.Job.Node, int32(chunk)}
 			continue
 		}
-		if w.total >= limit {
+		if w.totalRows >= limit {
 			return w.loaded, true, nil
 		}
 		after = last.Lane
-		query, args = streams()
+		query, args = nextStreamsQuery()
 	}
 }
 
@@ -131,19 +131,19 @@ func (s *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bo
 type walk struct {
 	perLane, limit int
 	loaded         []dispatch.Loaded
-	total          int
-	done           bool // the limit is reached; the last stream is complete
+	totalRows      int
+	reachedLimit   bool // the limit is reached; the last stream is complete
 }
 
-func (w *walk) row(r db.ReadyView, now int64) {
-	if w.done {
+func (w *walk) addRow(r db.ReadyView, now int64) {
+	if w.reachedLimit {
 		return
 	}
 	lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route(), Key: r.Key()}, Priority: r.Priority()}
 	if n := len(w.loaded); n == 0 || w.loaded[n-1].Lane != lane {
-		w.end()
-		if w.total >= w.limit {
-			w.done = true
+		w.finishStream()
+		if w.totalRows >= w.limit {
+			w.reachedLimit = true
 			return
 		}
 		w.loaded = append(w.loaded, dispatch.Loaded{Lane: lane, Now: now})
@@ -151,15 +151,15 @@ func (w *walk) row(r db.ReadyView, now int64) {
 	last := &w.loaded[len(w.loaded)-1]
 	if len(last.Rows) < w.perLane {
 		last.Rows = append(last.Rows, ReadyRow(r))
-		w.total++
+		w.totalRows++
 	} else {
 		last.End = false
 	}
 }
 
-// end closes the last stream: nothing lies behind the rows it has, unless it
+// finishStream closes the last stream: nothing lies behind the rows it has, unless it
 // was cut.
-func (w *walk) end() {
+func (w *walk) finishStream() {
 	if n := len(w.loaded); n > 0 && len(w.loaded[n-1].Rows) < w.perLane {
 		w.loaded[n-1].End = true
 	}
@@ -167,26 +167,26 @@ func (w *walk) end() {
 
 // Lanes finds streams that have rows by a loose scan from behind after, in
 // order, at most limit.
-func (s *Reader) Lanes(ctx context.Context, after dispatch.LanePriority, first bool, limit int) ([]dispatch.LanePriority, error) {
+func (r *Reader) Lanes(ctx context.Context, after dispatch.LanePriority, first bool, limit int) ([]dispatch.LanePriority, error) {
 	if first {
-		after = beforeAll
+		after = beforeAllStreams
 	}
-	rows, err := s.fdb.FindStreams(ctx, db.FindStreamsParams{Route: after.Route, Key: after.Key, Priority: after.Priority, Lim: int32(min(limit, math.MaxInt32))})
+	rows, err := r.queries.FindStreams(ctx, db.FindStreamsParams{Route: after.Route, Key: after.Key, Priority: after.Priority, Lim: int32(min(limit, math.MaxInt32))})
 	if err != nil {
 		return nil, fmt.Errorf("find streams: %w", err)
 	}
 	lanes := make([]dispatch.LanePriority, len(rows))
-	for i, r := range rows {
-		lanes[i] = dispatch.LanePriority{Lane: dispatch.Lane{Route: r.Route, Key: r.Key}, Priority: r.Priority}
+	for i, row := range rows {
+		lanes[i] = dispatch.LanePriority{Lane: dispatch.Lane{Route: row.Route, Key: row.Key}, Priority: row.Priority}
 	}
 	return lanes, nil
 }
 
 // Paused reads which queues and workflows are paused.
-func (s *Reader) Paused(ctx context.Context) (queues []string, workflows []uid.Workflow, err error) {
-	queues, err = s.fdb.PausedQueues(ctx)
+func (r *Reader) Paused(ctx context.Context) (queues []string, workflows []uid.Workflow, err error) {
+	queues, err = r.queries.PausedQueues(ctx)
 	if err == nil {
-		workflows, err = s.fdb.PausedWorkflows(ctx)
+		workflows, err = r.queries.PausedWorkflows(ctx)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read what is paused: %w", err)
@@ -196,23 +196,23 @@ func (s *Reader) Paused(ctx context.Context) (queues []string, workflows []uid.W
 
 // Payloads reads the arguments of jobs whose rows do not carry them, in the
 // order given; nil where there are none.
-func (s *Reader) Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error) {
-	p := db.ArgsOfParams{}
+func (r *Reader) Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error) {
+	params := db.ArgsOfParams{}
 	for i, j := range jobs {
-		p.Ords = append(p.Ords, int32(i))
-		p.Ids = append(p.Ids, j.Workflow)
-		p.Nodes = append(p.Nodes, j.Node)
+		params.Ords = append(params.Ords, int32(i))
+		params.Ids = append(params.Ids, j.Workflow)
+		params.Nodes = append(params.Nodes, j.Node)
 	}
-	rows, err := s.fdb.ArgsOf(ctx, p)
+	rows, err := r.queries.ArgsOf(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("read payloads: %w", err)
 	}
 	bodies := make([][]byte, len(jobs))
-	for _, r := range rows {
-		bodies[r.Ord] = r.Body
+	for _, row := range rows {
+		bodies[row.Ord] = row.Body
 	}
 	return bodies, nil
 }
 
 // ArgsInPayloads tells from a row's flags whether Payloads has its args.
-func (s *Reader) ArgsInPayloads(flags int32) bool { return flags&tables.FlagArgsInPayloads != 0 }
+func (r *Reader) ArgsInPayloads(flags int32) bool { return flags&tables.FlagArgsInPayloads != 0 }

@@ -16,12 +16,12 @@ import (
 )
 
 // Join is Wait in a transaction of its own.
-func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workflow) (done model.Submitted, err error) {
+func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workflow) (result model.Submitted, err error) {
 	err = pgx.BeginFunc(ctx, k.pool, func(tx pgx.Tx) (err error) {
-		done, err = Wait(ctx, tx, sub, holder)
+		result, err = Wait(ctx, tx, sub, holder)
 		return err
 	})
-	return done, movedIfPassing(err)
+	return result, movedIfRetryable(err)
 }
 
 // Wait has a submission run when the holder of its key has ended, or joins the
@@ -29,7 +29,7 @@ func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workf
 // ErrMoved if another run holds the key now.
 func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Workflow) (model.Submitted, error) {
 	u := sub.Unique
-	done, err := attach(ctx, db.New(tx), sub, holder, func(key *db.LockKeyRow) bool {
+	result, err := attach(ctx, db.New(tx), sub, holder, func(key *db.LockKeyRow) bool {
 		switch {
 		case u.From == holder:
 			return true
@@ -41,58 +41,58 @@ func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Work
 	if err == nil && u.From == holder { // it may have ended, and only keep the key for its time
 		err = Free(ctx, tx, holder)
 	}
-	return done, err
+	return result, err
 }
 
 // Succeed has a submission run when a holder has ended that its caller has locked,
 // and is about to end in the same transaction.
 func Succeed(ctx context.Context, tx db.DBTX, sub *model.Submission, holder uid.Workflow) (run uid.Workflow, err error) {
-	done, err := attach(ctx, db.New(tx), sub, holder, func(*db.LockKeyRow) bool { return true })
-	return done.Run, err
+	result, err := attach(ctx, db.New(tx), sub, holder, func(*db.LockKeyRow) bool { return true })
+	return result.Run, err
 }
 
 // attach notes which run answers for a submission: the holder of its key, or the one
 // that waits for the holder's end. follows decides.
-func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder uid.Workflow, follows func(*db.LockKeyRow) bool) (model.Submitted, error) {
-	u, done := sub.Unique, model.Submitted{ID: sub.ID, Run: holder, How: model.HowJoined}
+func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder uid.Workflow, mustWait func(*db.LockKeyRow) bool) (model.Submitted, error) {
+	u, result := sub.Unique, model.Submitted{ID: sub.ID, Run: holder, How: model.HowJoined}
 	locked, err := q.LockKey(ctx, db.LockKeyParams{Key: u.Key, Holder: holder})
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	if len(locked) == 0 {
-		return done, ErrMoved
+		return result, ErrMoved
 	}
-	var notes db.NoteKeyedParams
-	note := func(id, run uid.Workflow) {
-		notes.Ids, notes.Runs = append(notes.Ids, id), append(notes.Runs, run)
-		notes.Keys, notes.Works = append(notes.Keys, u.Key), append(notes.Works, u.Work)
+	var keyed db.NoteKeyedParams
+	addKeyed := func(id, run uid.Workflow) {
+		keyed.Ids, keyed.Runs = append(keyed.Ids, id), append(keyed.Runs, run)
+		keyed.Keys, keyed.Works = append(keyed.Keys, u.Key), append(keyed.Works, u.Work)
 	}
-	if next := locked[0].NextID; follows(&locked[0]) {
+	if next := locked[0].NextID; mustWait(&locked[0]) {
 		if next != nil {
-			done.Run, err = *next, sameWork(ctx, q, u, *next)
+			result.Run, err = *next, checkSameWork(ctx, q, u, *next)
 		} else {
 			// Not the submission's own id: under that, it may lie in the inbox.
 			var id uuid.UUID
 			id, err = uuid.NewV7()
-			done.Run = uid.Workflow(id)
-			note(done.Run, done.Run)
+			result.Run = uid.Workflow(id)
+			addKeyed(result.Run, result.Run)
 		}
 		// Who only wants to join leaves the content of a run that waits as it is.
 		// So does a successor, unless that content is an earlier successor's.
-		takes := u.Body != nil
+		replacesContent := u.Body != nil
 		if u.From == holder {
-			takes = isSuccessor(locked[0].NextBody)
+			replacesContent = isSuccessor(locked[0].NextBody)
 		}
-		if err == nil && (next == nil || takes) {
-			done.How, err = model.HowWaits, setNext(ctx, q, u, holder, done.Run)
+		if err == nil && (next == nil || replacesContent) {
+			result.How, err = model.HowWaits, setNext(ctx, q, u, holder, result.Run)
 		}
 		if err != nil {
-			return done, err
+			return result, err
 		}
 	}
-	note(sub.ID, done.Run)
+	addKeyed(sub.ID, result.Run)
 	// It fails if the submission was counted before, and is only repeated.
-	return done, q.NoteKeyed(ctx, notes)
+	return result, q.NoteKeyed(ctx, keyed)
 }
 
 // isSuccessor reports whether the submission that waits for a key has come from the key's holder.
@@ -101,8 +101,8 @@ func isSuccessor(body []byte) bool {
 	return proto.Unmarshal(body, &s) == nil && header.TakeOrigin(&s) != ""
 }
 
-// sameWork refuses a submission if the run that waits for its key is of another name or kind.
-func sameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid.Workflow) error {
+// checkSameWork refuses a submission if the run that waits for its key is of another name or kind.
+func checkSameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid.Workflow) error {
 	work, err := q.WorkOf(ctx, next)
 	if err == nil && work != u.Work {
 		err = fmt.Errorf("%w: %s (%s) is waiting for the unique key %q", model.ErrKeyTaken, next, work, u.Key)
@@ -112,15 +112,15 @@ func sameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid.Work
 
 // setNext lets a run wait. Newer submissions give it their content, and lead to it.
 func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run uid.Workflow) error {
-	body, err := bodyOfNext(u, holder, run)
+	body, err := encodeForNextRun(u, holder, run)
 	if err != nil {
 		return err
 	}
 	return q.SetNext(ctx, db.SetNextParams{Key: u.Key, NextID: run, NextBody: body})
 }
 
-// bodyOfNext encodes a submission as that of a run which gets the key from a holder.
-func bodyOfNext(u *model.Unique, holder, run uid.Workflow) ([]byte, error) {
+// encodeForNextRun encodes a submission as that of a run which gets the key from a holder.
+func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error) {
 	s := &heddlev1.Submission{}
 	switch {
 	case u.Body != nil:

@@ -14,8 +14,8 @@ import (
 
 // Ends are the runs with keys that a transaction ends, or brings back to life.
 type Ends struct {
-	ended, again []uid.Workflow
-	lost         error
+	ended, revived []uid.Workflow
+	lostKeyErr     error
 }
 
 // Ended notes that a run ends, by its flags.
@@ -28,7 +28,7 @@ func (e *Ends) Ended(run uid.Workflow, flags int32) {
 // Again notes that a run goes on that had ended.
 func (e *Ends) Again(run uid.Workflow, flags int32) {
 	if flags&tables.FlagUnique != 0 {
-		e.again = append(e.again, run)
+		e.revived = append(e.revived, run)
 	}
 }
 
@@ -40,15 +40,15 @@ func (e *Ends) Queue(b *pgx.Batch) {
 		b.Queue(db.PassKeysSQL, e.ended)
 		b.Queue(db.FreeKeysSQL, e.ended)
 	}
-	if len(e.again) > 0 {
-		b.Queue(db.KeepKeysSQL, e.again)
-		b.Queue(db.TakeKeysAgainSQL, e.again)
-		db.LostKeysQuery.Queue(b, e.again).ForEach(func(r db.LostKeysView) { e.lost = lost(r) })
+	if len(e.revived) > 0 {
+		b.Queue(db.KeepKeysSQL, e.revived)
+		b.Queue(db.TakeKeysAgainSQL, e.revived)
+		db.LostKeysQuery.Queue(b, e.revived).ForEach(func(r db.LostKeysView) { e.lostKeyErr = lostKeyError(r) })
 	}
 }
 
-// lost is the refusal of a run whose key another one has taken.
-func lost(r db.LostKeysView) error {
+// lostKeyError is the refusal of a run whose key another one has taken.
+func lostKeyError(r db.LostKeysView) error {
 	if r.HolderIsNull() {
 		return fmt.Errorf("%w: another workflow has just held its unique key %q; try again", model.ErrRefused, r.Key())
 	}
@@ -56,10 +56,10 @@ func lost(r db.LostKeysView) error {
 }
 
 // Uncertain reports whether the transaction may commit only after Lost is known.
-func (e *Ends) Uncertain() bool { return len(e.again) > 0 }
+func (e *Ends) Uncertain() bool { return len(e.revived) > 0 }
 
 // Lost is why a run cannot go on, once the queue has been sent.
-func (e *Ends) Lost() error { return e.lost }
+func (e *Ends) Lost() error { return e.lostKeyErr }
 
 // Free sets the keys of runs free that have ended, unless they keep them longer.
 func (k *Keys) Free(ctx context.Context, runs ...uid.Workflow) error {

@@ -16,80 +16,80 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// settleTries bounds how often a submission looks for the holder of its key, with
+// maxSettleTries bounds how often a submission looks for the holder of its key, with
 // pauses that grow to a fifth of a second.
-const settleTries = 50
+const maxSettleTries = 50
 
 // Settle goes on with the submissions that Take has answered with Held, until each
 // has its run. again submits some of them once more.
-func (k *Keys) Settle(ctx context.Context, subs []model.Submission, out []model.Submitted, again func([]model.Submission) []model.Submitted) {
+func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []model.Submitted, resubmit func([]model.Submission) []model.Submitted) {
 	pause := pace.NewBackoff(time.Millisecond, 200*time.Millisecond)
 	for try := 1; ; try++ {
-		var left []model.Submission
-		var at []int
-		for i := range out {
-			var held *KeyTakenError
-			if out[i].Err == nil || !errors.As(out[i].Err, &held) {
+		var toResubmit []model.Submission
+		var indexes []int
+		for i := range results {
+			var taken *KeyTakenError
+			if results[i].Err == nil || !errors.As(results[i].Err, &taken) {
 				continue
 			}
-			done, err := k.settle(ctx, &subs[i], held)
+			result, err := k.settleOne(ctx, &subs[i], taken)
 			switch {
 			case err == nil:
-				out[i] = done
+				results[i] = result
 			case !errors.Is(err, ErrMoved):
-				out[i].Err = err
-			case try == settleTries:
-				out[i].Err = model.ErrKeyBusy
+				results[i].Err = err
+			case try == maxSettleTries:
+				results[i].Err = model.ErrKeyBusy
 			default:
-				left, at = append(left, subs[i]), append(at, i)
+				toResubmit, indexes = append(toResubmit, subs[i]), append(indexes, i)
 			}
 		}
-		if len(left) == 0 {
+		if len(toResubmit) == 0 {
 			return
 		}
 		if try > 1 && !pause.Sleep(ctx.Done()) {
-			for _, i := range at {
-				out[i].Err = context.Cause(ctx)
+			for _, i := range indexes {
+				results[i].Err = context.Cause(ctx)
 			}
 			return
 		}
-		for i, done := range again(left) {
-			out[at[i]] = done
+		for i, result := range resubmit(toResubmit) {
+			results[indexes[i]] = result
 		}
 	}
 }
 
-// settle does what a submission asks for beside a holder. ErrMoved: it is to be
+// settleOne does what a submission asks for beside a holder. ErrMoved: it is to be
 // submitted again.
-func (k *Keys) settle(ctx context.Context, sub *model.Submission, held *KeyTakenError) (model.Submitted, error) {
-	none := model.Submitted{ID: sub.ID}
+func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyTakenError) (model.Submitted, error) {
+	noRun := model.Submitted{ID: sub.ID}
 	switch {
-	case held.Over:
-		if err := k.Free(ctx, held.Holder); err != nil && !pg.Passing(err) {
-			return none, err
+	case taken.Over:
+		if err := k.Free(ctx, taken.Holder); err != nil && !pg.Passing(err) {
+			return noRun, err
 		}
-		return none, ErrMoved
-	case held.Holder == (uid.Workflow{}):
-		return none, ErrMoved
-	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.From != held.Holder:
+		return noRun, ErrMoved
+	case taken.Holder == (uid.Workflow{}):
+		return noRun, ErrMoved
+	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.From != taken.Holder:
 		if sub.Unique.Imported {
-			if done, err := k.replaceUnborn(ctx, sub, held.Holder); done || err != nil {
-				return model.Submitted{ID: sub.ID, Run: held.Holder, How: model.HowReplaced}, err
+			if done, err := k.replaceInInbox(ctx, sub, taken.Holder); done || err != nil {
+				return model.Submitted{ID: sub.ID, Run: taken.Holder, How: model.HowReplaced}, err
 			}
 		}
-		run, err := k.Replace(ctx, held.Holder, sub)
-		if err != nil || run != held.Holder {
+		run, err := k.Replace(ctx, taken.Holder, sub)
+		if err != nil || run != taken.Holder {
 			return model.Submitted{ID: sub.ID, Run: run, How: model.HowReplaced}, err
 		}
 	}
-	return k.Join(ctx, sub, held.Holder)
+	return k.Join(ctx, sub, taken.Holder)
 }
 
-// replaceUnborn gives the content of a submission to a holder that has replaced another run, and still lies in the inbox.
+// replaceInInbox gives the content of a submission to a holder that has replaced another run, and still lies in the inbox.
 // An import cannot wait until that one is created and can be cancelled, because it would be waiting for itself.
-func (k *Keys) replaceUnborn(ctx context.Context, sub *model.Submission, holder uid.Workflow) (done bool, err error) {
+func (k *Keys) replaceInInbox(ctx context.Context, sub *model.Submission, holder uid.Workflow) (replaced bool, err error) {
 	u := sub.Unique
-	body, err := bodyOfNext(u, holder, holder)
+	body, err := encodeForNextRun(u, holder, holder)
 	if err != nil {
 		return false, err
 	}
@@ -100,8 +100,8 @@ func (k *Keys) replaceUnborn(ctx context.Context, sub *model.Submission, holder 
 			return cmp.Or(err, ErrMoved)
 		}
 		n, err := q.RewriteUnborn(ctx, db.RewriteUnbornParams{Holder: holder, Body: body})
-		done = n > 0
-		if !done || err != nil {
+		replaced = n > 0
+		if !replaced || err != nil {
 			return err
 		}
 		if next := locked[0].NextID; next != nil { // it is older than this submission
@@ -111,11 +111,11 @@ func (k *Keys) replaceUnborn(ctx context.Context, sub *model.Submission, holder 
 		}
 		return q.NoteKeyed(ctx, db.NoteKeyedParams{Ids: []uid.Workflow{sub.ID}, Runs: []uid.Workflow{holder}, Keys: []string{u.Key}, Works: []string{u.Work}})
 	})
-	return done, movedIfPassing(err)
+	return replaced, movedIfRetryable(err)
 }
 
-// movedIfPassing returns ErrMoved for an error after which a submission looks for its key again.
-func movedIfPassing(err error) error {
+// movedIfRetryable returns ErrMoved for an error after which a submission looks for its key again.
+func movedIfRetryable(err error) error {
 	switch {
 	case err == nil, errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrKeyTaken), errors.Is(err, model.ErrKeyBusy):
 	case pg.Passing(err), pg.Code(err) == pg.CodeUnique, pg.LostConnection(err):

@@ -22,61 +22,61 @@ type KeyTakenError struct {
 	Over bool
 }
 
-func (h *KeyTakenError) Error() string {
-	return fmt.Sprintf("workflow %s holds the unique key, and may end at any time", h.Holder)
+func (e *KeyTakenError) Error() string {
+	return fmt.Sprintf("workflow %s holds the unique key, and may end at any time", e.Holder)
 }
 
 // Take gives the keys that are free to the first submissions that want them, in the
 // transaction that creates their runs. won are to be created in it; again have been
 // submitted before, and are to be created if they are missing. The others are
 // answered in their Out.
-func Take(ctx context.Context, tx pgx.Tx, group []*create.Plan) (won, again []*create.Plan, err error) {
+func Take(ctx context.Context, tx pgx.Tx, group []*create.Plan) (won, repeated []*create.Plan, err error) {
 	q := db.New(tx)
 	known, err := q.KnownSubmissions(ctx, idsOf(group))
 	if err != nil {
 		return nil, nil, err
 	}
-	before := make(map[uid.Workflow]*db.KnownSubmissionsRow, len(known))
+	knownByID := make(map[uid.Workflow]*db.KnownSubmissionsRow, len(known))
 	for i := range known {
-		before[known[i].WorkflowID] = &known[i]
+		knownByID[known[i].WorkflowID] = &known[i]
 	}
-	var fresh []*create.Plan
+	var newPlans []*create.Plan
 	for _, p := range group {
-		switch k := before[p.ID]; {
+		switch k := knownByID[p.ID]; {
 		case k == nil:
-			fresh = append(fresh, p)
+			newPlans = append(newPlans, p)
 		case k.Key != p.Unique.Key:
 			p.Out = model.Submitted{ID: p.ID, Err: fmt.Errorf("workflow %s %w with another unique key, %q", p.ID, model.ErrAlreadyExists, k.Key)}
 		case k.Waits:
-			p.Out = answer(p, k.Run, model.HowWaits)
+			p.Out = submittedAs(p, k.Run, model.HowWaits)
 		case k.Run != p.ID:
-			p.Out = answer(p, k.Run, model.HowJoined)
+			p.Out = submittedAs(p, k.Run, model.HowJoined)
 		default:
-			again = append(again, p)
+			repeated = append(repeated, p)
 		}
 	}
-	won, err = take(ctx, q, fresh)
-	return won, again, err
+	won, err = takeForNew(ctx, q, newPlans)
+	return won, repeated, err
 }
 
-func take(ctx context.Context, q *db.Queries, fresh []*create.Plan) (won []*create.Plan, err error) {
-	if len(fresh) == 0 {
+func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (won []*create.Plan, err error) {
+	if len(newPlans) == 0 {
 		return nil, nil
 	}
-	var want db.TakeKeysParams
-	asked := map[string]bool{}
-	for _, p := range fresh {
-		if u := p.Unique; !asked[u.Key] {
-			asked[u.Key] = true
-			want.Keys, want.Works = append(want.Keys, u.Key), append(want.Works, u.Work)
-			want.Ids, want.Fors = append(want.Ids, p.ID), append(want.Fors, u.For.Microseconds())
+	var params db.TakeKeysParams
+	isRequested := map[string]bool{}
+	for _, p := range newPlans {
+		if u := p.Unique; !isRequested[u.Key] {
+			isRequested[u.Key] = true
+			params.Keys, params.Works = append(params.Keys, u.Key), append(params.Works, u.Work)
+			params.Ids, params.Fors = append(params.Ids, p.ID), append(params.Fors, u.For.Microseconds())
 		}
 	}
-	taken, err := q.TakeKeys(ctx, want)
+	taken, err := q.TakeKeys(ctx, params)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := q.KeyHolders(ctx, db.KeyHoldersParams{Keys: want.Keys, Taken: taken})
+	rows, err := q.KeyHolders(ctx, db.KeyHoldersParams{Keys: params.Keys, Taken: taken})
 	if err != nil {
 		return nil, err
 	}
@@ -84,34 +84,34 @@ func take(ctx context.Context, q *db.Queries, fresh []*create.Plan) (won []*crea
 	for i := range rows {
 		holders[rows[i].Key] = &rows[i]
 	}
-	mine := make(map[uid.Workflow]bool, len(taken))
+	hasWon := make(map[uid.Workflow]bool, len(taken))
 	for _, id := range taken {
-		mine[id] = true
+		hasWon[id] = true
 	}
-	var notes db.NoteKeyedParams
-	for _, p := range fresh {
+	var keyed db.NoteKeyedParams
+	for _, p := range newPlans {
 		run := p.ID
-		if mine[p.ID] {
+		if hasWon[p.ID] {
 			won = append(won, p)
 		} else {
-			run = meet(p, holders[p.Unique.Key])
+			run = resolveConflict(p, holders[p.Unique.Key])
 			if run == (uid.Workflow{}) {
 				continue
 			}
 		}
-		notes.Ids, notes.Runs = append(notes.Ids, p.ID), append(notes.Runs, run)
-		notes.Keys, notes.Works = append(notes.Keys, p.Unique.Key), append(notes.Works, p.Unique.Work)
+		keyed.Ids, keyed.Runs = append(keyed.Ids, p.ID), append(keyed.Runs, run)
+		keyed.Keys, keyed.Works = append(keyed.Keys, p.Unique.Key), append(keyed.Works, p.Unique.Work)
 	}
-	if len(notes.Ids) > 0 {
-		if err := q.NoteKeyed(ctx, notes); err != nil {
+	if len(keyed.Ids) > 0 {
+		if err := q.NoteKeyed(ctx, keyed); err != nil {
 			return nil, err
 		}
 	}
-	return won, freeOnFailure(ctx, q, won)
+	return won, markFreeOnFailure(ctx, q, won)
 }
 
-// freeOnFailure notes which of some new holders lose their keys if they fail.
-func freeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) error {
+// markFreeOnFailure notes which of some new holders lose their keys if they fail.
+func markFreeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) error {
 	var ids []uid.Workflow
 	for _, p := range plans {
 		if p.Unique.FreeOnFailure && p.Unique.For > 0 {
@@ -124,28 +124,28 @@ func freeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) err
 	return q.FreeOnFailure(ctx, ids)
 }
 
-// meet answers a submission whose key another run holds, and returns that run if it
+// resolveConflict answers a submission whose key another run holds, and returns that run if it
 // is joined.
-func meet(p *create.Plan, h *db.KeyHoldersRow) (joined uid.Workflow) {
+func resolveConflict(plan *create.Plan, holder *db.KeyHoldersRow) (joined uid.Workflow) {
 	switch {
-	case h == nil, h.WorkflowID == p.ID:
-		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{}}
-	case h.Over:
-		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID, Over: true}}
-	case h.WorkflowID == p.Unique.From:
-		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID}}
-	case h.Work != p.Unique.Work, p.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
-		p.Out = model.Submitted{ID: p.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, h.WorkflowID, h.Work, p.Unique.Key)}
-	case p.Unique.Body != nil, h.Leaving:
-		p.Out = model.Submitted{ID: p.ID, Err: &KeyTakenError{Holder: h.WorkflowID}}
+	case holder == nil, holder.WorkflowID == plan.ID:
+		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{}}
+	case holder.Over:
+		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID, Over: true}}
+	case holder.WorkflowID == plan.Unique.From:
+		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
+	case holder.Work != plan.Unique.Work, plan.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
+		plan.Out = model.Submitted{ID: plan.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, holder.WorkflowID, holder.Work, plan.Unique.Key)}
+	case plan.Unique.Body != nil, holder.Leaving:
+		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	default:
-		p.Out = answer(p, h.WorkflowID, model.HowJoined)
-		return h.WorkflowID
+		plan.Out = submittedAs(plan, holder.WorkflowID, model.HowJoined)
+		return holder.WorkflowID
 	}
 	return joined
 }
 
-func answer(p *create.Plan, run uid.Workflow, how string) model.Submitted {
+func submittedAs(p *create.Plan, run uid.Workflow, how string) model.Submitted {
 	return model.Submitted{ID: p.ID, Run: run, How: how}
 }
 
@@ -160,18 +160,18 @@ func idsOf(group []*create.Plan) []uid.Workflow {
 // Created completes, in their transaction, the keys of submissions whose runs were
 // missing: they had waited, and hold their keys from now on for as long as they ask.
 func Created(ctx context.Context, tx pgx.Tx, plans []*create.Plan) error {
-	var p db.HoldKeysForParams
+	var params db.HoldKeysForParams
 	for _, plan := range plans {
 		if plan.Unique.For > 0 {
-			p.Ids, p.Fors = append(p.Ids, plan.ID), append(p.Fors, plan.Unique.For.Microseconds())
+			params.Ids, params.Fors = append(params.Ids, plan.ID), append(params.Fors, plan.Unique.For.Microseconds())
 		}
 	}
-	if len(p.Ids) == 0 {
+	if len(params.Ids) == 0 {
 		return nil
 	}
 	q := db.New(tx)
-	if err := q.HoldKeysFor(ctx, p); err != nil {
+	if err := q.HoldKeysFor(ctx, params); err != nil {
 		return err
 	}
-	return freeOnFailure(ctx, q, plans)
+	return markFreeOnFailure(ctx, q, plans)
 }

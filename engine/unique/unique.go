@@ -48,14 +48,14 @@ func (k *Keys) Find(ctx context.Context, key string) (run uid.Workflow, holds bo
 	if len(holders) > 0 {
 		return holders[0].WorkflowID, holders[0].Holds, nil
 	}
-	had, err := k.db.LastOfKey(ctx, key)
+	earlierRuns, err := k.db.LastOfKey(ctx, key)
 	if err != nil {
 		return run, false, fmt.Errorf("find unique key %q: %w", key, err)
 	}
-	if len(had) == 0 {
+	if len(earlierRuns) == 0 {
 		return run, false, fmt.Errorf("%w: no run has had the unique key %q", model.ErrNotFound, key)
 	}
-	return had[0], false, nil
+	return earlierRuns[0], false, nil
 }
 
 // Of returns the keys with which these workflows and lone jobs were submitted.
