@@ -7,15 +7,15 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// cardsKept is the number of cards from which the groups of a graph are merged
+// maxStoredCards is the number of cards from which the groups of a graph are merged
 // before they are stored: a chain of a million jobs has a million groups, and
 // no answer shows more than 2,000.
-const cardsKept = 4000
+const maxStoredCards = 4000
 
 // cards is the structure of the graph view, as it is stored.
 type cards struct {
-	picture   *layout.Picture
-	los, grps []int32
+	picture                 *layout.Picture
+	rangeStarts, rangeCards []int32
 }
 
 // LayOut makes the cards of a complete graph. Numbers behind the last node are
@@ -23,15 +23,15 @@ type cards struct {
 func LayOut(b layout.Structure) *cards {
 	all := layout.Group(b)
 	c := &cards{}
-	picture, to := all.Merge(cardsKept)
+	picture, to := all.Merge(maxStoredCards)
 	last := int32(-1)
 	for i, lo := range all.Los {
 		if grp := to[all.Grps[i]]; grp != last {
-			c.los, c.grps = append(c.los, int32(lo)), append(c.grps, grp)
+			c.rangeStarts, c.rangeCards = append(c.rangeStarts, int32(lo)), append(c.rangeCards, grp)
 			last = grp
 		}
 	}
-	c.los, c.grps = append(c.los, int32(b.Len())+1), append(c.grps, -1)
+	c.rangeStarts, c.rangeCards = append(c.rangeStarts, int32(b.Len())+1), append(c.rangeCards, -1)
 	picture.Place()
 	c.picture = picture
 	return c
@@ -47,7 +47,7 @@ func QueueCards(ctx context.Context, q *db.Queries, graphs []*Plan) error {
 		}
 		pic := p.Cards.picture
 		err := q.InsertGroupRanges(ctx, db.InsertGroupRangesParams{
-			WorkflowID: p.ID, Los: p.Cards.los, Grps: p.Cards.grps, Groups: int32(pic.Groups), Merged: string(pic.Merged),
+			WorkflowID: p.ID, Los: p.Cards.rangeStarts, Grps: p.Cards.rangeCards, Groups: int32(pic.Groups), Merged: string(pic.Merged),
 		})
 		if err != nil {
 			return err

@@ -13,12 +13,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// CopyFrom is the number of rows from which COPY beats a statement with
+// MinRowsForCopy is the number of rows from which COPY beats a statement with
 // arrays.
-const CopyFrom = 64
+const MinRowsForCopy = 64
 
-// copyRow is about what a lone job with a few bytes of arguments takes.
-const copyRow = 160
+// typicalCopyRowBytes is about what a lone job with a few bytes of arguments takes.
+const typicalCopyRowBytes = 160
 
 // CopyBuffer builds the rows of a COPY in PostgreSQL's binary format. Encoding
 // them by hand costs a tenth of going through values of any.
@@ -34,8 +34,8 @@ func (c *CopyBuffer) Reset() {
 	c.Rows = 0
 }
 
-// row begins a row of n columns.
-func (c *CopyBuffer) row(n int) {
+// beginRow begins a row of n columns.
+func (c *CopyBuffer) beginRow(n int) {
 	c.Buf = binary.BigEndian.AppendUint16(c.Buf, uint16(n))
 	c.Rows++
 }
@@ -53,8 +53,8 @@ func (c *CopyBuffer) int4(v int32) {
 }
 
 // int4Unless writes NULL for the value that stands for nothing.
-func (c *CopyBuffer) int4Unless(v, nothing int32) {
-	if v == nothing {
+func (c *CopyBuffer) int4Unless(v, nullValue int32) {
+	if v == nullValue {
 		c.null()
 		return
 	}
@@ -120,8 +120,8 @@ const (
 	PayloadColumns = "workflow_id, node, slot, body"
 )
 
-func (c *CopyBuffer) Job(id uid.Workflow, j *JobRow) {
-	c.row(18)
+func (c *CopyBuffer) AddJob(id uid.Workflow, j *JobRow) {
+	c.beginRow(18)
 	c.uuid(id)
 	c.time(j.RunAt)
 	c.time(j.ExpiresAt)
@@ -142,16 +142,16 @@ func (c *CopyBuffer) Job(id uid.Workflow, j *JobRow) {
 	c.bytes(j.opts)
 }
 
-func (c *CopyBuffer) Edge(id uid.Workflow, e dag.Edge) {
-	c.row(4)
+func (c *CopyBuffer) AddEdge(id uid.Workflow, e dag.Edge) {
+	c.beginRow(4)
 	c.uuid(id)
 	c.int4(int32(e.Parent))
 	c.int4(int32(e.Child))
 	c.int2(int16(e.On))
 }
 
-func (c *CopyBuffer) Payload(id uid.Workflow, j *JobRow) {
-	c.row(4)
+func (c *CopyBuffer) AddPayload(id uid.Workflow, j *JobRow) {
+	c.beginRow(4)
 	c.uuid(id)
 	c.int4(j.node)
 	c.int2(tables.SlotArgs)

@@ -22,7 +22,7 @@ type Digest struct {
 	sum hash.Hash
 	buf []byte
 	// The last options that had a trace, with and without it: neighbours mostly have the same.
-	traced, plain []byte
+	lastTracedOpts, lastUntracedOpts []byte
 }
 
 func NewDigest(sub *model.Submission) *Digest {
@@ -43,7 +43,7 @@ func (d *Digest) text(s string) {
 func (d *Digest) bytes(b []byte) {
 	d.number(int64(len(b)))
 	if len(b) > 4<<10 {
-		d.write()
+		d.flush()
 		d.sum.Write(b)
 		return
 	}
@@ -56,17 +56,17 @@ func (d *Digest) options(b []byte) {
 		d.bytes(b)
 		return
 	}
-	if !bytes.Equal(b, d.traced) {
-		d.traced, d.plain = b, b
+	if !bytes.Equal(b, d.lastTracedOpts) {
+		d.lastTracedOpts, d.lastUntracedOpts = b, b
 		var o heddlev1.JobOptions
 		if proto.Unmarshal(b, &o) == nil {
 			header.DropTrace(o.GetHeaders())
 			if plain, err := (proto.MarshalOptions{Deterministic: true}).Marshal(&o); err == nil {
-				d.plain = plain
+				d.lastUntracedOpts = plain
 			}
 		}
 	}
-	d.bytes(d.plain)
+	d.bytes(d.lastUntracedOpts)
 }
 
 func (d *Digest) flag(v bool) {
@@ -77,7 +77,7 @@ func (d *Digest) flag(v bool) {
 	}
 }
 
-func (d *Digest) write() {
+func (d *Digest) flush() {
 	d.sum.Write(d.buf)
 	d.buf = d.buf[:0]
 }
@@ -89,7 +89,7 @@ func (d *Digest) batch(b *model.NewBatch) {
 	d.number(int64(b.Priority))
 }
 
-func (d *Digest) Node(n *model.NewNode) {
+func (d *Digest) AddNode(n *model.NewNode) {
 	d.text(n.Name)
 	d.number(int64(n.Container))
 	d.number(int64(n.Join))
@@ -118,21 +118,21 @@ func (d *Digest) Node(n *model.NewNode) {
 		d.options(j.Opts)
 	}
 	if len(d.buf) > 4<<10 {
-		d.write()
+		d.flush()
 	}
 }
 
-func (d *Digest) Edge(e dag.Edge) {
+func (d *Digest) AddEdge(e dag.Edge) {
 	d.number(3)
 	d.number(int64(e.Parent))
 	d.number(int64(e.Child))
 	d.number(int64(e.On))
 	if len(d.buf) > 4<<10 {
-		d.write()
+		d.flush()
 	}
 }
 
 func (d *Digest) Finish() []byte {
-	d.write()
+	d.flush()
 	return d.sum.Sum(nil)
 }

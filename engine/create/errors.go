@@ -8,15 +8,15 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// ruled is what the rules refuse, under the word of the model for it. The text
+// classifiedError is what the rules refuse, under the word of the model for it. The text
 // is the rules' own, which begins with that word.
-type ruled struct{ word, err error }
+type classifiedError struct{ class, err error }
 
-// InWords gives what the rules refuse under a word of the model.
-func InWords(word, err error) error { return ruled{word, err} }
+// WithClass gives what the rules refuse under a word of the model.
+func WithClass(class, err error) error { return classifiedError{class, err} }
 
-func (r ruled) Error() string   { return r.err.Error() }
-func (r ruled) Unwrap() []error { return []error{r.word, r.err} }
+func (e classifiedError) Error() string   { return e.err.Error() }
+func (e classifiedError) Unwrap() []error { return []error{e.class, e.err} }
 
 // AsInvalid marks what package dag says of a graph as the submitter's fault. But
 // for cycles the text of dag begins with that word.
@@ -26,7 +26,7 @@ func AsInvalid(err error) error {
 	case errors.Is(err, model.ErrInvalid):
 		return err
 	case errors.Is(err, dag.ErrInvalid) && !errors.As(err, &cycle):
-		return InWords(model.ErrInvalid, err)
+		return WithClass(model.ErrInvalid, err)
 	}
 	return fmt.Errorf("%w: %w", model.ErrInvalid, err)
 }

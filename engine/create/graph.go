@@ -14,16 +14,16 @@ import (
 // keeps the structure, never the arguments.
 type GraphPlanner struct {
 	Planner
-	structure *dag.Builder
-	digest    *Digest
-	Root      model.NewBatch
-	Batches   []BatchRow       // the root first, without their counters
-	index     map[dag.ID]int32 // of batches by number
-	Number    int32            // of the last node
+	structure  *dag.Builder
+	digest     *Digest
+	Root       model.NewBatch
+	Batches    []BatchRow       // the root first, without their counters
+	batchIndex map[dag.ID]int32 // of batches by number
+	LastNode   int32            // of the last node
 }
 
 // NewGraphPlanner begins with what is known of a graph before its nodes.
-func NewGraphPlanner(r Rules, sub *model.Submission, now time.Time) (*GraphPlanner, error) {
+func NewGraphPlanner(config Config, sub *model.Submission, now time.Time) (*GraphPlanner, error) {
 	if err := tables.CheckText("name of the workflow", sub.Name, tables.MaxNameBytes); err != nil {
 		return nil, err
 	}
@@ -34,20 +34,20 @@ func NewGraphPlanner(r Rules, sub *model.Submission, now time.Time) (*GraphPlann
 		return nil, tables.Invalid("priority of the workflow is %d, must be 1 to 4", sub.Root.Priority)
 	}
 	return &GraphPlanner{
-		Planner:   Planner{Rules: r, ID: sub.ID, Now: now},
-		structure: dag.NewBuilder(r.Bounds, sub.Root.Tolerance, sub.Root.Open),
-		digest:    NewDigest(sub),
-		Root:      sub.Root,
-		Batches:   []BatchRow{{Parent: -1, Priority: sub.Root.Priority}},
-		index:     map[dag.ID]int32{dag.Root: 0},
+		Planner:    Planner{Config: config, ID: sub.ID, Now: now},
+		structure:  dag.NewBuilder(config.Limits, sub.Root.Tolerance, sub.Root.Open),
+		digest:     NewDigest(sub),
+		Root:       sub.Root,
+		Batches:    []BatchRow{{Parent: -1, Priority: sub.Root.Priority}},
+		batchIndex: map[dag.ID]int32{dag.Root: 0},
 	}, nil
 }
 
-// Node takes the next node. A job gives its row; a batch nil. What is wrong
+// AddNode takes the next node. A job gives its row; a batch nil. What is wrong
 // with the structure is told by finish.
-func (g *GraphPlanner) Node(n *model.NewNode) (*JobRow, error) {
-	g.Number++
-	g.digest.Node(n)
+func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
+	g.LastNode++
+	g.digest.AddNode(n)
 	def := dag.Def{
 		Name: n.Name, Batch: n.Container, IsBatch: n.Batch != nil, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
 		Parents: n.Parents, Children: n.Children,
@@ -59,14 +59,14 @@ func (g *GraphPlanner) Node(n *model.NewNode) (*JobRow, error) {
 	}
 	node := g.structure.Add(def)
 	var inherited int16
-	if i, ok := g.index[n.Container]; ok {
+	if i, ok := g.batchIndex[n.Container]; ok {
 		inherited = g.Batches[i].Priority
 	}
 	if n.Batch != nil {
-		return nil, g.batch(n, node, inherited)
+		return nil, g.addBatch(n, node, inherited)
 	}
 	released := node.State == dag.Released
-	row, err := g.Job(g.Number, n, int32(n.Container), inherited, released)
+	row, err := g.PlanJob(g.LastNode, n, int32(n.Container), inherited, released)
 	if err != nil {
 		return nil, err
 	}
@@ -78,16 +78,16 @@ func (g *GraphPlanner) Node(n *model.NewNode) (*JobRow, error) {
 	return &row, nil
 }
 
-func (g *GraphPlanner) batch(n *model.NewNode, node dag.Node, inherited int16) error {
+func (g *GraphPlanner) addBatch(n *model.NewNode, node dag.Node, inherited int16) error {
 	if err := tables.CheckText("name", n.Name, tables.MaxNameBytes); err != nil {
-		return fmt.Errorf("%s: %w", NodeText(g.Number, n.Name), err)
+		return fmt.Errorf("%s: %w", DescribeNode(g.LastNode, n.Name), err)
 	}
 	if p := n.Batch.Priority; p < 0 || p > 4 {
-		return fmt.Errorf("%s: %w", NodeText(g.Number, n.Name), tables.Invalid("priority is %d, must be 1 to 4", p))
+		return fmt.Errorf("%s: %w", DescribeNode(g.LastNode, n.Name), tables.Invalid("priority is %d, must be 1 to 4", p))
 	}
-	g.index[dag.ID(g.Number)] = int32(len(g.Batches))
+	g.batchIndex[dag.ID(g.LastNode)] = int32(len(g.Batches))
 	g.Batches = append(g.Batches, BatchRow{
-		Node: g.Number, Parent: int32(n.Container), need: node.Need, slack: node.Slack, Join: n.Join,
+		Node: g.LastNode, Parent: int32(n.Container), need: node.Need, slack: node.Slack, Join: n.Join,
 		Priority: FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
 	})
 	return nil
@@ -111,11 +111,11 @@ func NodeFlags(n *dag.Node) int32 {
 	return flags
 }
 
-func (g *GraphPlanner) Edge(e dag.Edge) dag.Edge {
+func (g *GraphPlanner) AddEdge(e dag.Edge) dag.Edge {
 	if e.On == dag.None {
 		e.On = dag.Succeeded
 	}
-	g.digest.Edge(e)
+	g.digest.AddEdge(e)
 	g.structure.Connect(e)
 	return e
 }
@@ -127,7 +127,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 		return AsInvalid(err)
 	}
 	for _, node := range g.structure.Batches() {
-		row := &g.Batches[g.index[node.ID]]
+		row := &g.Batches[g.batchIndex[node.ID]]
 		row.Lo, row.Hi, row.Total = int32(node.Lo), int32(node.Hi), node.Total
 		row.Flags = NodeFlags(&node)
 		row.Tolerance = node.Tolerance
@@ -141,7 +141,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 		}
 	}
 	p.Batches = g.Batches
-	p.Nodes = g.Number
+	p.Nodes = g.LastNode
 	p.Digest = g.digest.Finish()
 	if p.Nodes > tables.MaxNodesWithLazyCards || p.Nodes < 2 { // views take a run of one node without cards for a lone job
 		p.Cards = LayOut(g.structure)

@@ -34,48 +34,48 @@ type newEdgeRow struct {
 	dag.Edge
 }
 
-func (c *Rows) Job(id uid.Workflow, j *JobRow) {
-	c.jobs = append(c.jobs, newJobRow{id, j})
-	c.Tags.Job(id, j)
+func (r *Rows) AddJob(id uid.Workflow, j *JobRow) {
+	r.jobs = append(r.jobs, newJobRow{id, j})
+	r.Tags.AddJob(id, j)
 }
 
-func (c *Rows) Edge(id uid.Workflow, e dag.Edge) { c.edges = append(c.edges, newEdgeRow{id, e}) }
+func (r *Rows) AddEdge(id uid.Workflow, e dag.Edge) { r.edges = append(r.edges, newEdgeRow{id, e}) }
 
-func (c *Rows) Batch(id uid.Workflow, now int64, b *BatchRow) {
-	last := len(c.batches) - 1
-	if last < 0 || len(c.batches[last].Nodes) == batchesPerStatement {
-		c.batches = append(c.batches, db.InsertBatchesParams{})
+func (r *Rows) AddBatch(id uid.Workflow, now int64, b *BatchRow) {
+	last := len(r.batches) - 1
+	if last < 0 || len(r.batches[last].Nodes) == batchesPerStatement {
+		r.batches = append(r.batches, db.InsertBatchesParams{})
 		last++
 	}
-	addBatch(&c.batches[last], id, now, b)
+	addBatch(&r.batches[last], id, now, b)
 }
 
-// Of has all of submissions but the rows of their workflows, which are also
+// RowsOf has all of submissions but the rows of their workflows, which are also
 // their roots.
-func Of(submissions ...[]*Plan) *Rows {
-	c := &Rows{}
+func RowsOf(submissions ...[]*Plan) *Rows {
+	rows := &Rows{}
 	for _, plans := range submissions {
 		for _, p := range plans {
-			c.Tags.Add(p.ID, 0, p.Headers)
+			rows.Tags.Add(p.ID, 0, p.Headers)
 			for i := range p.Jobs {
-				c.Job(p.ID, &p.Jobs[i])
+				rows.AddJob(p.ID, &p.Jobs[i])
 			}
 			for i := 1; i < len(p.Batches); i++ {
-				c.Batch(p.ID, p.Now, &p.Batches[i])
+				rows.AddBatch(p.ID, p.Now, &p.Batches[i])
 			}
 			for _, e := range p.Edges {
-				c.Edge(p.ID, e)
+				rows.AddEdge(p.ID, e)
 			}
 		}
 	}
-	return c
+	return rows
 }
 
 // Queue has everything inserted with q, by one statement for each table.
-func (c *Rows) Queue(ctx context.Context, q *db.Queries) error {
-	errs := []error{c.QueueBatches(ctx, q), c.queueJobs(ctx, q), c.queueEdges(ctx, q), c.Tags.Insert(ctx, q)}
+func (r *Rows) Queue(ctx context.Context, q *db.Queries) error {
+	errs := []error{r.QueueBatches(ctx, q), r.queueJobs(ctx, q), r.queueEdges(ctx, q), r.Tags.Insert(ctx, q)}
 	var payloads db.InsertPayloadsParams
-	for _, j := range c.jobs {
+	for _, j := range r.jobs {
 		addPayload(&payloads, j.id, j.JobRow)
 	}
 	if len(payloads.Nodes) > 0 {
@@ -84,8 +84,8 @@ func (c *Rows) Queue(ctx context.Context, q *db.Queries) error {
 	return errors.Join(errs...)
 }
 
-func (c *Rows) QueueBatches(ctx context.Context, q *db.Queries) error {
-	for _, rows := range c.batches {
+func (r *Rows) QueueBatches(ctx context.Context, q *db.Queries) error {
+	for _, rows := range r.batches {
 		if err := q.InsertBatches(ctx, rows); err != nil {
 			return err
 		}
@@ -93,26 +93,26 @@ func (c *Rows) QueueBatches(ctx context.Context, q *db.Queries) error {
 	return nil
 }
 
-func (c *Rows) queueJobs(ctx context.Context, q *db.Queries) error {
-	if len(c.jobs) == 0 {
+func (r *Rows) queueJobs(ctx context.Context, q *db.Queries) error {
+	if len(r.jobs) == 0 {
 		return nil
 	}
-	return q.InsertJobs(ctx, c.JobRows())
+	return q.InsertJobs(ctx, r.JobParams())
 }
 
-func (c *Rows) JobRows() (rows db.InsertJobsParams) {
-	for _, j := range c.jobs {
+func (r *Rows) JobParams() (rows db.InsertJobsParams) {
+	for _, j := range r.jobs {
 		addJob(&rows, j.id, j.JobRow)
 	}
 	return rows
 }
 
-func (c *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
-	if len(c.edges) == 0 {
+func (r *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
+	if len(r.edges) == 0 {
 		return nil
 	}
 	var rows db.InsertEdgesParams
-	for _, e := range c.edges {
+	for _, e := range r.edges {
 		addEdge(&rows, e.id, e.Edge)
 	}
 	return q.InsertEdges(ctx, rows)
@@ -120,17 +120,17 @@ func (c *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
 
 // Write inserts everything in tx, with what else the caller queues: few rows by
 // statements of one round trip, many by COPY.
-func (c *Rows) Write(ctx context.Context, tx pgx.Tx, more func(q *db.Queries) error) error {
+func (r *Rows) Write(ctx context.Context, tx pgx.Tx, queueMore func(q *db.Queries) error) error {
 	batch := &Pipe{}
 	q := db.New(batch)
-	errs := []error{c.QueueBatches(ctx, q)}
-	if len(c.jobs) < CopyFrom {
-		errs = append(errs, c.queueJobs(ctx, q), c.Tags.Insert(ctx, q))
+	errs := []error{r.QueueBatches(ctx, q)}
+	if len(r.jobs) < MinRowsForCopy {
+		errs = append(errs, r.queueJobs(ctx, q), r.Tags.Insert(ctx, q))
 	}
-	if len(c.edges) < CopyFrom {
-		errs = append(errs, c.queueEdges(ctx, q))
+	if len(r.edges) < MinRowsForCopy {
+		errs = append(errs, r.queueEdges(ctx, q))
 	}
-	if err := errors.Join(append(errs, more(q))...); err != nil {
+	if err := errors.Join(append(errs, queueMore(q))...); err != nil {
 		return err
 	}
 	if batch.Len() > 0 {
@@ -138,47 +138,47 @@ func (c *Rows) Write(ctx context.Context, tx pgx.Tx, more func(q *db.Queries) er
 			return err
 		}
 	}
-	if len(c.jobs) >= CopyFrom {
-		if err := c.copyJobs(ctx, tx); err != nil {
+	if len(r.jobs) >= MinRowsForCopy {
+		if err := r.copyJobs(ctx, tx); err != nil {
 			return err
 		}
-		if err := c.Tags.Insert(ctx, db.New(tx)); err != nil {
-			return err
-		}
-	}
-	if len(c.edges) >= CopyFrom {
-		if err := c.copyEdges(ctx, tx); err != nil {
+		if err := r.Tags.Insert(ctx, db.New(tx)); err != nil {
 			return err
 		}
 	}
-	return c.CopyPayloads(ctx, tx)
+	if len(r.edges) >= MinRowsForCopy {
+		if err := r.copyEdges(ctx, tx); err != nil {
+			return err
+		}
+	}
+	return r.CopyPayloads(ctx, tx)
 }
 
-func (c *Rows) copyJobs(ctx context.Context, tx pgx.Tx) error {
-	buffer := CopyBuffer{Buf: make([]byte, 0, len(c.jobs)*copyRow)}
+func (r *Rows) copyJobs(ctx context.Context, tx pgx.Tx) error {
+	buffer := CopyBuffer{Buf: make([]byte, 0, len(r.jobs)*typicalCopyRowBytes)}
 	buffer.Reset()
-	for _, j := range c.jobs {
-		buffer.Job(j.id, j.JobRow)
+	for _, j := range r.jobs {
+		buffer.AddJob(j.id, j.JobRow)
 	}
 	return buffer.Send(ctx, tx, "jobs", JobColumns)
 }
 
-func (c *Rows) copyEdges(ctx context.Context, tx pgx.Tx) error {
+func (r *Rows) copyEdges(ctx context.Context, tx pgx.Tx) error {
 	var buffer CopyBuffer
 	buffer.Reset()
-	for _, e := range c.edges {
-		buffer.Edge(e.id, e.Edge)
+	for _, e := range r.edges {
+		buffer.AddEdge(e.id, e.Edge)
 	}
 	return buffer.Send(ctx, tx, "edges", EdgeColumns)
 }
 
 // CopyPayloads copies the args that do not live in their rows.
-func (c *Rows) CopyPayloads(ctx context.Context, tx pgx.Tx) error {
+func (r *Rows) CopyPayloads(ctx context.Context, tx pgx.Tx) error {
 	var buffer CopyBuffer
 	buffer.Reset()
-	for _, j := range c.jobs {
+	for _, j := range r.jobs {
 		if j.Payload != nil {
-			buffer.Payload(j.id, j.JobRow)
+			buffer.AddPayload(j.id, j.JobRow)
 		}
 		if len(buffer.Buf) > 4<<20 {
 			if err := buffer.Send(ctx, tx, "payloads", PayloadColumns); err != nil {

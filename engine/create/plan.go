@@ -34,7 +34,7 @@ type Plan struct {
 	Cards        *cards
 	Ready        []dispatch.Row
 	Lanes        Lanes
-	Weight       int
+	RowCount     int
 	Doubt        bool   // a COMMIT of it was lost sight of
 	Edition      uint64 // of the dictionary that has its routes
 	Unique       *model.Unique
@@ -43,9 +43,9 @@ type Plan struct {
 	Done func()
 }
 
-// lanesLimit bounds the streams an answer names; the scheduler finds the
+// maxLanes bounds the streams an answer names; the scheduler finds the
 // others by itself.
-const lanesLimit = 10_000
+const maxLanes = 10_000
 
 func LaneOf(row *dispatch.Row) dispatch.LanePriority {
 	return dispatch.LanePriority{Lane: row.Lane, Priority: row.Priority}
@@ -58,7 +58,7 @@ func (l *Lanes) Add(row *dispatch.Row) {
 	if *l == nil {
 		*l = Lanes{}
 	}
-	if len(*l) < lanesLimit {
+	if len(*l) < maxLanes {
 		(*l)[LaneOf(row)] = struct{}{}
 	}
 }
@@ -74,19 +74,19 @@ func (l Lanes) List() []dispatch.LanePriority {
 	return lanes
 }
 
-// NodeText names a node in messages.
-func NodeText(number int32, name string) string {
+// DescribeNode names a node in messages.
+func DescribeNode(number int32, name string) string {
 	if name == "" {
 		return fmt.Sprintf("node %d", number)
 	}
 	return fmt.Sprintf("node %d (%s)", number, name)
 }
 
-// Rules are what a store knows and allows.
-type Rules struct {
-	Route   func(Route) (int32, bool)
+// Config are what a store knows and allows.
+type Config struct {
+	RouteID func(Route) (int32, bool)
 	MaxBody int
-	Bounds  dag.Limits
+	Limits  dag.Limits
 }
 
 // Route is a pair of the dictionary.
@@ -95,27 +95,27 @@ type Route struct{ Queue, Kind string }
 // Planner turns the nodes of one submission into rows, in their order. The
 // routes must be known.
 type Planner struct {
-	Rules Rules
-	ID    uid.Workflow
-	Now   time.Time
+	Config Config
+	ID     uid.Workflow
+	Now    time.Time
 }
 
-// Job makes the row of one job. released jobs get their times; released says
+// PlanJob makes the row of one job. released jobs get their times; released says
 // that the job waits for nothing.
-func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int16, released bool) (JobRow, error) {
+func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inheritedPriority int16, released bool) (JobRow, error) {
 	j := n.Job
 	queue := j.Queue
 	if queue == "" {
 		queue = DefaultQueue
 	}
 	fail := func(err error) (JobRow, error) {
-		return JobRow{}, fmt.Errorf("%s: %w", NodeText(number, n.Name), err)
+		return JobRow{}, fmt.Errorf("%s: %w", DescribeNode(number, n.Name), err)
 	}
 	if err := errors.Join(tables.CheckText("name", n.Name, tables.MaxNameBytes), tables.CheckText("key", j.Key, resource.MaxRow)); err != nil {
 		return fail(err)
 	}
-	if len(j.Args) > p.Rules.MaxBody {
-		return fail(tables.Invalid("args have %d bytes, the limit is %d", len(j.Args), p.Rules.MaxBody))
+	if len(j.Args) > p.Config.MaxBody {
+		return fail(tables.Invalid("args have %d bytes, the limit is %d", len(j.Args), p.Config.MaxBody))
 	}
 	if len(j.Opts) > bounds.Options {
 		return fail(tables.Invalid("options have %d bytes, the limit is %d", len(j.Opts), bounds.Options))
@@ -126,13 +126,13 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	if j.MaxAttempts < 0 {
 		return fail(tables.Invalid("attempts are %d, must be at least 1", j.MaxAttempts))
 	}
-	route, ok := p.Rules.Route(Route{Queue: queue, Kind: j.Kind})
+	route, ok := p.Config.RouteID(Route{Queue: queue, Kind: j.Kind})
 	if !ok {
 		return fail(model.ErrOutdated) // it was known a moment ago
 	}
 	row := JobRow{
 		node: number, Route: route, batch: batch, State: tables.StateBlocked,
-		priority: FirstPriority(j.Priority, inherited, tables.DefaultPriority), maxAttempts: j.MaxAttempts,
+		priority: FirstPriority(j.Priority, inheritedPriority, tables.DefaultPriority), maxAttempts: j.MaxAttempts,
 		key: j.Key, name: n.Name, Args: j.Args, opts: j.Opts,
 	}
 	if row.maxAttempts == 0 {
@@ -165,15 +165,15 @@ func (p *Planner) Job(number int32, n *model.NewNode, batch int32, inherited int
 	if released {
 		row.State = tables.StateReleased
 		row.RunAt = max(row.RunAt, now+j.Delay.Microseconds())
-		row.DeadlineAt, row.ExpiresAt = Clocks(row.RunAt, now, j.WaitTimeout, j.Deadline)
+		row.DeadlineAt, row.ExpiresAt = Deadlines(row.RunAt, now, j.WaitTimeout, j.Deadline)
 	}
 	return row, nil
 }
 
-// Clocks gives the deadline over all attempts and the time at which a waiting
+// Deadlines gives the deadline over all attempts and the time at which a waiting
 // job fails (T3), in microseconds; 0 is none. The wait in the queue
 // counts from runAt, the deadline from the later of release and runAt.
-func Clocks(runAt, released int64, wait, deadline time.Duration) (deadlineAt, expiresAt int64) {
+func Deadlines(runAt, released int64, wait, deadline time.Duration) (deadlineAt, expiresAt int64) {
 	if deadline > 0 {
 		deadlineAt = max(released, runAt) + deadline.Microseconds()
 		expiresAt = deadlineAt
@@ -199,38 +199,38 @@ func FirstPriority(priorities ...int16) int16 {
 const DefaultQueue = "default"
 
 // RoutesOf lists the (queue, kind) pairs of nodes and refuses malformed ones.
-func RoutesOf(names []Route, first int32, nodes []model.NewNode) ([]Route, error) {
+func RoutesOf(routes []Route, first int32, nodes []model.NewNode) ([]Route, error) {
 	for i := range nodes {
 		n := &nodes[i]
 		if (n.Job == nil) == (n.Batch == nil) {
-			return nil, fmt.Errorf("%s: %w", NodeText(first+int32(i), n.Name), tables.Invalid("must be either a job or a batch"))
+			return nil, fmt.Errorf("%s: %w", DescribeNode(first+int32(i), n.Name), tables.Invalid("must be either a job or a batch"))
 		}
 		if n.Job == nil {
 			continue
 		}
-		name := Route{Queue: n.Job.Queue, Kind: n.Job.Kind}
-		if name.Queue == "" {
-			name.Queue = DefaultQueue
+		route := Route{Queue: n.Job.Queue, Kind: n.Job.Kind}
+		if route.Queue == "" {
+			route.Queue = DefaultQueue
 		}
-		if len(names) > 0 && names[len(names)-1] == name {
+		if len(routes) > 0 && routes[len(routes)-1] == route {
 			continue
 		}
-		err := errors.Join(tables.CheckText("kind", name.Kind, tables.MaxNameBytes), tables.CheckText("queue", name.Queue, tables.MaxNameBytes))
-		if name.Kind == "" {
+		err := errors.Join(tables.CheckText("kind", route.Kind, tables.MaxNameBytes), tables.CheckText("queue", route.Queue, tables.MaxNameBytes))
+		if route.Kind == "" {
 			err = tables.Invalid("kind is empty")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", NodeText(first+int32(i), n.Name), err)
+			return nil, fmt.Errorf("%s: %w", DescribeNode(first+int32(i), n.Name), err)
 		}
-		names = append(names, name)
+		routes = append(routes, route)
 	}
-	return names, nil
+	return routes, nil
 }
 
-// Release notes an available row for the answer: the row itself or, when there
+// AddReady notes an available row for the answer: the row itself or, when there
 // are too many, its stream.
-func (p *Plan) Release(row *JobRow) {
-	ready := row.Ready(p.ID)
+func (p *Plan) AddReady(row *JobRow) {
+	ready := row.DispatchRow(p.ID)
 	if len(p.Ready) < model.ReadyLimit {
 		p.Ready = append(p.Ready, ready)
 		return
@@ -238,16 +238,16 @@ func (p *Plan) Release(row *JobRow) {
 	p.Lanes.Add(&ready)
 }
 
-// Created fills in the answer of a plan that was written.
-func (p *Plan) Created() {
+// MarkCreated fills in the answer of a plan that was written.
+func (p *Plan) MarkCreated() {
 	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.Settle) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
 		p.Out.How, p.Out.Run = model.HowCreated, p.ID
 	}
 }
 
-// Marks are the flags of a submission's workflow or lone job.
-func Marks(sub *model.Submission) int32 {
+// RunFlags are the flags of a submission's workflow or lone job.
+func RunFlags(sub *model.Submission) int32 {
 	if sub.Unique == nil {
 		return 0
 	}

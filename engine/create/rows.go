@@ -37,8 +37,8 @@ type BatchRow struct {
 	Name                 string
 }
 
-// Ready gives the job as the dispatcher wants it.
-func (j *JobRow) Ready(id uid.Workflow) dispatch.Row {
+// DispatchRow gives the job as the dispatcher wants it.
+func (j *JobRow) DispatchRow(id uid.Workflow) dispatch.Row {
 	return dispatch.Row{
 		Job:  uid.Job{Workflow: id, Node: j.node},
 		Lane: dispatch.Lane{Route: j.Route, Key: j.key}, Priority: j.priority,
@@ -51,8 +51,8 @@ func (j *JobRow) Ready(id uid.Workflow) dispatch.Row {
 // AddOptions adds encoded fields to the options of the row. Rows share their options, so it makes a copy.
 func (j *JobRow) AddOptions(fields []byte) { j.opts = slices.Concat(j.opts, fields) }
 
-// Micros maps 0 to NULL.
-func Micros(micros int64) pgtype.Timestamptz {
+// TimestampOfMicros maps 0 to NULL.
+func TimestampOfMicros(micros int64) pgtype.Timestamptz {
 	if micros == 0 {
 		return pgtype.Timestamptz{}
 	}
@@ -61,9 +61,9 @@ func Micros(micros int64) pgtype.Timestamptz {
 
 func addJob(p *db.InsertJobsParams, id uid.Workflow, j *JobRow) {
 	p.WorkflowIds = append(p.WorkflowIds, id)
-	p.RunAts = append(p.RunAts, Micros(j.RunAt))
-	p.ExpiresAts = append(p.ExpiresAts, Micros(j.ExpiresAt))
-	p.DeadlineAts = append(p.DeadlineAts, Micros(j.DeadlineAt))
+	p.RunAts = append(p.RunAts, TimestampOfMicros(j.RunAt))
+	p.ExpiresAts = append(p.ExpiresAts, TimestampOfMicros(j.ExpiresAt))
+	p.DeadlineAts = append(p.DeadlineAts, TimestampOfMicros(j.DeadlineAt))
 	p.Nodes = append(p.Nodes, j.node)
 	p.Routes = append(p.Routes, j.Route)
 	p.Batches = append(p.Batches, j.batch)
@@ -93,7 +93,7 @@ func addPayload(p *db.InsertPayloadsParams, id uid.Workflow, j *JobRow) {
 func AddWorkflow(p *db.InsertWorkflowsParams, plan *Plan) {
 	root := &plan.Batches[0]
 	p.Ids = append(p.Ids, plan.ID)
-	p.CreatedAts = append(p.CreatedAts, Micros(plan.Now))
+	p.CreatedAts = append(p.CreatedAts, TimestampOfMicros(plan.Now))
 	p.NextNodes = append(p.NextNodes, plan.Nodes+1)
 	p.Flags = append(p.Flags, root.Flags)
 	p.Totals = append(p.Totals, root.Total)
@@ -111,7 +111,7 @@ func addBatch(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow
 		state, started = tables.StateReleased, now
 	}
 	p.WorkflowIds = append(p.WorkflowIds, id)
-	p.StartedAts = append(p.StartedAts, Micros(started))
+	p.StartedAts = append(p.StartedAts, TimestampOfMicros(started))
 	p.Nodes = append(p.Nodes, b.Node)
 	p.Parents = append(p.Parents, b.Parent)
 	p.Los = append(p.Los, b.Lo)

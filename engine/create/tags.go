@@ -23,8 +23,8 @@ func (t *Tags) Add(id uid.Workflow, node int32, opts []byte) {
 	}
 }
 
-// Job takes the tags of a job.
-func (t *Tags) Job(id uid.Workflow, j *JobRow) { t.Add(id, j.node, j.opts) }
+// AddJob takes the tags of a job.
+func (t *Tags) AddJob(id uid.Workflow, j *JobRow) { t.Add(id, j.node, j.opts) }
 
 // Len returns the number of rows.
 func (t *Tags) Len() int { return len(t.rows.Nodes) }

@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// keyOfJob begins the stored keys of what jobs have added: see queries/additions.sql.
-const keyOfJob = "\x1f"
+// jobAdditionKeyPrefix begins the stored keys of what jobs have added: see queries/additions.sql.
+const jobAdditionKeyPrefix = "\x1f"
 
 // AppendRequest adds nodes to a workflow.
 type AppendRequest struct {
@@ -49,10 +49,10 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	if err := tables.CheckText("key", req.Key, tables.MaxNameBytes); err != nil {
 		return fail(err)
 	}
-	if strings.HasPrefix(req.Key, keyOfJob) {
+	if strings.HasPrefix(req.Key, jobAdditionKeyPrefix) {
 		return fail(tables.Invalid("key %q begins with a control character that the engine uses; choose another key", req.Key))
 	}
-	if err := s.knowChunk(ctx, &req.Chunk); err != nil {
+	if err := s.prepareChunk(ctx, &req.Chunk); err != nil {
 		return fail(err)
 	}
 	now, err := s.clock.Now(ctx)
@@ -60,40 +60,40 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	batch := max(req.Batch, dag.Root)
-	tx, graphs, lone, err := s.hold(ctx, req.Reign, req.ID)
+	tx, graphs, lone, err := s.beginWithLock(ctx, req.Reign, req.ID)
 	if err != nil {
 		return fail(err)
 	}
 	defer tx.close()
-	look := s.lookAppend(tx, graphs, &req, batch, lone == nil)
+	reads := s.queueAppendReads(tx, graphs, &req, batch, lone == nil)
 	if err := tx.send(ctx); err != nil {
 		return fail(err)
 	}
 	g := graphs.get(req.ID)
 	_, found := g.rows[batch]
 	switch {
-	case req.Lease != nil && !look.leased(g, req.Lease):
+	case req.Lease != nil && !reads.leased(g, req.Lease):
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
-	case look.n > 0:
-		return look.first, look.n, false, model.Effects{}, nil
+	case reads.earlierCount > 0:
+		return reads.earlierFirst, reads.earlierCount, false, model.Effects{}, nil
 	case g.isTopLevelFlow(1) && batch == dag.Root:
 		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
 	case !found:
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
 	}
 	if lone != nil {
-		look.taken = append(look.taken, lone.name)
+		reads.takenNames = append(reads.takenNames, lone.name)
 	}
-	event, err := g.append(s, now, batch, &req.Chunk, look.taken)
+	event, err := g.planAppend(s, now, batch, &req.Chunk, reads.takenNames)
 	if err != nil {
 		return fail(err)
 	}
 	g.stampKeys(&event, g.appendScope(&req).Nodes(keyNodes(&req.Chunk)))
 	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].before.Batch == batch {
-		event = g.addedBy(dag.ID(l.Job.Node), lone != nil, false, event)
+		event = g.asAddedByJob(dag.ID(l.Job.Node), lone != nil, false, event)
 	}
 	if lone != nil {
-		g.addition.adopt = lone
+		g.addition.promoted = lone
 		g.rootImplied = false
 	}
 	g.events = []dag.Event{event}
@@ -111,7 +111,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	first, n = event.New[0].ID, int32(len(event.New))
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	if err := g.addition.queue(tx, g); err != nil {
+	if err := g.addition.queueInserts(tx, g); err != nil {
 		return fail(err)
 	}
 	writer.queue(tx)
@@ -131,46 +131,46 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	return first, n, true, writer.effects.build(), nil
 }
 
-// appendLook is what an append finds behind the lock.
-type appendLook struct {
-	first dag.ID // of an append of the same key
-	n     int32
-	taken []string
+// appendReads is what an append finds behind the lock.
+type appendReads struct {
+	earlierFirst dag.ID // of an append of the same key
+	earlierCount int32
+	takenNames   []string
 }
 
-// lookAppend queues what an append has to know: whether its key is taken, what
+// queueAppendReads queues what an append has to know: whether its key is taken, what
 // its batch lies in, which of its names are taken, and the job that appends.
-func (s *Store) lookAppend(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, batch dag.ID, graph bool) *appendLook {
-	look := &appendLook{}
-	taken := func(r db.NodeRangeView) { look.first, look.n = dag.ID(r.FirstNode()), r.Nodes() }
+func (s *Store) queueAppendReads(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, batch dag.ID, hasWorkflowRow bool) *appendReads {
+	reads := &appendReads{}
+	taken := func(r db.NodeRangeView) { reads.earlierFirst, reads.earlierCount = dag.ID(r.FirstNode()), r.Nodes() }
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
 		queueQuery(tx, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(taken)
-		graphs.readEarlierGraphs(tx, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
+		graphs.queueEarlierGraphsRead(tx, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
 	default:
 		queueQuery(tx, db.AppendOfKeyQuery, req.ID, req.Key).forEach(taken)
 	}
-	if !graph {
-		return look
+	if !hasWorkflowRow {
+		return reads
 	}
-	graphs.get(req.ID).readHeaders(tx)
-	graphs.get(req.ID).readLeftOut(tx, &req.Chunk)
+	graphs.get(req.ID).queueHeadersRead(tx)
+	graphs.get(req.ID).queueLeftOutRead(tx, &req.Chunk)
 	if batch != dag.Root {
 		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode) // it may be a flow
 		queueQuery(tx, db.BatchesUpQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode)
 	}
-	if names := outerNames(&req.Chunk); len(names) > 0 {
-		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { look.taken = append(look.taken, r.Name()) })
+	if names := topLevelNames(&req.Chunk); len(names) > 0 {
+		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { reads.takenNames = append(reads.takenNames, r.Name()) })
 	}
 	if req.Lease != nil {
 		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node}).forEach(graphs.putNode)
 	}
-	return look
+	return reads
 }
 
 // leased tells whether the lease under which the append comes still holds.
-func (l *appendLook) leased(g *graph, lease *fsm.Lease) bool {
+func (l *appendReads) leased(g *graph, lease *fsm.Lease) bool {
 	row, ok := g.rows[dag.ID(lease.Job.Node)]
 	return ok && lease.Job.Workflow == g.id && row.kind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// readHeaders queues the read of the workflow's headers, once.
-func (g *graph) readHeaders(tx *pipelinedTx) {
+// queueHeadersRead queues the read of the workflow's headers, once.
+func (g *graph) queueHeadersRead(tx *pipelinedTx) {
 	if !g.headersQueued {
 		g.headersQueued = true
 		queueQuery(tx, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
@@ -26,13 +26,13 @@ type inheritance struct {
 	headers  map[string]string
 	key      string // of a flow's row
 	priority int16  // of a flow
-	most     int    // nodes of the workflow
+	maxNodes int    // nodes of the workflow
 	// The options of the last job, without and with the headers: neighbours mostly have the same.
-	own, merged []byte
+	lastOpts, lastMergedOpts []byte
 }
 
-// give returns a job with the headers, key and tenant under its own. n stays as it is: a flush may be repeated.
-func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
+// applyTo returns a job with the headers, key and tenant under its own. n stays as it is: a flush may be repeated.
+func (h *inheritance) applyTo(n *model.NewNode) (*model.NewNode, error) {
 	if len(h.headers) == 0 && h.key == "" || n.Job.Queue == model.WaitQueue {
 		return n, nil
 	}
@@ -46,7 +46,7 @@ func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
 	if len(h.headers) == 0 {
 		return &node, nil
 	}
-	if h.merged == nil || !bytes.Equal(h.own, n.Job.Opts) {
+	if h.lastMergedOpts == nil || !bytes.Equal(h.lastOpts, n.Job.Opts) {
 		o, all := decodeJobOptions(n.Job.Opts), maps.Clone(h.headers)
 		maps.Copy(all, o.GetHeaders())
 		o.Headers = all
@@ -54,8 +54,8 @@ func (h *inheritance) give(n *model.NewNode) (*model.NewNode, error) {
 		if err != nil {
 			return nil, fmt.Errorf("options of a job of kind %q: %w", n.Job.Kind, err)
 		}
-		h.own, h.merged = n.Job.Opts, merged
+		h.lastOpts, h.lastMergedOpts = n.Job.Opts, merged
 	}
-	job.Opts = h.merged
+	job.Opts = h.lastMergedOpts
 	return &node, nil
 }

@@ -23,8 +23,8 @@ import (
 // idempotency key is derived when it is added, and stored in its options. From there it reaches the worker with
 // the lease, whichever release leads.
 
-// stampField is the number of heddle.v1.JobOptions.key_stamp.
-const stampField = 9
+// keyStampField is the number of heddle.v1.JobOptions.key_stamp.
+const keyStampField = 9
 
 // keyFacts is what a transaction has read of a workflow to derive keys.
 type keyFacts struct {
@@ -33,8 +33,8 @@ type keyFacts struct {
 	forgotten     map[dag.ID][]byte // of flows, as JSON
 }
 
-// readEarlierGraphs queues the read of how many graphs these jobs have added in earlier lives.
-func (graphs *graphSet) readEarlierGraphs(tx *pipelinedTx, jobs jobList) {
+// queueEarlierGraphsRead queues the read of how many graphs these jobs have added in earlier lives.
+func (graphs *graphSet) queueEarlierGraphsRead(tx *pipelinedTx, jobs jobList) {
 	if len(jobs.ids) == 0 {
 		return
 	}
@@ -47,9 +47,9 @@ func (graphs *graphSet) readEarlierGraphs(tx *pipelinedTx, jobs jobList) {
 	})
 }
 
-// readCallFacts queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
+// queueCallKeyReads queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
 // the batches that they go on filling.
-func (f *flush) readCallFacts(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
+func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
 	var flows, batches jobList
 	for _, r := range p.items {
 		item := &f.items[r.index]
@@ -82,14 +82,14 @@ func (f *flush) readCallFacts(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) 
 	})
 }
 
-// keyOf returns the idempotency key of a job whose row is loaded.
-func (g *graph) keyOf(job dag.ID) idempotency.Key {
+// idempotencyKeyOf returns the idempotency key of a job whose row is loaded.
+func (g *graph) idempotencyKeyOf(job dag.ID) idempotency.Key {
 	return idempotency.OfJob(g.id, int32(job), decodeJobOptions(g.rows[job].opts).GetKeyStamp())
 }
 
 // thenScope returns the scope of the graph that a job returns.
 func (g *graph) thenScope(job dag.ID) idempotency.Scope {
-	return g.keyOf(job).Then(g.keyFacts.earlierGraphs[job])
+	return g.idempotencyKeyOf(job).Then(g.keyFacts.earlierGraphs[job])
 }
 
 // appendScope returns the scope of an append. Nothing identifies one without a key, so it is new work every time.
@@ -101,19 +101,19 @@ func (g *graph) appendScope(req *AppendRequest) idempotency.Scope {
 		return idempotency.Append(g.id, req.Key)
 	}
 	job := dag.ID(req.Lease.Job.Node)
-	return g.keyOf(job).AddNow(g.keyFacts.earlierGraphs[job], req.Key)
+	return g.idempotencyKeyOf(job).AddNow(g.keyFacts.earlierGraphs[job], req.Key)
 }
 
 // callKeys derives the keys of the nodes that one round adds.
 type callKeys struct {
-	g       *graph
-	flow    idempotency.Key
-	history idempotency.History
-	added   map[dag.ID]int32 // how many members the round has added to each batch so far
+	graph        *graph
+	flow         idempotency.Key
+	history      idempotency.History
+	addedMembers map[dag.ID]int32 // how many members the round has added to each batch so far
 }
 
 func (g *graph) newCallKeys(id dag.ID) (*callKeys, error) {
-	keys := &callKeys{g: g, flow: g.keyOf(id), history: idempotency.History{Laps: g.keyFacts.laps[id]}, added: map[dag.ID]int32{}}
+	keys := &callKeys{graph: g, flow: g.idempotencyKeyOf(id), history: idempotency.History{Laps: g.keyFacts.laps[id]}, addedMembers: map[dag.ID]int32{}}
 	if stored := g.keyFacts.forgotten[id]; len(stored) > 0 {
 		if err := json.Unmarshal(stored, &keys.history.Forgotten); err != nil {
 			return nil, fmt.Errorf("read the forgotten calls: %w", err)
@@ -126,13 +126,13 @@ func (g *graph) newCallKeys(id dag.ID) (*callKeys, error) {
 func (k *callKeys) stamp(name string, add *model.CallNodes, event *dag.Event) {
 	call, nodes := k.flow.Call(k.history, name), keyNodes(&add.Chunk)
 	if add.Into < 0 {
-		k.g.stampKeys(event, call.CallNodes(nodes))
+		k.graph.stampKeys(event, call.CallNodes(nodes))
 	} else {
-		before := k.g.rows[event.Node].before.Total + k.added[event.Node]
-		k.g.stampKeys(event, call.Sequence(add.Into, before).Nodes(nodes))
+		before := k.graph.rows[event.Node].before.Total + k.addedMembers[event.Node]
+		k.graph.stampKeys(event, call.Sequence(add.Into, before).Nodes(nodes))
 	}
 	for i := range event.New {
-		k.added[event.New[i].Batch]++
+		k.addedMembers[event.New[i].Batch]++
 	}
 }
 
@@ -153,7 +153,7 @@ func keyNodes(chunk *model.Chunk) []idempotency.Node {
 
 // stampKeys stores keys in the planned rows of the jobs that an event adds.
 func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
-	tag := protowire.AppendTag(nil, stampField, protowire.BytesType)
+	tag := protowire.AppendTag(nil, keyStampField, protowire.BytesType)
 	for i := range event.New {
 		job := g.addition.jobs[event.New[i].ID]
 		if job == nil || job.job.Queue == model.WaitQueue {
@@ -165,11 +165,11 @@ func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 
 // nextRunOptions returns the options of the run that follows a flow which was submitted alone. After Again, its
 // key follows from that of the flow. A run that a message starts is new work, and is known by its own id.
-func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, again bool) ([]byte, error) {
+func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, continues bool) ([]byte, error) {
 	options := decodeJobOptions(opts)
 	options.KeyStamp = nil
-	if again {
-		options.KeyStamp = g.keyOf(1).NextRun().Stamp(next)
+	if continues {
+		options.KeyStamp = g.idempotencyKeyOf(1).NextRun().Stamp(next)
 	}
 	if proto.Size(options) == 0 {
 		return nil, nil

@@ -19,9 +19,9 @@ import (
 // addition is what one transaction adds to one workflow: nodes and edges, and
 // first of all the workflow itself if it has been a lone job so far.
 type addition struct {
-	now   time.Time
-	first int32 // the workflow's next number before
-	adopt *promotedJob
+	now       time.Time
+	firstNode int32 // the workflow's next number before
+	promoted  *promotedJob
 
 	jobs    map[dag.ID]*newJob
 	batches map[dag.ID]*create.BatchRow
@@ -46,16 +46,16 @@ type newJob struct {
 	job *model.Job
 }
 
-func onSet(on dag.Outcome) dag.Outcome {
+func outcomesOrDefault(on dag.Outcome) dag.Outcome {
 	if on == dag.None {
 		return dag.Succeeded
 	}
 	return on
 }
 
-// knowChunk checks a chunk and adds its routes to the dictionary; it runs
+// prepareChunk checks a chunk and adds its routes to the dictionary; it runs
 // before the transaction.
-func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
+func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 	if len(chunk.Nodes) == 0 {
 		return tables.Invalid("the graph has no nodes")
 	}
@@ -73,44 +73,44 @@ func (s *Store) knowChunk(ctx context.Context, chunk *model.Chunk) error {
 			err = tables.Invalid("priority is %d, must be 1 to 4", p)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", create.NodeText(-int32(i)-1, n.Name), err)
+			return fmt.Errorf("%s: %w", create.DescribeNode(-int32(i)-1, n.Name), err)
 		}
 	}
 	return s.routes.Add(ctx, names)
 }
 
-// append plans the nodes of a chunk behind the last node of the workflow and
+// planAppend plans the nodes of a chunk behind the last node of the workflow and
 // gives the event that adds them to batch. They inherit its priority, and the
 // headers of the workflow. Taken are the names among theirs that the batch has.
-func (g *graph) append(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string) (dag.Event, error) {
-	return g.appendAs(s, now, batch, chunk, taken, &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), most: s.config.MaxNodes})
+func (g *graph) planAppend(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string) (dag.Event, error) {
+	return g.planAppendInheriting(s, now, batch, chunk, takenNames, &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: s.config.MaxNodes})
 }
 
-// appendAs is append for nodes that inherit something else.
-func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, taken []string, heir *inheritance) (dag.Event, error) {
+// planAppendInheriting is append for nodes that inherit something else.
+func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string, inherited_ *inheritance) (dag.Event, error) {
 	if g.addition == nil {
 		g.addition = newAddition(now)
-		g.addition.first = g.nextNode
+		g.addition.firstNode = g.nextNode
 	}
-	priority := heir.priority
+	priority := inherited_.priority
 	if row, ok := g.rows[batch]; ok {
 		priority = row.priority
 	} else if b, ok := g.addition.batches[batch]; ok {
 		priority = b.Priority
 	}
-	limits := s.bounds()
-	limits.Nodes = heir.most
-	if int(g.nextNode)-1+len(chunk.Nodes) > heir.most {
-		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", heir.most)
+	limits := s.graphLimits()
+	limits.Nodes = inherited_.maxNodes
+	if int(g.nextNode)-1+len(chunk.Nodes) > inherited_.maxNodes {
+		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", inherited_.maxNodes)
 	}
 	structure := chunkGraph(chunk, batch)
 	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: func(name string) bool {
-		return g.addition.names[batchName{batch, name}] || slices.Contains(taken, name)
+		return g.addition.names[batchName{batch, name}] || slices.Contains(takenNames, name)
 	}}, limits)
 	if err != nil {
 		return dag.Event{}, create.AsInvalid(err)
 	}
-	p := &create.Planner{Rules: s.rules(), ID: g.id, Now: now}
+	p := &create.Planner{Config: s.plannerConfig(), ID: g.id, Now: now}
 	a := newAddition(now)
 	for i := range chunk.Nodes {
 		n, node := &chunk.Nodes[i], &nodes[i]
@@ -127,11 +127,11 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 				Priority: create.FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
 			}
 		} else {
-			n, err := heir.give(n)
+			n, err := inherited_.applyTo(n)
 			if err != nil {
 				return dag.Event{}, err
 			}
-			row, err := p.Job(int32(node.ID), n, int32(node.Batch), inherited, false)
+			row, err := p.PlanJob(int32(node.ID), n, int32(node.Batch), inherited, false)
 			if err != nil {
 				return dag.Event{}, err
 			}
@@ -147,9 +147,9 @@ func (g *graph) appendAs(s *Store, now time.Time, batch dag.ID, chunk *model.Chu
 	return dag.Event{Kind: dag.Append, Node: batch, New: nodes, Edges: edges}, nil
 }
 
-// addedBy makes an event that of a job of its batch. The cancel of a lone job was
+// asAddedByJob makes an event that of a job of its batch. The cancel of a lone job was
 // meant for the whole run, and so for what the job adds.
-func (g *graph) addedBy(job dag.ID, lone, returned bool, event dag.Event) dag.Event {
+func (g *graph) asAddedByJob(job dag.ID, lone, returned bool, event dag.Event) dag.Event {
 	by := g.rows[job].before
 	if lone && by.Cancelled {
 		root, _ := g.region.Node(dag.Root)
@@ -176,22 +176,22 @@ func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 		g.Nodes[i] = def
 	}
 	for i, e := range chunk.Edges {
-		g.Edges[i] = dag.Edge{Parent: e.Parent, Child: e.Child, On: onSet(e.On)}
+		g.Edges[i] = dag.Edge{Parent: e.Parent, Child: e.Child, On: outcomesOrDefault(e.On)}
 	}
 	return g
 }
 
 // merge takes another graph of the same transaction in.
-func (a *addition) merge(b *addition) {
-	maps.Copy(a.jobs, b.jobs)
-	maps.Copy(a.batches, b.batches)
-	maps.Copy(a.names, b.names)
-	a.order = append(a.order, b.order...)
-	a.edges = append(a.edges, b.edges...)
+func (a *addition) merge(other *addition) {
+	maps.Copy(a.jobs, other.jobs)
+	maps.Copy(a.batches, other.batches)
+	maps.Copy(a.names, other.names)
+	a.order = append(a.order, other.order...)
+	a.edges = append(a.edges, other.edges...)
 }
 
-// outerNames lists the names that a chunk gives in the batch it goes into.
-func outerNames(chunk *model.Chunk) []string {
+// topLevelNames lists the names that a chunk gives in the batch it goes into.
+func topLevelNames(chunk *model.Chunk) []string {
 	var names []string
 	for i := range chunk.Nodes {
 		if n := &chunk.Nodes[i]; n.Container >= 0 && n.Name != "" {
@@ -201,8 +201,8 @@ func outerNames(chunk *model.Chunk) []string {
 	return names
 }
 
-// settle takes what the rules say of a new node.
-func (a *addition) settle(writer *decisionWriter, g *graph, c *dag.Change) {
+// applyChange takes what the rules say of a new node.
+func (a *addition) applyChange(writer *decisionWriter, g *graph, c *dag.Change) {
 	n := &c.Node
 	if b, ok := a.batches[n.ID]; ok {
 		b.Flags = withRuleFlags(n, 0)
@@ -228,8 +228,8 @@ func (a *addition) settle(writer *decisionWriter, g *graph, c *dag.Change) {
 	now := a.now.UnixMicro()
 	row.State = tables.StateReleased
 	row.RunAt = max(row.RunAt, now+j.job.Delay.Microseconds())
-	row.DeadlineAt, row.ExpiresAt = create.Clocks(row.RunAt, now, j.job.WaitTimeout, j.job.Deadline)
-	writer.effects.addReady(row.Ready(g.id))
+	row.DeadlineAt, row.ExpiresAt = create.Deadlines(row.RunAt, now, j.job.WaitTimeout, j.job.Deadline)
+	writer.effects.addReady(row.DispatchRow(g.id))
 }
 
 // drop forgets a graph that is not added after all. Its numbers are used again,
@@ -245,28 +245,28 @@ func (a *addition) drop(event *dag.Event) {
 	a.edges = slices.DeleteFunc(a.edges, func(e dag.Edge) bool { return children[e.Child] })
 }
 
-// queue queues the inserts of a graph's addition.
-func (a *addition) queue(tx *pipelinedTx, g *graph) error {
+// queueInserts queues the inserts of a graph's addition.
+func (a *addition) queueInserts(tx *pipelinedTx, g *graph) error {
 	if a == nil {
 		return nil
 	}
-	if a.adopt != nil {
-		a.adopt.queue(tx, g.id)
+	if a.promoted != nil {
+		a.promoted.queuePromotion(tx, g.id)
 	}
 	var c create.Rows
-	next := a.first
+	next := a.firstNode
 	for _, id := range a.order {
 		if b, ok := a.batches[id]; ok {
-			c.Batch(g.id, 0, b)
+			c.AddBatch(g.id, 0, b)
 			next = int32(id) + 1
 		}
 		if j, ok := a.jobs[id]; ok {
-			c.Job(g.id, &j.row)
+			c.AddJob(g.id, &j.row)
 			next = int32(id) + 1
 		}
 	}
 	for _, e := range a.edges {
-		c.Edge(g.id, e)
+		c.AddEdge(g.id, e)
 	}
 	pipe := &create.Pipe{}
 	q, ctx := db.New(pipe), context.Background()
@@ -277,18 +277,18 @@ func (a *addition) queue(tx *pipelinedTx, g *graph) error {
 
 // promotedJob is a lone job that becomes node 1 of a graph.
 type promotedJob struct {
-	kind    int16
-	outcome dag.Outcome
-	name    string
-	marks   int32 // of its flags, those of the workflow
+	kind      int16
+	outcome   dag.Outcome
+	name      string
+	rootFlags int32 // of its flags, those of the workflow
 }
 
 // putLone puts a lone job's row, of LockLone or LockFinishedLone, as node 1 of
 // a graph that is only implied.
 func (g *graph) putLone(r db.LoneJobView) *promotedJob {
-	l := &promotedJob{kind: r.Kind(), outcome: dag.Outcome(r.Outcome()), name: r.Name()}
+	lone := &promotedJob{kind: r.Kind(), outcome: dag.Outcome(r.Outcome()), name: r.Name()}
 	flags := r.Flags()
-	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.State()), Outcome: l.outcome, Hi: -1}
+	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.State()), Outcome: lone.outcome, Hi: -1}
 	applyRuleFlags(&job, flags)
 	job.Released = true
 	if job.Flow {
@@ -297,23 +297,23 @@ func (g *graph) putLone(r db.LoneJobView) *promotedJob {
 	if job.Parked {
 		job.State = dag.Released
 	}
-	if l.kind == kindFinishedJob {
+	if lone.kind == kindFinishedJob {
 		flags |= tables.FlagReleased
 	}
 	g.headers = r.Opts()
 	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: l.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), before: job}
-	g.implyRoot(l, flags)
-	return l
+	g.rows[1] = nodeRow{kind: lone.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), before: job}
+	g.implyRoot(lone, flags)
+	return lone
 }
 
 // implyRoot puts the root that a lone job with these flags would have in a graph.
-func (g *graph) implyRoot(l *promotedJob, flags int32) {
-	l.marks = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
+func (g *graph) implyRoot(lone *promotedJob, flags int32) {
+	lone.rootFlags = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
 	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
-	if l.kind == kindFinishedJob {
-		root.State, root.Outcome = dag.Ended, l.outcome
-		switch l.outcome {
+	if lone.kind == kindFinishedJob {
+		root.State, root.Outcome = dag.Ended, lone.outcome
+		switch lone.outcome {
 		case dag.Succeeded:
 			root.NumSucceeded = 1
 		case dag.Failed:
@@ -324,23 +324,23 @@ func (g *graph) implyRoot(l *promotedJob, flags int32) {
 	}
 	g.nextNode = 2
 	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: l.marks, before: root}
+	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: lone.rootFlags, before: root}
 }
 
-// queue queues the birth of the workflow's row and the job's entry into it.
-func (l *promotedJob) queue(tx *pipelinedTx, id uid.Workflow) {
+// queuePromotion queues the birth of the workflow's row and the job's entry into it.
+func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
 	one := func(o dag.Outcome) int32 {
-		if l.outcome == o {
+		if lone.outcome == o {
 			return 1
 		}
 		return 0
 	}
 	state := tables.StateReleased
-	if l.kind == kindFinishedJob {
+	if lone.kind == kindFinishedJob {
 		state = tables.StateEnded
 	}
-	tx.queue(db.AdoptWorkflowSQL, id, create.Micros(uid.Time(id).UnixMicro()), state, l.marks, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(l.outcome))
-	if l.kind == kindFinishedJob {
+	tx.queue(db.AdoptWorkflowSQL, id, create.TimestampOfMicros(uid.Time(id).UnixMicro()), state, lone.rootFlags, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(lone.outcome))
+	if lone.kind == kindFinishedJob {
 		tx.queue(db.AdoptFinishedJobSQL, id)
 	} else {
 		tx.queue(db.AdoptJobSQL, id)

@@ -10,8 +10,8 @@ import (
 // A retry with downstream starts all members of a batch again. A job among them then adds its nodes anew, so those
 // that it has added before must not run again as well. The rules are not shown them, if they have succeeded.
 
-// readAdditions queues the read of what jobs have added, if a retry with downstream is being decided.
-func (g *graph) readAdditions(tx *pipelinedTx) {
+// queueAdditionsRead queues the read of what jobs have added, if a retry with downstream is being decided.
+func (g *graph) queueAdditionsRead(tx *pipelinedTx) {
 	if g.additionsQueued || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
 		return
 	}
@@ -21,8 +21,8 @@ func (g *graph) readAdditions(tx *pipelinedTx) {
 	})
 }
 
-// withoutAdded leaves those members out that one of the others has added, and that are done with.
-func (g *graph) withoutAdded(members []dag.ID) []dag.ID {
+// withoutReplacedMembers leaves those members out that one of the others has added, and that are done with.
+func (g *graph) withoutReplacedMembers(members []dag.ID) []dag.ID {
 	return slices.DeleteFunc(members, func(id dag.ID) bool {
 		a, added := db.AdditionOf(g.storedAdditions, int32(id))
 		if !added {

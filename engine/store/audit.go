@@ -11,12 +11,12 @@ import (
 // Audit notes what somebody did that belongs to no workflow, or to one that is
 // gone: it stands under the nil id, until the retention takes it.
 func (s *Store) Audit(ctx context.Context, action, note string) error {
-	if err := audit(ctx, s.queries, action, note); err != nil {
+	if err := addGlobalAudit(ctx, s.queries, action, note); err != nil {
 		return fmt.Errorf("audit of %q: %w", action, err)
 	}
 	return nil
 }
 
-func audit(ctx context.Context, q *db.Queries, action, note string) error {
+func addGlobalAudit(ctx context.Context, q *db.Queries, action, note string) error {
 	return q.AddAudit(ctx, db.AddAuditParams{Action: action, Note: note, Author: access.From(ctx).Name})
 }

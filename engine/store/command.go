@@ -20,14 +20,14 @@ import (
 // that clean up are cancelled too, and flows end without their undo functions. A cancel of the workflow lifts its pause.
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased Leases) (model.Effects, error) {
 	c := command{
-		name: nameCancel, id: id, node: node, leased: leased, forced: force,
-		plan: func(cmd *lockedCommand) error {
+		name: nameCancel, id: id, node: node, leases: leased, forced: force,
+		prepare: func(cmd *lockedCommand) error {
 			cmd.liftFlowPause()
 			cmd.graph.events = []dag.Event{{Kind: dag.Cancel, Node: cmd.node, Force: force}}
 			return nil
 		},
 	}
-	effects, _, err := s.run(ctx, reign, &c)
+	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
@@ -37,17 +37,17 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 // again because of downstream. It answers how many jobs run again.
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
 	c := command{
-		name: nameRetry, id: id, node: node, leased: leased, fresh: fresh,
-		plan: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
+		name: nameRetry, id: id, node: node, leases: leased, fresh: fresh,
+		prepare: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
 	}
-	effects, jobs, err = s.run(ctx, reign, &c)
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
 	return jobs, effects, err
 }
 
 // RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
 func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, effects model.Effects, err error) {
-	c := command{name: nameRetry, id: id, node: node, leased: leased}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: nameRetry, id: id, node: node, leases: leased}
+	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(except...); err != nil {
 			return err
 		}
@@ -60,7 +60,7 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 		}
 		return nil
 	}
-	effects, jobs, err = s.run(ctx, reign, &c)
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
 	return jobs, effects, err
 }
 
@@ -70,7 +70,7 @@ func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, 
 		name: "give up", id: id, node: node,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.GiveUp, Node: node}} },
 	}
-	effects, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
@@ -80,7 +80,7 @@ func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, no
 		name: "seal", id: id, node: node,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Seal, Node: node}} },
 	}
-	effects, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
@@ -90,26 +90,26 @@ type command struct {
 	name   string
 	id     uid.Workflow
 	node   dag.ID
-	leased Leases
+	leases Leases
 	fresh  bool
 	// forced: somebody has asked for a cancel with force, which the audit records.
-	forced bool
-	events func(node dag.ID) []dag.Event
-	plan   func(h *lockedCommand) error // in place of events, if they depend on what is stored
-	// unaudited: the engine or a flow does it, not a person.
-	unaudited bool
-	before    func(tx *pipelinedTx) error        // refuses it, behind the locks
-	after     func(tx *pipelinedTx, node dag.ID) // queues more behind the rules' changes
+	forced  bool
+	events  func(node dag.ID) []dag.Event
+	prepare func(h *lockedCommand) error // in place of events, if they depend on what is stored
+	// skipAudit: the engine or a flow does it, not a person.
+	skipAudit        bool
+	precheck         func(tx *pipelinedTx) error        // refuses it, behind the locks
+	queueExtraWrites func(tx *pipelinedTx, node dag.ID) // queues more behind the rules' changes
 }
 
-// lockTries bounds how often a lone job that an append makes a graph meanwhile
+// maxLockTries bounds how often a lone job that an append makes a graph meanwhile
 // is looked for again.
-const lockTries = 3
+const maxLockTries = 3
 
-// hold begins a transaction and locks a workflow in it: the row of a graph, or
+// beginWithLock begins a transaction and locks a workflow in it: the row of a graph, or
 // that of a lone job, which is then put as node 1 of a graph that is only
 // implied.
-func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphSet, *promotedJob, error) {
+func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphSet, *promotedJob, error) {
 	for try := 1; ; try++ {
 		tx, err := s.begin(ctx, reign)
 		if err != nil {
@@ -141,14 +141,14 @@ func (s *Store) hold(ctx context.Context, reign *model.Reign, id uid.Workflow) (
 			return tx, graphs, lone, nil
 		}
 		tx.close()
-		if try == lockTries {
+		if try == maxLockTries {
 			return nil, nil, nil, model.ErrNotFound // of what, the caller says
 		}
 	}
 }
 
-// run carries a command out and answers with the number of revived jobs.
-func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.Effects, int, error) {
+// runCommand carries a command out and answers with the number of revived jobs.
+func (s *Store) runCommand(ctx context.Context, reign model.Reign, c *command) (model.Effects, int, error) {
 	fail := func(err error) (model.Effects, int, error) {
 		what := "workflow " + c.id.String()
 		if c.node != dag.Root {
@@ -156,7 +156,7 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		}
 		return model.Effects{}, 0, fmt.Errorf("%s %s: %w", c.name, what, err)
 	}
-	tx, graphs, lone, err := s.hold(ctx, &reign, c.id)
+	tx, graphs, lone, err := s.beginWithLock(ctx, &reign, c.id)
 	if err != nil {
 		return fail(err)
 	}
@@ -172,13 +172,13 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 	if node == dag.Root && g.isTopLevelFlow(1) {
 		node = 1
 	}
-	if c.before != nil {
-		if err := c.before(tx); err != nil {
+	if c.precheck != nil {
+		if err := c.precheck(tx); err != nil {
 			return fail(err)
 		}
 	}
 	writer := &decisionWriter{forgetSteps: c.fresh}
-	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leased}
+	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leases}
 	if tx.plan != nil {
 		*tx.plan = model.Plan{} // it may be about an earlier run of a chain
 	}
@@ -197,15 +197,15 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 		return model.Effects{}, 0, nil
 	}
 	writer.queue(tx)
-	g.dropKept(tx)
-	if c.after != nil {
-		c.after(tx, node)
+	g.queueWaitCleanup(tx)
+	if c.queueExtraWrites != nil {
+		c.queueExtraWrites(tx, node)
 	}
 	action := c.name
 	if c.forced && len(g.decision.Changes) > 0 {
 		action = tables.ActionForceCancel
 	}
-	if !c.unaudited {
+	if !c.skipAudit {
 		tx.queue(db.AddAuditSQL, c.id, int32(node), action, access.Note(ctx), access.From(ctx).Name)
 	}
 	if err := tx.commit(ctx); err != nil {
@@ -216,12 +216,12 @@ func (s *Store) run(ctx context.Context, reign model.Reign, c *command) (model.E
 
 // decide has the rules decide about a command, and gives their decision to the writer.
 func (cmd *lockedCommand) decide(c *command) error {
-	if c.plan == nil {
+	if c.prepare == nil {
 		cmd.graph.events = c.events(cmd.node)
-	} else if err := c.plan(cmd); err != nil {
+	} else if err := c.prepare(cmd); err != nil {
 		return err
 	}
-	leased := func(uid.Workflow) (Leases, error) { return c.leased, nil }
+	leased := func(uid.Workflow) (Leases, error) { return c.leases, nil }
 	refused, err := cmd.graphs.decide(cmd.ctx, cmd.tx, leased)
 	if err == nil {
 		err = cmd.correctAdvice(refused[c.id])
@@ -230,7 +230,7 @@ func (cmd *lockedCommand) decide(c *command) error {
 		err = cmd.checkDecision()
 	}
 	if err == nil {
-		refused, err = cmd.graphs.mayGoOn(cmd.ctx, cmd.tx, leased)
+		refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, leased)
 		err = cmp.Or(err, refused[c.id])
 	}
 	if err == nil {
@@ -239,8 +239,8 @@ func (cmd *lockedCommand) decide(c *command) error {
 	return err
 }
 
-// mayGoOn completes the decisions of retries, and returns the runs that must not go on again.
-func (graphs *graphSet) mayGoOn(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+// completeRetries completes the decisions of retries, and returns the runs that must not go on again.
+func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
 	if err := graphs.dropReplacedNodes(ctx, tx, leased); err != nil {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (graphs *graphSet) mayGoOn(ctx context.Context, tx *pipelinedTx, leased fun
 	if err != nil || tx.plan == nil {
 		return refused, err
 	}
-	taken, err := takenKeys(ctx, tx, graphs.sorted()...)
+	taken, err := runsWithTakenKeys(ctx, tx, graphs.sorted()...)
 	maps.Copy(taken, refused)
 	return taken, err
 }
@@ -263,7 +263,7 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("%s workflow %s: %w", name, id, err)
 	}
-	tx, graphs, lone, err := s.hold(ctx, &reign, id)
+	tx, graphs, lone, err := s.beginWithLock(ctx, &reign, id)
 	if err != nil {
 		return fail(err)
 	}
@@ -276,12 +276,12 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 		return model.Effects{}, nil
 	}
 	if lone != nil {
-		lone.queue(tx, id)
+		lone.queuePromotion(tx, id)
 	}
 	tx.queue(db.SetWorkflowFlagsSQL, root.flags^tables.FlagPaused, id)
 	tx.queue(db.AddAuditSQL, id, int32(dag.Root), name, "", access.From(ctx).Name)
 	if !paused {
-		if err := s.restartWaits(ctx, tx, id); err != nil {
+		if err := s.restartWaitTimeouts(ctx, tx, id); err != nil {
 			return fail(err)
 		}
 	}
@@ -291,8 +291,8 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	return model.Effects{Touched: []uid.Workflow{id}}, nil
 }
 
-// restartWaits lets the waits in the queue begin at the later of run_at and now.
-func (s *Store) restartWaits(ctx context.Context, tx *pipelinedTx, id uid.Workflow) error {
+// restartWaitTimeouts lets the waits in the queue begin at the later of run_at and now.
+func (s *Store) restartWaitTimeouts(ctx context.Context, tx *pipelinedTx, id uid.Workflow) error {
 	var nodes []int32
 	var waits []int64
 	queueQuery(tx, db.WaitingJobsQuery, id).forEach(func(r db.WaitingJobsView) {

@@ -24,10 +24,10 @@ var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until
 // model.ErrNotFound if there is none, model.ErrRefused if it has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 	err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
-		if _, err := forget(ctx, tx, id, access.From(ctx).Name); err != nil {
+		if _, err := deleteRun(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}
-		return audit(ctx, db.New(tx), "delete", id.String()) // its own audit is gone
+		return addGlobalAudit(ctx, db.New(tx), "delete", id.String()) // its own audit is gone
 	})
 	if err != nil {
 		return fmt.Errorf("delete workflow %s: %w", id, err)
@@ -35,9 +35,9 @@ func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 	return nil
 }
 
-// removeEndedOne removes one that has ended, and answers with the number of its
+// removeEndedRun removes one that has ended, and answers with the number of its
 // jobs; else nothing is done.
-func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, error) {
+func removeEndedRun(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, error) {
 	q := db.New(tx)
 	rows, err := q.LockWorkflow(ctx, id)
 	if err != nil {
@@ -64,14 +64,14 @@ func removeEndedOne(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 	return 0, model.ErrNotFound
 }
 
-// forget removes one that has ended, and frees its unique key. That may be all that
+// deleteRun removes one that has ended, and frees its unique key. That may be all that
 // retention has left of it. The audit keeps the marks that nobody had dismissed.
-func forget(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (int64, error) {
+func deleteRun(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (int64, error) {
 	marks, err := db.New(tx).OpenMarksOf(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	removed, err := removeEndedOne(ctx, tx, id)
+	removed, err := removeEndedRun(ctx, tx, id)
 	if err != nil && !errors.Is(err, model.ErrNotFound) {
 		return removed, err
 	}

@@ -17,15 +17,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// runsDeletedAtOnce bounds the runs of a chain that one transaction removes, besides the named run and the last one.
-const runsDeletedAtOnce = 100
+// maxRunsPerDelete bounds the runs of a chain that one transaction removes, besides the named run and the last one.
+const maxRunsPerDelete = 100
 
 // DeleteRuns removes some runs of the chain that a run is in, and reports whether none is left. The named run and the last
 // one go at the end, so a delete that was interrupted can be repeated by the same id or key. Errors are those of Delete.
 func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.Workflow, done bool, err error) {
 	err = pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
-		runs, last, err := nextRunsToDelete(ctx, q, id)
+		runs, isAll, err := nextRunsToDelete(ctx, q, id)
 		if err != nil {
 			return err
 		}
@@ -33,8 +33,8 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 		if err != nil {
 			return err
 		}
-		removed, err = forgetAll(ctx, tx, runs)
-		if err != nil || !last {
+		removed, err = deleteExistingRuns(ctx, tx, runs)
+		if err != nil || !isAll {
 			return err
 		}
 		if len(removed) == 0 {
@@ -46,7 +46,7 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			}
 		}
 		done = true
-		return audit(ctx, q, "delete", id.String()) // its own audit is gone
+		return addGlobalAudit(ctx, q, "delete", id.String()) // its own audit is gone
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("delete workflow %s: %w", id, err)
@@ -55,7 +55,7 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 }
 
 // nextRunsToDelete returns what the next transaction removes of a chain, and reports whether that is all.
-func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs []uid.Workflow, last bool, err error) {
+func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs []uid.Workflow, isAll bool, err error) {
 	// In this order: a chain that has ended gets no further run, and one that is retried is refused when its last run is locked.
 	open, err := q.InOpenChains(ctx, []uid.Workflow{id})
 	if err != nil {
@@ -70,22 +70,22 @@ func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs
 	case len(open) > 0:
 		return nil, false, errNotEnded
 	}
-	others, err := q.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: []uid.Workflow{id}, MaxRows: runsDeletedAtOnce + 1})
-	for _, r := range others[:min(len(others), runsDeletedAtOnce)] {
+	others, err := q.OtherRunsOfEndedChains(ctx, db.OtherRunsOfEndedChainsParams{Ids: []uid.Workflow{id}, MaxRows: maxRunsPerDelete + 1})
+	for _, r := range others[:min(len(others), maxRunsPerDelete)] {
 		if r.Other != chain.Live {
 			runs = append(runs, r.Other)
 		}
 	}
-	if len(others) > runsDeletedAtOnce {
+	if len(others) > maxRunsPerDelete {
 		return runs, false, err
 	}
 	return slices.Compact(append(runs, id, chain.Live)), true, err
 }
 
-// forgetAll removes runs, and returns those that were still there.
-func forgetAll(ctx context.Context, tx pgx.Tx, runs []uid.Workflow) (removed []uid.Workflow, err error) {
+// deleteExistingRuns removes runs, and returns those that were still there.
+func deleteExistingRuns(ctx context.Context, tx pgx.Tx, runs []uid.Workflow) (removed []uid.Workflow, err error) {
 	for _, run := range runs {
-		_, err := forget(ctx, tx, run, access.From(ctx).Name)
+		_, err := deleteRun(ctx, tx, run, access.From(ctx).Name)
 		if err == nil {
 			removed = append(removed, run)
 		} else if !errors.Is(err, model.ErrNotFound) {
@@ -106,9 +106,9 @@ func personalWords(f *heddlev1.JobFilter) []*string {
 	return []*string{f.Unique, f.Tag, f.Key, f.Tenant, f.Args}
 }
 
-// eraseWordsOf erases the words by which a finished delete of whole flows has found them, if it has removed all that they
+// eraseWordsOfDelete erases the words by which a finished delete of whole flows has found them, if it has removed all that they
 // find. One with other conditions, such as a kind or a time, has only tidied up. One that has failed has to be repeated.
-func eraseWordsOf(ctx context.Context, q *db.Queries, op *model.Operation) error {
+func eraseWordsOfDelete(ctx context.Context, q *db.Queries, op *model.Operation) error {
 	sel := op.Request.GetSelection()
 	f := sel.GetFilter()
 	if f == nil || !sel.GetWholeFlows() {
@@ -145,7 +145,7 @@ func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFil
 		if err := proto.Unmarshal(row.Request, req); err != nil {
 			return fmt.Errorf("operation %s: request: %w", row.ID, err)
 		}
-		if !eraseIn(req, words) {
+		if !eraseWordsInRequest(req, words) {
 			continue
 		}
 		body, err := proto.Marshal(req)
@@ -178,8 +178,8 @@ func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
 	return s.queries.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: id, Request: body})
 }
 
-// eraseIn erases words in a request, and reports whether it had any of them.
-func eraseIn(req *heddlev1.OperationServiceStartRequest, words *heddlev1.JobFilter) (found bool) {
+// eraseWordsInRequest erases words in a request, and reports whether it had any of them.
+func eraseWordsInRequest(req *heddlev1.OperationServiceStartRequest, words *heddlev1.JobFilter) (found bool) {
 	erased := personalWords(words)
 	for field, word := range personalWords(req.GetSelection().GetFilter()) {
 		if word != nil && erased[field] != nil && *word == *erased[field] {

@@ -32,13 +32,13 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 	if len(result) > s.config.MaxBody {
 		return effects, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
-	c := command{name: "dismiss", id: id, node: node, leased: leased, unaudited: true}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: "dismiss", id: id, node: node, leases: leased, skipAudit: true}
+	c.prepare = func(cmd *lockedCommand) error {
 		d := &dismissal{lockedCommand: cmd, result: result, action: "dismiss", note: access.Note(ctx)}
-		c.after = d.queue
-		return d.plan(name)
+		c.queueExtraWrites = d.queueWrites
+		return d.prepare(name)
 	}
-	effects, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
@@ -46,13 +46,13 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 type dismissal struct {
 	*lockedCommand
 	result []byte
-	// write queues what changes beyond the rules.
-	write func(tx *pipelinedTx)
+	// queueChange queues what changes beyond the rules.
+	queueChange func(tx *pipelinedTx)
 	// action and note go into the audit.
 	action, note string
 }
 
-func (d *dismissal) plan(name string) error {
+func (d *dismissal) prepare(name string) error {
 	if err := d.loadNodes(d.node); err != nil {
 		return err
 	}
@@ -67,8 +67,8 @@ func (d *dismissal) plan(name string) error {
 	return d.dismissJob()
 }
 
-func (d *dismissal) queue(tx *pipelinedTx, _ dag.ID) {
-	d.write(tx)
+func (d *dismissal) queueWrites(tx *pipelinedTx, _ dag.ID) {
+	d.queueChange(tx)
 	tx.queue(db.AddAuditSQL, d.graph.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)
 }
 
@@ -86,7 +86,7 @@ func (d *dismissal) dismissJob() error {
 			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
-	d.write = func(tx *pipelinedTx) { tx.setResult(id, d.result) }
+	d.queueChange = func(tx *pipelinedTx) { tx.queueSetResult(id, d.result) }
 	d.graph.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
@@ -109,17 +109,17 @@ func (d *dismissal) dismissJob() error {
 	if place < 0 || call.IsBatch && calls[place].GetType() != heddlev1.CallType_CALL_TYPE_MAP {
 		return nil // the flow does not read this result
 	}
-	return d.readAgain(call.Batch, calls, place)
+	return d.wakeToRereadAnswer(call.Batch, calls, place)
 }
 
 // waivedFlows returns those of the jobs that are flows whose undo functions somebody has waived.
 func waivedFlows(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (map[uid.Job]bool, error) {
-	var ask jobList
+	var list jobList
 	for _, j := range jobs {
-		ask.add(j.Workflow, dag.ID(j.Node))
+		list.add(j.Workflow, dag.ID(j.Node))
 	}
 	waived := map[uid.Job]bool{}
-	queueQuery(tx, db.WaivedFlowsQuery, ask.ids, ask.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
+	queueQuery(tx, db.WaivedFlowsQuery, list.ids, list.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
 	return waived, tx.send(ctx)
 }
 
@@ -138,7 +138,7 @@ func (d *dismissal) replaceMember(number string) error {
 		return missing
 	}
 	d.node = dag.ID(members[0])
-	return d.plan("")
+	return d.prepare("")
 }
 
 // replaceStep replaces the result of a step that has succeeded.
@@ -155,13 +155,13 @@ func (d *dismissal) replaceStep(name string) error {
 	if err := flow.CheckStepAnswer(step); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
-	if err := d.readAgain(d.node, calls, place); err != nil {
+	if err := d.wakeToRereadAnswer(d.node, calls, place); err != nil {
 		return err
 	}
 	before := proto.Size(step)
 	step.Result = d.result
 	body, err := proto.Marshal(step)
-	d.write = func(tx *pipelinedTx) {
+	d.queueChange = func(tx *pipelinedTx) {
 		tx.queue(db.ReplaceCallSQL, body, d.graph.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
 	}
 	d.action = "replace answer"
@@ -173,8 +173,8 @@ func (d *dismissal) replaceStep(name string) error {
 	return err
 }
 
-// readAgain wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
-func (d *dismissal) readAgain(node dag.ID, calls []*heddlev1.Call, place int) error {
+// wakeToRereadAnswer wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
+func (d *dismissal) wakeToRereadAnswer(node dag.ID, calls []*heddlev1.Call, place int) error {
 	if err := d.loadNodes(node); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (d *dismissal) waive() error {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
 	d.graph.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
-	d.write = func(tx *pipelinedTx) { tx.queue(db.WaiveSQL, d.graph.id, int32(d.node)) }
+	d.queueChange = func(tx *pipelinedTx) { tx.queue(db.WaiveSQL, d.graph.id, int32(d.node)) }
 	d.action = "waive undo"
 	return nil
 }
@@ -216,7 +216,7 @@ func (d *dismissal) waive() error {
 // DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
 	c := command{name: nameDismissMark, id: id, node: node}
-	c.plan = func(cmd *lockedCommand) error {
+	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}
@@ -234,25 +234,25 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case len(rows) == 0 || rows[0].Mark == 0:
 			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
 		}
-		c.unaudited = !rows[0].MarkOpen
+		c.skipAudit = !rows[0].MarkOpen
 		cmd.tx.queue(db.CloseMarksSQL, ids, nodes)
 		cmd.writer.effects.Touched = append(cmd.writer.effects.Touched, id)
 		return nil
 	}
-	effects, _, err := s.run(ctx, reign, &c)
+	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
 // dismissMarks closes the open marks of the jobs of an operation's step.
-func dismissMarks(ctx context.Context, tx *pipelinedTx, step *OperationStep, done *operated) (model.Effects, error) {
+func dismissMarks(ctx context.Context, tx *pipelinedTx, step *OperationStep, result *stepResult) (model.Effects, error) {
 	var jobs jobList
 	for _, j := range step.Jobs {
 		jobs.add(j.Workflow, dag.ID(j.Node))
 	}
-	queueQuery(tx, db.CloseMarksQuery, jobs.ids, jobs.nodes).forEach(func(r db.CloseMarksView) { done.change(r.WorkflowID(), r.Node()) })
+	queueQuery(tx, db.CloseMarksQuery, jobs.ids, jobs.nodes).forEach(func(r db.CloseMarksView) { result.addChanged(r.WorkflowID(), r.Node()) })
 	if err := tx.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
-	done.passedOver += int64(len(step.Jobs) - len(done.ids))
-	return model.Effects{Touched: slices.Compact(slices.SortedFunc(slices.Values(done.ids), uid.Compare))}, nil
+	result.passedOver += int64(len(step.Jobs) - len(result.changedIDs))
+	return model.Effects{Touched: slices.Compact(slices.SortedFunc(slices.Values(result.changedIDs), uid.Compare))}, nil
 }

@@ -19,16 +19,16 @@ import (
 
 // LeaveOut keeps jobs from ever starting again, and has the workflow remember keys. A repeat changes nothing.
 func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
-	var answer model.LeftOut
-	c := command{name: "leave out jobs of", id: id, leased: leased, unaudited: true}
-	c.plan = func(cmd *lockedCommand) (err error) {
-		cmd.adopt()
-		cmd.remember(req.Keys)
-		answer, err = cmd.leaveOut(req.Jobs, req.Reason)
+	var result model.LeftOut
+	c := command{name: "leave out jobs of", id: id, leases: leased, skipAudit: true}
+	c.prepare = func(cmd *lockedCommand) (err error) {
+		cmd.promoteLoneJob()
+		cmd.queueLeftOutKeys(req.Keys)
+		result, err = cmd.leaveOut(req.Jobs, req.Reason)
 		return err
 	}
-	effects, _, err := s.run(ctx, reign, &c)
-	return answer, effects, err
+	effects, _, err := s.runCommand(ctx, reign, &c)
+	return result, effects, err
 }
 
 // LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
@@ -39,15 +39,15 @@ func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string)
 	return db.New(s.mainPool).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
 }
 
-// adopt makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
-func (cmd *lockedCommand) adopt() {
+// promoteLoneJob makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
+func (cmd *lockedCommand) promoteLoneJob() {
 	if cmd.lone != nil {
-		cmd.lone.queue(cmd.tx, cmd.graph.id)
+		cmd.lone.queuePromotion(cmd.tx, cmd.graph.id)
 		cmd.graph.rootImplied = false
 	}
 }
 
-func (cmd *lockedCommand) remember(keys []string) {
+func (cmd *lockedCommand) queueLeftOutKeys(keys []string) {
 	if len(keys) == 0 {
 		return
 	}
@@ -55,35 +55,35 @@ func (cmd *lockedCommand) remember(keys []string) {
 	cmd.tx.queue(db.AddAuditSQL, cmd.graph.id, int32(dag.Root), "leave out later", access.Note(cmd.ctx), access.From(cmd.ctx).Name)
 }
 
-func (cmd *lockedCommand) leaveOut(jobs []dag.ID, reason string) (answer model.LeftOut, err error) {
+func (cmd *lockedCommand) leaveOut(jobs []dag.ID, reason string) (result model.LeftOut, err error) {
 	if err := cmd.loadNodes(jobs...); err != nil {
-		return answer, err
+		return result, err
 	}
-	var marked []int32
+	var newlyLeftOut []int32
 	for _, id := range jobs {
 		row, known := cmd.graph.rows[id]
 		switch {
 		case !known:
-			return answer, fmt.Errorf("%w: node %d", model.ErrNotFound, id)
+			return result, fmt.Errorf("%w: node %d", model.ErrNotFound, id)
 		case row.before.Outcome == dag.Succeeded:
-			answer.Succeeded = append(answer.Succeeded, int32(id))
+			result.Succeeded = append(result.Succeeded, int32(id))
 		case row.before.State == dag.Released && cmd.graph.isRunning(cmd.leases, int32(id)):
-			answer.Running = append(answer.Running, int32(id))
+			result.Running = append(result.Running, int32(id))
 		}
 		if !row.before.LeftOut {
-			marked = append(marked, int32(id))
+			newlyLeftOut = append(newlyLeftOut, int32(id))
 		}
 		cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.LeaveOut, Node: id})
 	}
-	if len(marked) == 0 {
-		return answer, nil
+	if len(newlyLeftOut) == 0 {
+		return result, nil
 	}
 	var header []byte
 	if reason != "" {
 		header, err = proto.Marshal(&heddlev1.JobOptions{Headers: map[string]string{leftout.ReasonHeader: reason}})
 	}
-	cmd.tx.queue(db.NoteLeftOutSQL, cmd.graph.id, marked, access.Note(cmd.ctx), access.From(cmd.ctx).Name, header)
-	return answer, err
+	cmd.tx.queue(db.NoteLeftOutSQL, cmd.graph.id, newlyLeftOut, access.Note(cmd.ctx), access.From(cmd.ctx).Name, header)
+	return result, err
 }
 
 // leaveOutKeys returns the keys by which a new node can be left out.
@@ -94,8 +94,8 @@ func leaveOutKeys(n *model.NewNode) []string {
 	return leftout.Keys(decodeJobOptions(n.Job.Opts).GetHeaders())
 }
 
-// readLeftOut queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
-func (g *graph) readLeftOut(tx *pipelinedTx, chunk *model.Chunk) {
+// queueLeftOutRead queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
+func (g *graph) queueLeftOutRead(tx *pipelinedTx, chunk *model.Chunk) {
 	var keys []string
 	for i := range chunk.Nodes {
 		keys = append(keys, leaveOutKeys(&chunk.Nodes[i])...)

@@ -28,14 +28,14 @@ type lockedCommand struct {
 
 // loadNodes reads nodes.
 func (cmd *lockedCommand) loadNodes(nodes ...dag.ID) error {
-	var ask jobList
+	var missing jobList
 	for _, id := range nodes {
 		if _, known := cmd.graph.rows[id]; !known && !cmd.graph.rootImplied {
-			ask.add(cmd.graph.id, id)
+			missing.add(cmd.graph.id, id)
 		}
 	}
-	if len(ask.ids) > 0 {
-		queueQuery(cmd.tx, tables.WithDayPartitions(db.NodesByNumberQuery, ask.ids), ask.ids, ask.nodes).forEach(cmd.graphs.putNode)
+	if len(missing.ids) > 0 {
+		queueQuery(cmd.tx, tables.WithDayPartitions(db.NodesByNumberQuery, missing.ids), missing.ids, missing.nodes).forEach(cmd.graphs.putNode)
 	}
 	return cmd.tx.send(cmd.ctx)
 }

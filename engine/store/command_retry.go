@@ -14,8 +14,8 @@ import (
 
 // RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
 func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leased Leases) (model.Effects, error) {
-	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leased: leased, fresh: fresh}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leases: leased, fresh: fresh}
+	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}
@@ -23,7 +23,7 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 		if !known {
 			return model.ErrNotFound
 		}
-		if why := keepsItsArgs(&row, fresh); why != "" {
+		if why := whyArgsCannotChange(&row, fresh); why != "" {
 			return fmt.Errorf("%w: %s", model.ErrRefused, why)
 		}
 		inRow := args
@@ -38,12 +38,12 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 		}
 		return cmd.planRetry(false, fresh)
 	}
-	effects, _, err := s.run(ctx, reign, &c)
+	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
-// keepsItsArgs says why a node cannot be retried with other arguments; empty: it can.
-func keepsItsArgs(row *nodeRow, fresh bool) string {
+// whyArgsCannotChange says why a node cannot be retried with other arguments; empty: it can.
+func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 	switch n := &row.before; {
 	case n.IsBatch:
 		return "a batch has no arguments; name one of its jobs"

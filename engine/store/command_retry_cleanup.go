@@ -31,28 +31,28 @@ func (l *jobList) queue(tx *pipelinedTx, sql string) {
 }
 
 // add takes a job that was reset.
-func (a *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
+func (cleanup *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 	n := &c.Node
 	if n.Outcome == dag.Succeeded { // dismissed
 		return
 	}
-	a.progress.add(id, n.ID)
+	cleanup.progress.add(id, n.ID)
 	otherInputs := c.OtherInputs(&row.before)
 	if otherInputs {
-		a.additions.add(id, n.ID)
+		cleanup.additions.add(id, n.ID)
 	}
 	if otherInputs || fresh {
-		a.steps.add(id, n.ID)
+		cleanup.steps.add(id, n.ID)
 	} else {
-		a.failedSteps.add(id, n.ID)
+		cleanup.failedSteps.add(id, n.ID)
 	}
 }
 
-func (a *retryCleanup) queue(tx *pipelinedTx) {
-	a.progress.queue(tx, db.ForgetProgressSQL)
-	a.failedSteps.queue(tx, db.ForgetFailedStepsSQL)
-	a.steps.queue(tx, db.ForgetStepsSQL)
-	a.additions.queue(tx, db.ReplaceAdditionsSQL)
+func (cleanup *retryCleanup) queue(tx *pipelinedTx) {
+	cleanup.progress.queue(tx, db.ForgetProgressSQL)
+	cleanup.failedSteps.queue(tx, db.ForgetFailedStepsSQL)
+	cleanup.steps.queue(tx, db.ForgetStepsSQL)
+	cleanup.additions.queue(tx, db.ReplaceAdditionsSQL)
 }
 
 // dropReplacedNodes decides a retry with downstream once more, with the end of the nodes that the jobs

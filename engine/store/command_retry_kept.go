@@ -5,27 +5,27 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// dropKept queues the end of what was stored for the last life of the waits that a decision
+// queueWaitCleanup queues the end of what was stored for the last life of the waits that a decision
 // gives a new one: their kept signals, and the links to a question that was asked about
 // results which are now made again.
-func (g *graph) dropKept(tx *pipelinedTx) {
-	var renewed, unasked []int32
+func (g *graph) queueWaitCleanup(tx *pipelinedTx) {
+	var restarted, blockedAgain []int32
 	for i := range g.decision.Changes {
 		n := &g.decision.Changes[i].Node
 		if !n.Wait {
 			continue
 		}
 		if was := g.rows[n.ID].before; n.Life != was.Life {
-			renewed = append(renewed, int32(n.ID))
+			restarted = append(restarted, int32(n.ID))
 			if was.Released && n.State == dag.Blocked {
-				unasked = append(unasked, int32(n.ID))
+				blockedAgain = append(blockedAgain, int32(n.ID))
 			}
 		}
 	}
-	if len(renewed) > 0 {
-		tx.queue(db.DropSignalsSQL, g.id, renewed)
+	if len(restarted) > 0 {
+		tx.queue(db.DropSignalsSQL, g.id, restarted)
 	}
-	if len(unasked) > 0 {
-		tx.queue(db.DropLinksSQL, g.id, unasked)
+	if len(blockedAgain) > 0 {
+		tx.queue(db.DropLinksSQL, g.id, blockedAgain)
 	}
 }

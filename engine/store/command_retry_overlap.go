@@ -16,8 +16,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// goesOnAgain reports whether the decision brings a run back that had ended.
-func (g *graph) goesOnAgain() bool {
+// revivesRun reports whether the decision brings a run back that had ended.
+func (g *graph) revivesRun() bool {
 	return g.decided && g.rows[dag.Root].before.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
 		return c.Node.ID == dag.Root && c.Node.State != dag.Ended
 	})
@@ -29,7 +29,7 @@ func (g *graph) goesOnAgain() bool {
 func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
-		if g.goesOnAgain() {
+		if g.revivesRun() {
 			ids = append(ids, g.id)
 		}
 	}
@@ -44,31 +44,31 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 	if err != nil || len(runs) == 0 {
 		return nil, err
 	}
-	var of []int64
+	var schedules []int64
 	for _, r := range runs {
-		of = append(of, r.Schedule)
+		schedules = append(schedules, r.Schedule)
 	}
-	alone, err := exclusive(ctx, q, of)
+	exclusiveNames, err := lockExclusiveSchedules(ctx, q, schedules)
 	if err != nil {
 		return nil, err
 	}
-	going, err := q.GoingRuns(ctx, of)
+	openRuns, err := q.GoingRuns(ctx, schedules)
 	if err != nil {
 		return nil, err
 	}
-	inTheWay := map[int64]uid.Workflow{}
-	for _, r := range going {
-		inTheWay[r.Schedule] = r.Run
+	openRunOf := map[int64]uid.Workflow{}
+	for _, r := range openRuns {
+		openRunOf[r.Schedule] = r.Run
 	}
 	refused = map[uid.Workflow]error{}
 	for _, r := range runs {
-		other, taken := inTheWay[r.Schedule]
-		if name, is := alone[r.Schedule]; is && taken && recur.Asked(r.Filled) != recur.Beside {
+		other, taken := openRunOf[r.Schedule]
+		if name, is := exclusiveNames[r.Schedule]; is && taken && recur.Asked(r.Filled) != recur.Beside {
 			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and its run %s is still going; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
 				model.ErrRefused, name, other)
 			continue
 		}
-		inTheWay[r.Schedule] = r.Run
+		openRunOf[r.Schedule] = r.Run
 		if err := q.RejoinSchedule(ctx, db.RejoinScheduleParams{Schedule: r.Schedule, Run: r.Run}); err != nil {
 			return nil, err
 		}
@@ -76,8 +76,8 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 	return refused, nil
 }
 
-// exclusive locks schedules, and returns the names of those whose runs must not overlap.
-func exclusive(ctx context.Context, q *db.Queries, ids []int64) (map[int64]string, error) {
+// lockExclusiveSchedules locks schedules, and returns the names of those whose runs must not overlap.
+func lockExclusiveSchedules(ctx context.Context, q *db.Queries, ids []int64) (map[int64]string, error) {
 	rows, err := q.LockSchedulesByID(ctx, ids)
 	names := map[int64]string{}
 	for _, r := range rows {
@@ -98,10 +98,10 @@ func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workf
 	c := command{
 		name: "cancel", id: id,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(tx *pipelinedTx) error {
+		precheck: func(tx *pipelinedTx) error {
 			started, err := db.New(tx.conn).HasStarted(ctx, id)
 			if err == nil && started {
-				err = errStarted
+				err = errRunStarted
 			}
 			if err == nil {
 				err = db.New(tx.conn).MissLateRun(ctx, id)
@@ -109,8 +109,8 @@ func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workf
 			return err
 		},
 	}
-	effects, _, err = s.run(ctx, reign, &c)
-	if errors.Is(err, errStarted) || errors.Is(err, model.ErrNotFound) {
+	effects, _, err = s.runCommand(ctx, reign, &c)
+	if errors.Is(err, errRunStarted) || errors.Is(err, model.ErrNotFound) {
 		return false, effects, nil
 	}
 	return err == nil, effects, err

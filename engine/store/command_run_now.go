@@ -34,10 +34,10 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 		if model.PlanOf(ctx) != nil && tooLargeToPlan(err) {
 			*model.PlanOf(ctx), err = model.Plan{Jobs: 1}, nil
 		}
-		if errors.Is(err, errMoved) && try < lockTries {
+		if errors.Is(err, errJobPromoted) && try < maxLockTries {
 			continue
 		}
-		if errors.Is(err, errMoved) {
+		if errors.Is(err, errJobPromoted) {
 			err = model.ErrNotFound
 		}
 		if err != nil {
@@ -48,12 +48,12 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 }
 
 func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leased Leases) (effects model.Effects, err error) {
-	graphs, lost, err := s.holdAll(ctx, tx, []uid.Job{job})
+	graphs, missing, err := s.lockJobs(ctx, tx, []uid.Job{job})
 	if err != nil {
 		return effects, err
 	}
-	if len(lost) > 0 {
-		return effects, errMoved
+	if len(missing) > 0 {
+		return effects, errJobPromoted
 	}
 	row, known := graphs.get(job.Workflow).rows[dag.ID(job.Node)]
 	switch {
@@ -68,20 +68,20 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	case graphs.get(job.Workflow).isRunning(leased, job.Node):
 		return effects, fmt.Errorf("%w: the job is already running", model.ErrRefused)
 	}
-	var done operated
-	effects, err = s.runNow(ctx, tx, graphs, &OperationStep{Jobs: []uid.Job{job}}, &done)
+	var result stepResult
+	effects, err = s.makeJobsDue(ctx, tx, graphs, &OperationStep{Jobs: []uid.Job{job}}, &result)
 	switch {
 	case err != nil:
 		return effects, err
-	case len(done.ids) == 0 && row.before.Parked:
+	case len(result.changedIDs) == 0 && row.before.Parked:
 		return effects, errNothingFailing
-	case tx.plan != nil && len(done.ids) == 0:
+	case tx.plan != nil && len(result.changedIDs) == 0:
 		*tx.plan = model.Plan{Futile: "it is due already"}
 		return effects, nil
 	case tx.plan != nil:
 		*tx.plan = model.Plan{Jobs: 1}
 		return effects, nil
-	case len(done.ids) == 0:
+	case len(result.changedIDs) == 0:
 		return effects, nil
 	}
 	tx.queue(db.AddAuditSQL, job.Workflow, job.Node, "run now", "", access.From(ctx).Name)
@@ -95,11 +95,11 @@ func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationS
 		return model.Effects{}, err
 	}
 	defer tx.close()
-	graphs, _, err := s.holdAll(ctx, tx, step.Jobs)
+	graphs, _, err := s.lockJobs(ctx, tx, step.Jobs)
 	if err != nil {
 		return model.Effects{}, err
 	}
-	effects, err := s.runNow(ctx, tx, graphs, step, &operated{})
+	effects, err := s.makeJobsDue(ctx, tx, graphs, step, &stepResult{})
 	if err != nil {
 		return model.Effects{}, err
 	}
@@ -109,42 +109,42 @@ func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationS
 	return effects, nil
 }
 
-// runNow makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
-func (s *Store) runNow(ctx context.Context, tx *pipelinedTx, graphs *graphSet, step *OperationStep, done *operated) (model.Effects, error) {
-	awaited, err := graphs.notYetDue(ctx, tx, step)
+// makeJobsDue makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
+func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphSet, step *OperationStep, result *stepResult) (model.Effects, error) {
+	notDue, err := graphs.jobsNotYetDue(ctx, tx, step)
 	if err != nil {
 		return model.Effects{}, err
 	}
-	var p db.RunJobsNowParams
+	var params db.RunJobsNowParams
 	listed := map[uid.Job]bool{} // a job may be selected itself, and lie in a flow that is
 	for _, selected := range step.Jobs {
 		switch g := graphs.byID[selected.Workflow]; {
-		case len(awaited[selected]) > 0:
-			done.change(selected.Workflow, selected.Node)
+		case len(notDue[selected]) > 0:
+			result.addChanged(selected.Workflow, selected.Node)
 		case g != nil && g.rows[dag.ID(selected.Node)].before.Parked:
-			done.passOver(selected, errNothingFailing)
+			result.passOver(selected, errNothingFailing)
 		default:
-			done.passedOver++
+			result.passedOver++
 		}
-		for _, j := range awaited[selected] {
+		for _, j := range notDue[selected] {
 			if listed[j] {
 				continue
 			}
 			listed[j] = true
 			row := graphs.get(j.Workflow).rows[dag.ID(j.Node)]
-			o := decodeJobOptions(row.opts)
+			options := decodeJobOptions(row.opts)
 			if row.before.Stopping {
-				o.Deadline = nil
+				options.Deadline = nil
 			}
-			p.Ids, p.Nodes = append(p.Ids, j.Workflow), append(p.Nodes, j.Node)
-			p.Waits, p.Deadlines = append(p.Waits, waitTimeoutMicros(&row.before, o)), append(p.Deadlines, durationMicros(o.GetDeadline()))
+			params.Ids, params.Nodes = append(params.Ids, j.Workflow), append(params.Nodes, j.Node)
+			params.Waits, params.Deadlines = append(params.Waits, waitTimeoutMicros(&row.before, options)), append(params.Deadlines, durationMicros(options.GetDeadline()))
 		}
 	}
-	if len(p.Ids) == 0 || tx.plan != nil {
+	if len(params.Ids) == 0 || tx.plan != nil {
 		return model.Effects{}, nil
 	}
 	effects := effectsBuilder{}
-	queueQuery(tx, db.RunJobsNowQuery, p.Ids, p.Nodes, p.Waits, p.Deadlines).forEach(func(r db.ReadyView) {
+	queueQuery(tx, db.RunJobsNowQuery, params.Ids, params.Nodes, params.Waits, params.Deadlines).forEach(func(r db.ReadyView) {
 		row := takeover.ReadyRow(r)
 		effects.Gone = append(effects.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
 		effects.addReady(row)
@@ -158,12 +158,12 @@ func (s *Store) runNow(ctx context.Context, tx *pipelinedTx, graphs *graphSet, s
 	return effects.build(), nil
 }
 
-// mostFailingInside bounds the jobs inside flows that one transaction makes due, since it holds their workflows meanwhile.
-const mostFailingInside = 20_000
+// maxFailingInsideFlows bounds the jobs inside flows that one transaction makes due, since it holds their workflows meanwhile.
+const maxFailingInsideFlows = 20_000
 
-// notYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
+// jobsNotYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
 // It loads the rows of those.
-func (graphs *graphSet) notYetDue(ctx context.Context, tx *pipelinedTx, step *OperationStep) (map[uid.Job][]uid.Job, error) {
+func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step *OperationStep) (map[uid.Job][]uid.Job, error) {
 	var released, parked, inside jobList
 	for _, j := range step.Jobs {
 		g := graphs.byID[j.Workflow]
@@ -178,28 +178,28 @@ func (graphs *graphSet) notYetDue(ctx context.Context, tx *pipelinedTx, step *Op
 			released.add(j.Workflow, dag.ID(j.Node))
 		}
 	}
-	awaited := map[uid.Job][]uid.Job{}
+	notDue := map[uid.Job][]uid.Job{}
 	later, err := tx.queries().JobsNotYetDue(ctx, db.JobsNotYetDueParams{Ids: released.ids, Nodes: released.nodes})
 	for _, r := range later {
 		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
-		awaited[job] = []uid.Job{job}
+		notDue[job] = []uid.Job{job}
 	}
 	if err != nil || len(parked.ids) == 0 {
-		return awaited, err
+		return notDue, err
 	}
-	failing, err := tx.queries().FailingInside(ctx, db.FailingInsideParams{Ids: parked.ids, Nodes: parked.nodes, MaxRows: mostFailingInside + 1})
+	failing, err := tx.queries().FailingInside(ctx, db.FailingInsideParams{Ids: parked.ids, Nodes: parked.nodes, MaxRows: maxFailingInsideFlows + 1})
 	if err != nil {
 		return nil, err
 	}
-	if len(failing) > mostFailingInside {
+	if len(failing) > maxFailingInsideFlows {
 		return nil, fmt.Errorf("%w: more than %d jobs inside flows such as %s are failing; select those jobs instead, such as by their kind or with workflow:%[3]s",
-			model.ErrRefused, mostFailingInside, failing[0].ID)
+			model.ErrRefused, maxFailingInsideFlows, failing[0].ID)
 	}
 	for _, r := range failing {
 		flow := uid.Job{Workflow: r.ID, Node: r.Flow}
-		awaited[flow] = append(awaited[flow], uid.Job{Workflow: r.ID, Node: r.Node})
+		notDue[flow] = append(notDue[flow], uid.Job{Workflow: r.ID, Node: r.Node})
 		inside.add(r.ID, dag.ID(r.Node))
 	}
 	queueQuery(tx, db.NodesByNumberQuery, inside.ids, inside.nodes).forEach(graphs.putNode)
-	return awaited, tx.send(ctx)
+	return notDue, tx.send(ctx)
 }

@@ -31,7 +31,7 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 	}
 	defer tx.close()
 	graphs, states := s.newGraphSet(), make([]heddlev1.State, len(signals))
-	graphs.lockWaits(tx, signals, states)
+	graphs.queueWaitLocks(tx, signals, states)
 	if err := tx.send(ctx); err != nil {
 		return nil, model.Effects{}, err
 	}
@@ -60,7 +60,7 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 		case states[i] == heddlev1.State_STATE_BLOCKED:
 			tx.queue(db.KeepSignalSQL, id, node, false, sent.Value, sent.By)
 		case states[i] == heddlev1.State_STATE_SUCCEEDED:
-			tx.setResult(sent.Job, sent.Value)
+			tx.queueSetResult(sent.Job, sent.Value)
 			tx.queue(db.AddAuditSQL, id, node, "signal", "", sent.By)
 		}
 	}
@@ -70,8 +70,8 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 	return states, writer.effects.build(), nil
 }
 
-// lockWaits queues the locks, and a read that fills in the state which each node will have after its first signal.
-func (graphs *graphSet) lockWaits(tx *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
+// queueWaitLocks queues the locks, and a read that fills in the state which each node will have after its first signal.
+func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
 	var p db.UnsignalledNodesParams
 	seen := make(map[uid.Job]bool, len(signals))
 	for i, sent := range signals {
@@ -93,8 +93,8 @@ func (graphs *graphSet) lockWaits(tx *pipelinedTx, signals []FirstSignal, states
 	})
 }
 
-// setResult queues the result of a node that has succeeded without running.
-func (tx *pipelinedTx) setResult(job uid.Job, result []byte) {
+// queueSetResult queues the result of a node that has succeeded without running.
+func (tx *pipelinedTx) queueSetResult(job uid.Job, result []byte) {
 	flags := int32(0)
 	if len(result) > tables.PayloadThreshold {
 		tx.queue(db.PutResultSQL, job.Workflow, job.Node, result)

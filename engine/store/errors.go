@@ -61,9 +61,9 @@ func toModelError(id uid.Workflow, err error) error {
 	var cycle *dag.CycleError
 	switch {
 	case errors.Is(err, dag.ErrInvalid), errors.As(err, &cycle):
-		return create.InWords(model.ErrInvalid, err)
+		return create.WithClass(model.ErrInvalid, err)
 	case errors.Is(err, dag.ErrRefused):
-		return create.InWords(model.ErrRefused, err)
+		return create.WithClass(model.ErrRefused, err)
 	}
 	return fmt.Errorf("workflow %s: %w", id, err)
 }

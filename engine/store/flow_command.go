@@ -16,8 +16,8 @@ import (
 // the round is still current. leases are those of the flow's workflow.
 func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Lease, calls []dag.ID, leases Leases) (model.Effects, error) {
 	flowNode := dag.ID(lease.Job.Node)
-	c := command{name: "cancel", id: lease.Job.Workflow, node: flowNode, leased: leases, unaudited: true}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: "cancel", id: lease.Job.Workflow, node: flowNode, leases: leases, skipAudit: true}
+	c.prepare = func(cmd *lockedCommand) error {
 		g := cmd.graph
 		if err := cmd.loadNodes(append([]dag.ID{flowNode}, calls...)...); err != nil {
 			return err
@@ -33,15 +33,15 @@ func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Le
 		}
 		return nil
 	}
-	effects, _, err := s.run(ctx, reign, &c)
+	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
 // StopOverdue cancels a flow whose deadline has passed, so that it undoes its work. It then ends as failed, unless it
 // succeeds after all. StopOverdue changes nothing if the flow is stopping already, or has no work to undo.
 func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job, leases Leases) (model.Effects, error) {
-	c := command{name: "cancel", id: job.Workflow, node: dag.ID(job.Node), leased: leases, unaudited: true}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: "cancel", id: job.Workflow, node: dag.ID(job.Node), leases: leases, skipAudit: true}
+	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}
@@ -49,11 +49,11 @@ func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job,
 		mayHaveWorkToUndo := node.Begun || cmd.graph.isRunning(leases, job.Node)
 		if node.State == dag.Released && !node.Stopping && mayHaveWorkToUndo {
 			cmd.graph.events = []dag.Event{{Kind: dag.Cancel, Node: cmd.node}}
-			c.after = func(tx *pipelinedTx, id dag.ID) { tx.queue(db.MarkOverdueSQL, job.Workflow, int32(id)) }
+			c.queueExtraWrites = func(tx *pipelinedTx, id dag.ID) { tx.queue(db.MarkOverdueSQL, job.Workflow, int32(id)) }
 		}
 		return nil
 	}
-	effects, _, err := s.run(ctx, reign, &c)
+	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 

@@ -147,9 +147,9 @@ func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, err
 	p.Routes = append(p.Routes, settings.route)
 	p.Priorities = append(p.Priorities, settings.priority)
 	p.Attempts = append(p.Attempts, settings.maxAttempts)
-	p.RunAts = append(p.RunAts, create.Micros(runAt))
-	p.ExpiresAts = append(p.ExpiresAts, create.Micros(expiresAt))
-	p.DeadlineAts = append(p.DeadlineAts, create.Micros(deadlineAt))
+	p.RunAts = append(p.RunAts, create.TimestampOfMicros(runAt))
+	p.ExpiresAts = append(p.ExpiresAts, create.TimestampOfMicros(expiresAt))
+	p.DeadlineAts = append(p.DeadlineAts, create.TimestampOfMicros(deadlineAt))
 	return next, nil
 }
 

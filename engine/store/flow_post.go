@@ -273,7 +273,7 @@ func (p *messageParams) add(m *newMessage, result *model.Posted, node dag.ID) {
 	p.Routes = append(p.Routes, settings.route)
 	p.Priorities = append(p.Priorities, settings.priority)
 	p.Attempts = append(p.Attempts, settings.maxAttempts)
-	p.RunAts = append(p.RunAts, create.Micros(settings.runAt))
+	p.RunAts = append(p.RunAts, create.TimestampOfMicros(settings.runAt))
 	p.Keys = append(p.Keys, settings.key)
 	p.Opts = append(p.Opts, settings.opts)
 }

@@ -23,12 +23,12 @@ func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflo
 	findByName := func(calls []*heddlev1.Call) int {
 		return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return call.GetName() == from.Call })
 	}
-	c := command{name: nameRetry, id: id, node: node, leased: leases}
-	c.plan = func(cmd *lockedCommand) error {
+	c := command{name: nameRetry, id: id, node: node, leases: leases}
+	c.prepare = func(cmd *lockedCommand) error {
 		return cmd.planRewind(rewindRequest{Rewind: from, flow: cmd.node, findCall: findByName})
 	}
 	ctx = access.WithNote(ctx, noteFromCall(from.Call, access.Note(ctx)))
-	effects, jobs, err = s.run(ctx, reign, &c)
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
 	return jobs, effects, err
 }
 

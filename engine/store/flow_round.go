@@ -95,7 +95,7 @@ func (f *flush) queueRoundReads(tx *pipelinedTx, graphs *graphSet, plan *roundsP
 		}
 	}
 	graphs.queueFlowReads(tx, flows)
-	f.readCallFacts(tx, graphs, plan)
+	f.queueCallKeyReads(tx, graphs, plan)
 	f.queueConflictReads(tx, plan)
 	f.queueCallsToStandAt(tx, plan)
 	graphs.queueBatchReads(tx, batches)

@@ -142,8 +142,8 @@ func (p *roundPlanner) addNodesOfCalls(round *model.Round) (filledEvents []dag.E
 		if !beginsWithNodeOfCall(nodes) {
 			container = p.nodeOfCall(call) + dag.ID(nodes.Into)
 		}
-		inherited.most = p.maxNodesFor(call)
-		event, err := g.appendAs(p.flush.store, p.flush.now, container, &nodes.Chunk, nil, inherited)
+		inherited.maxNodes = p.maxNodesFor(call)
+		event, err := g.planAppendInheriting(p.flush.store, p.flush.now, container, &nodes.Chunk, nil, inherited)
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +166,7 @@ func (p *roundPlanner) addNodesOfCalls(round *model.Round) (filledEvents []dag.E
 		}
 	}
 	if p.flowRow.isLone { // with its first child, the flow becomes node 1 of a workflow
-		g.addition.adopt = &promotedJob{kind: kindOpenJob, marks: g.rows[dag.Root].flags}
+		g.addition.promoted = &promotedJob{kind: kindOpenJob, rootFlags: g.rows[dag.Root].flags}
 		g.rootImplied = false
 	}
 	return filledEvents, nil

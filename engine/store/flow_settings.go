@@ -33,7 +33,7 @@ func (s *flowSettings) timesOfNewRun(now time.Time) (runAt, deadlineAt, expiresA
 	if delay := durationMicros(options.GetDelay()); delay > 0 {
 		runAt = max(runAt, now.UnixMicro()+delay)
 	}
-	deadlineAt, expiresAt = create.Clocks(runAt, now.UnixMicro(), options.GetWaitTimeout().AsDuration(), options.GetDeadline().AsDuration())
+	deadlineAt, expiresAt = create.Deadlines(runAt, now.UnixMicro(), options.GetWaitTimeout().AsDuration(), options.GetDeadline().AsDuration())
 	return runAt, deadlineAt, expiresAt
 }
 

@@ -113,7 +113,7 @@ func appendStanding(p *db.SetFlowsParams, standing *flows.Standing) {
 	p.StandCalls = append(p.StandCalls, standing.Call)
 	p.StandFors = append(p.StandFors, int16(standing.WaitingFor))
 	p.StandUndoing = append(p.StandUndoing, standing.Undoing)
-	p.StandSince = append(p.StandSince, create.Micros(standing.SinceUs))
+	p.StandSince = append(p.StandSince, create.TimestampOfMicros(standing.SinceUs))
 }
 
 // WorkOutStandings stores the standings of some flows that have none, because an engine of an earlier release has
@@ -149,7 +149,7 @@ func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
 		write.Calls = append(write.Calls, standing.Call)
 		write.Waits = append(write.Waits, int16(standing.WaitingFor))
 		write.Undoing = append(write.Undoing, standing.Undoing)
-		write.Since = append(write.Since, create.Micros(standing.SinceUs))
+		write.Since = append(write.Since, create.TimestampOfMicros(standing.SinceUs))
 	}
 	if _, err := s.queries.PutStandings(ctx, write); err != nil {
 		return false, fmt.Errorf("store where flows stand: %w", err)

@@ -85,7 +85,7 @@ func (fw *flowWrites) addUpdate(id uid.Workflow, node *dag.Node, flags int32, up
 	p.Turns = append(p.Turns, turn)
 	p.Advanced = append(p.Advanced, update.resetsAttempts)
 	p.Hows = append(p.Hows, int16(timing))
-	p.Untils = append(p.Untils, create.Micros(update.untilMicros))
+	p.Untils = append(p.Untils, create.TimestampOfMicros(update.untilMicros))
 	p.Listens = append(p.Listens, update.listens)
 	p.Stuck = append(p.Stuck, update.isStuck)
 	p.Grown = append(p.Grown, update.addedCallBytes)

@@ -49,8 +49,8 @@ func (f *flush) queueThenReads(tx *pipelinedTx, graphs *graphSet, plan *thensPla
 				then.promoted = graphs.get(id).putLone(row)
 			})
 		} else {
-			graphs.get(id).readHeaders(tx)
-			graphs.get(id).readLeftOut(tx, item.Then)
+			graphs.get(id).queueHeadersRead(tx)
+			graphs.get(id).queueLeftOutRead(tx, item.Then)
 			jobsInGraphs.add(id, dag.ID(item.Job.Node))
 		}
 		if item.Turn > 0 {
@@ -59,13 +59,13 @@ func (f *flush) queueThenReads(tx *pipelinedTx, graphs *graphSet, plan *thensPla
 		if item.Batch > 0 {
 			batches.add(id, dag.ID(item.Batch))
 		}
-		if names := outerNames(item.Then); !isOfLoneJob(item) && len(names) > 0 {
+		if names := topLevelNames(item.Then); !isOfLoneJob(item) && len(names) > 0 {
 			queueQuery(tx, db.TakenNamesQuery, id, item.Batch, names).forEach(func(row db.TakenNamesView) {
 				then.takenNames = append(then.takenNames, row.Name())
 			})
 		}
 	}
-	graphs.readEarlierGraphs(tx, ranBefore)
+	graphs.queueEarlierGraphsRead(tx, ranBefore)
 	graphs.queueNodeReads(tx, jobsInGraphs)
 	graphs.queueBatchReads(tx, batches)
 }
@@ -146,13 +146,13 @@ func (f *flush) planThen(g *graph, then *thenItem) error {
 	if isLone {
 		then.takenNames = append(then.takenNames, then.promoted.name)
 	}
-	event, err := g.append(f.store, f.now, row.before.Batch, item.Then, then.takenNames)
+	event, err := g.planAppend(f.store, f.now, row.before.Batch, item.Then, then.takenNames)
 	if err != nil {
 		return err
 	}
 	g.stampKeys(&event, g.thenScope(id).Nodes(keyNodes(item.Then)))
 	if isLone {
-		g.addition.adopt = then.promoted
+		g.addition.promoted = then.promoted
 	}
 
 	// The row gets the flags that FinishNodes will store, so that the writer updates it only if the rules change more.
@@ -165,7 +165,7 @@ func (f *flush) planThen(g *graph, then *thenItem) error {
 
 	const returned = true // the job does not add the nodes while it runs
 	then.appendEvent = len(g.events)
-	g.events = append(g.events, g.addedBy(id, isLone, returned, event), dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
+	g.events = append(g.events, g.asAddedByJob(id, isLone, returned, event), dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
 	return nil
 }
 

@@ -346,7 +346,7 @@ func (f *flush) decideAndQueue(ctx context.Context, tx *pipelinedTx, graphs *gra
 	}
 	for _, g := range graphs.sorted() {
 		writer.addDecision(g)
-		if err := g.addition.queue(tx, g); err != nil {
+		if err := g.addition.queueInserts(tx, g); err != nil {
 			return nil, err
 		}
 	}

@@ -217,7 +217,7 @@ func (graphs *graphSet) queueMemberReads(tx *pipelinedTx, request *loadRequest, 
 	}
 	if p := &request.members; len(p.Ids) > 0 {
 		for _, a := range request.askers {
-			a.graph.readAdditions(tx) // putEdgesAndMembers needs to know which members others have added
+			a.graph.queueAdditionsRead(tx) // putEdgesAndMembers needs to know which members others have added
 		}
 		queueQuery(tx, tables.WithDayPartitions(db.MembersOfQuery, p.Ids), p.Ids, p.Batches, p.Los, p.His, p.Troubled).forEach(putMember)
 	}
@@ -234,7 +234,7 @@ func (g *graph) putEdgesAndMembers(missing dag.Missing, result *loadResult) {
 	}
 	for _, id := range missing.Members {
 		members := slices.Clone(result.members[nodeKey{g.id, id}])
-		g.region.PutMembers(id, g.withoutAdded(members))
+		g.region.PutMembers(id, g.withoutReplacedMembers(members))
 	}
 	for _, id := range missing.Troubled {
 		g.region.PutTroubled(id, result.members[nodeKey{g.id, id}])

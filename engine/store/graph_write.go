@@ -62,7 +62,7 @@ func (w *decisionWriter) addChanges(g *graph) {
 		switch {
 		case change.New || !loaded:
 			// The node has no row yet. The addition inserts it with this change already made.
-			g.addition.settle(w, g, change)
+			g.addition.applyChange(w, g, change)
 		case row.kind == kindBatch:
 			w.addBatchChange(g, change, &row)
 		case row.kind == kindFinishedJob:

@@ -22,8 +22,8 @@ import (
 // that commit at the same time, only the first notifies: see heddle_wake_leader in the schema.
 const InboxChannel = "heddle_submissions"
 
-// importBytes is about how much one import holds in memory, unless a single submission has more.
-const importBytes = 32 << 20
+// maxImportBytes is about how much one import holds in memory, unless a single submission has more.
+const maxImportBytes = 32 << 20
 
 // Import submits what users have written into the table submissions inside
 // transactions of their own, at most limit submissions, the oldest first, and
@@ -59,7 +59,7 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 		return decode(body)
 	}
 	for i, t := range taken {
-		if read > importBytes { // the others stay for the next time
+		if read > maxImportBytes { // the others stay for the next time
 			out = out[:i]
 			break
 		}
@@ -79,14 +79,14 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 		subs, at = append(subs, sub), append(at, i)
 	}
 	// The window of ids is that of the writing: it may have waited here long.
-	stop := pg.Keep(ctx, tx.Conn(), senderTime)
+	stop := pg.Keep(ctx, tx.Conn(), senderTimeout)
 	for i, done := range s.submit(ctx, subs, func(id uid.Workflow) time.Time { return written[id] }) {
-		if ofText(done.Err) {
+		if isDataException(done.Err) {
 			done.Err = create.AsInvalid(done.Err)
 		}
 		out[at[i]] = done
 	}
-	refused, err := s.refusals(ctx, out, written)
+	refused, err := s.prepareRefusals(ctx, out, written)
 	stop()
 	if err != nil {
 		return out, fmt.Errorf("import submissions: %w", err)
@@ -167,9 +167,9 @@ func Refused(err error) bool {
 	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists)
 }
 
-// ofText tells the errors of a database that cannot hold what a submission says,
+// isDataException tells the errors of a database that cannot hold what a submission says,
 // such as letters that its encoding lacks: no other try will do better.
-func ofText(err error) bool { return strings.HasPrefix(pg.Code(err), "22") }
+func isDataException(err error) bool { return strings.HasPrefix(pg.Code(err), "22") }
 
 // readSubmission puts the parts of a submission together.
 func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsRow, decode func(body []byte) (model.Submission, error)) (model.Submission, error) {
@@ -196,8 +196,8 @@ func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsR
 	return sub, nil
 }
 
-// listenPause is the wait before a lost connection is made anew.
-const listenPause = time.Second
+// listenRetryDelay is the wait before a lost connection is made anew.
+const listenRetryDelay = time.Second
 
 // Listen calls wake after each notification that submissions were written, and
 // once whenever it begins to listen, until ctx ends. It keeps a connection of
@@ -213,7 +213,7 @@ func (s *Store) Listen(ctx context.Context, wake func()) error {
 			s.log.WarnContext(ctx, "lost the connection that listens for submissions", "error", err)
 			lost = true
 		}
-		timer := time.NewTimer(listenPause)
+		timer := time.NewTimer(listenRetryDelay)
 		select {
 		case <-timer.C:
 		case <-ctx.Done():

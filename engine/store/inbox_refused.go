@@ -22,15 +22,15 @@ import (
 // refusalRoute is the queue and kind under which refusals are listed.
 var refusalRoute = create.Route{Queue: create.DefaultQueue, Kind: "heddle.submission"}
 
-// maxRefusal is how many bytes of a reason are kept.
-const maxRefusal = 4 << 10
+// maxRefusalBytes is how many bytes of a reason are kept.
+const maxRefusalBytes = 4 << 10
 
-// refusals collects what has to be kept, and makes sure that there is a place
+// prepareRefusals collects what has to be kept, and makes sure that there is a place
 // for it. An id outside the window has no partition: its refusal is only logged.
-func (s *Store) refusals(ctx context.Context, out []model.Submitted, written map[uid.Workflow]time.Time) (p db.KeepRefusalsParams, err error) {
+func (s *Store) prepareRefusals(ctx context.Context, out []model.Submitted, writtenAt map[uid.Workflow]time.Time) (p db.KeepRefusalsParams, err error) {
 	for i := range out {
 		id, why := out[i].ID, out[i].Err
-		if !errors.Is(why, model.ErrInvalid) && !errors.Is(why, model.ErrKeyTaken) || checkID(id, written[id]) != nil {
+		if !errors.Is(why, model.ErrInvalid) && !errors.Is(why, model.ErrKeyTaken) || checkID(id, writtenAt[id]) != nil {
 			continue
 		}
 		if err := s.ensureDay(ctx, tables.DayOf(uid.Time(id))); err != nil {
@@ -51,8 +51,8 @@ func (s *Store) refusals(ctx context.Context, out []model.Submitted, written map
 // refusalText is what is kept of the reason: text that fits into a row.
 func refusalText(why error) string {
 	text := "the submission was refused: " + strings.TrimPrefix(why.Error(), model.ErrInvalid.Error()+": ")
-	if len(text) > maxRefusal {
-		text = text[:maxRefusal] + "..."
+	if len(text) > maxRefusalBytes {
+		text = text[:maxRefusalBytes] + "..."
 	}
 	return textcut.ForPostgres(text)
 }
@@ -65,30 +65,30 @@ var errNothingToChange = fmt.Errorf("%w: the submission was refused, so there is
 
 // replaceRefusals submits again what only a refusal of the same id stood in the
 // way of.
-func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, out []model.Submitted, written func(uid.Workflow) time.Time) {
-	var taken []uid.Workflow
+func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, out []model.Submitted, writtenAt func(uid.Workflow) time.Time) {
+	var takenIDs []uid.Workflow
 	for i := range out {
 		if errors.Is(out[i].Err, model.ErrAlreadyExists) && !errors.Is(out[i].Err, model.ErrKeyTaken) {
-			taken = append(taken, out[i].ID)
+			takenIDs = append(takenIDs, out[i].ID)
 		}
 	}
-	if len(taken) == 0 {
+	if len(takenIDs) == 0 {
 		return
 	}
-	free, err := s.queries.ForgetRefusals(ctx, taken)
-	if err != nil || len(free) == 0 {
+	freedIDs, err := s.queries.ForgetRefusals(ctx, takenIDs)
+	if err != nil || len(freedIDs) == 0 {
 		return // they exist already, as far as anybody knows
 	}
-	var again []model.Submission
-	var at []int
+	var resubmitted []model.Submission
+	var indexes []int
 	for i := range out {
-		for _, id := range free {
+		for _, id := range freedIDs {
 			if out[i].ID == id && errors.Is(out[i].Err, model.ErrAlreadyExists) {
-				again, at = append(again, subs[i]), append(at, i)
+				resubmitted, indexes = append(resubmitted, subs[i]), append(indexes, i)
 			}
 		}
 	}
-	for i, done := range s.submitOnce(ctx, again, written) {
-		out[at[i]] = done
+	for i, done := range s.submitOnce(ctx, resubmitted, writtenAt) {
+		out[indexes[i]] = done
 	}
 }

@@ -31,29 +31,29 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 		return id, err
 	}
 	fail := func(err error) (uid.Workflow, error) { return id, fmt.Errorf("operation %s: %w", id, err) }
-	sel, none, err := selector.Freeze(req.GetAction(), req.GetSelection())
+	frozen, empty, err := selector.Freeze(req.GetAction(), req.GetSelection())
 	if err != nil {
 		return fail(err)
 	}
-	kept := proto.CloneOf(req)
-	kept.Selection = sel
-	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(kept)
+	stored := proto.CloneOf(req)
+	stored.Selection = frozen
+	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(stored)
 	if err != nil {
 		return fail(err)
 	}
 	if known, err := s.queries.GetOperation(ctx, id); err != nil {
 		return fail(err)
 	} else if len(known) > 0 {
-		return id, sameOperation(&known[0], body)
+		return id, checkSameOperation(&known[0], body)
 	}
 	// Before the count: what comes while it is made was not asked for.
 	moment, err := s.queries.Moment(ctx)
 	if err != nil {
 		return fail(err)
 	}
-	row := db.AddOperationParams{ID: id, CreatedAt: moment.At, Seen: moment.Seen, Request: body, Author: author, Empty: none}
-	if !none {
-		row.Total, row.More, err = selector.CountSelected(ctx, req.GetAction(), sel)
+	row := db.AddOperationParams{ID: id, CreatedAt: moment.At, Seen: moment.Seen, Request: body, Author: author, Empty: empty}
+	if !empty {
+		row.Total, row.More, err = selector.CountSelected(ctx, req.GetAction(), frozen)
 		if err != nil {
 			return fail(err)
 		}
@@ -68,11 +68,11 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	if len(rows) == 0 {
 		return fail(model.ErrNotFound)
 	}
-	return id, sameOperation(&rows[0], body)
+	return id, checkSameOperation(&rows[0], body)
 }
 
-// sameOperation reports whether an operation that is there is the one asked for. One whose words are erased passes for it.
-func sameOperation(row *db.Operation, body []byte) error {
+// checkSameOperation reports whether an operation that is there is the one asked for. One whose words are erased passes for it.
+func checkSameOperation(row *db.Operation, body []byte) error {
 	if !bytes.Equal(row.Request, body) && !bytes.Contains(row.Request, []byte(erasedWord)) {
 		return fmt.Errorf("operation %s: %w with another action or selection", row.ID, model.ErrAlreadyExists)
 	}

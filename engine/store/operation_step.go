@@ -37,32 +37,32 @@ type OperationStep struct {
 	Page *model.OperationPage
 }
 
-// operated is what becomes of the jobs of a step.
-type operated struct {
-	ids        []uid.Workflow // changed, with nodes
-	nodes      []int32
-	passedOver int64
+// stepResult is what becomes of the jobs of a step.
+type stepResult struct {
+	changedIDs   []uid.Workflow // changed, with nodes
+	changedNodes []int32
+	passedOver   int64
 	// reasons say of some of the jobs that were passed over why that was.
-	reasons []leftAlone
+	reasons []passedOverJob
 }
 
-type leftAlone struct {
+type passedOverJob struct {
 	job uid.Job
 	why error
 }
 
-func (o *operated) passOver(job uid.Job, why error) {
+func (o *stepResult) passOver(job uid.Job, why error) {
 	o.passedOver++
-	o.reasons = append(o.reasons, leftAlone{job, why})
+	o.reasons = append(o.reasons, passedOverJob{job, why})
 }
 
-func (o *operated) change(id uid.Workflow, node int32) {
-	o.ids, o.nodes = append(o.ids, id), append(o.nodes, node)
+func (o *stepResult) addChanged(id uid.Workflow, node int32) {
+	o.changedIDs, o.changedNodes = append(o.changedIDs, id), append(o.changedNodes, node)
 }
 
-// errMoved: a lone job became a graph while it was waited for; the transaction
+// errJobPromoted: a lone job became a graph while it was waited for; the transaction
 // must begin anew.
-var errMoved = errors.New("a lone job became a graph meanwhile")
+var errJobPromoted = errors.New("a lone job became a graph meanwhile")
 
 // Operate carries out a step, and moves the operation's record on, in one
 // transaction. Jobs to which the action does not apply any more are passed over
@@ -72,9 +72,9 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
 			effects, err = s.operateDelete(ctx, reign, op, step)
 		} else {
-			effects, err = s.operate(ctx, reign, op, step, try == lockTries)
+			effects, err = s.operate(ctx, reign, op, step, try == maxLockTries)
 		}
-		if errors.Is(err, errMoved) {
+		if errors.Is(err, errJobPromoted) {
 			continue
 		}
 		break
@@ -88,51 +88,51 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 	return effects, nil
 }
 
-func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep, last bool) (model.Effects, error) {
+func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep, lastTry bool) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) { return model.Effects{}, err }
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return fail(err)
 	}
 	defer tx.close()
-	graphs, lost, err := s.holdAll(ctx, tx, step.Jobs)
+	graphs, missing, err := s.lockJobs(ctx, tx, step.Jobs)
 	if err != nil {
 		return fail(err)
 	}
-	if len(lost) > 0 && !last {
-		return fail(errMoved)
+	if len(missing) > 0 && !lastTry {
+		return fail(errJobPromoted)
 	}
-	var done operated
+	var result stepResult
 	var effects model.Effects
 	switch op.Request.GetAction() {
 	case heddlev1.Action_ACTION_RUN_NOW:
-		effects, err = s.runNow(ctx, tx, graphs, step, &done)
+		effects, err = s.makeJobsDue(ctx, tx, graphs, step, &result)
 	case heddlev1.Action_ACTION_DISMISS_MARK:
-		effects, err = dismissMarks(ctx, tx, step, &done)
+		effects, err = dismissMarks(ctx, tx, step, &result)
 	case heddlev1.Action_ACTION_RETRY_FROM:
-		effects, err = rewindFlows(ctx, tx, graphs, op, step, &done)
+		effects, err = rewindFlows(ctx, tx, graphs, op, step, &result)
 	case heddlev1.Action_ACTION_POST:
-		err = describePosts(ctx, tx, graphs, op, step, &done)
+		err = describePosts(ctx, tx, graphs, op, step, &result)
 	default:
-		effects, err = s.operateRules(ctx, tx, graphs, op, step, &done)
+		effects, err = s.operateByRules(ctx, tx, graphs, op, step, &result)
 	}
 	if err != nil {
 		return fail(err)
 	}
 	if tx.plan != nil {
-		tx.describeStep(&done)
+		tx.describeStep(&result)
 		return model.Effects{}, nil
 	}
-	s.record(tx, op, step, &done)
+	s.queueStepRecord(tx, op, step, &result)
 	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
 	return effects, nil
 }
 
-// holdAll locks the workflows of jobs, graphs before lone jobs and both by their
+// lockJobs locks the workflows of jobs, graphs before lone jobs and both by their
 // ids, and reads the jobs. lost are those of which there is neither.
-func (s *Store) holdAll(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (graphs *graphSet, lost []uid.Workflow, err error) {
+func (s *Store) lockJobs(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (graphs *graphSet, missing []uid.Workflow, err error) {
 	graphs = s.newGraphSet()
 	var ids []uid.Workflow
 	var nodes db.NodesByNumberParams
@@ -171,16 +171,16 @@ func (s *Store) holdAll(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (g
 	}
 	for _, id := range ids {
 		if _, locked := graphs.get(id).region.Node(dag.Root); !locked {
-			lost = append(lost, id)
+			missing = append(missing, id)
 			delete(graphs.byID, id)
 		}
 	}
-	return graphs, lost, nil
+	return graphs, missing, nil
 }
 
-// operateRules has the rules decide about the jobs, each workflow's together.
-func (s *Store) operateRules(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) (model.Effects, error) {
-	futile, err := graphs.futile(ctx, tx, op, step.Jobs)
+// operateByRules has the rules decide about the jobs, each workflow's together.
+func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, result *stepResult) (model.Effects, error) {
+	futile, err := graphs.futileJobs(ctx, tx, op, step.Jobs)
 	if err != nil {
 		return model.Effects{}, err
 	}
@@ -188,16 +188,16 @@ func (s *Store) operateRules(ctx context.Context, tx *pipelinedTx, graphs *graph
 	for _, j := range step.Jobs {
 		g := graphs.byID[j.Workflow]
 		if g == nil {
-			done.passedOver++
+			result.passedOver++
 			continue
 		}
 		row, known := g.rows[dag.ID(j.Node)]
-		if !known || !applies(op.Request.GetAction(), &row) {
-			done.passedOver++
+		if !known || !actionApplies(op.Request.GetAction(), &row) {
+			result.passedOver++
 			continue
 		}
 		if futile[j] != nil {
-			done.passOver(j, futile[j])
+			result.passOver(j, futile[j])
 			continue
 		}
 		g.events = append(g.events, eventOf(op, dag.ID(j.Node)))
@@ -221,14 +221,14 @@ func (s *Store) operateRules(ctx context.Context, tx *pipelinedTx, graphs *graph
 			break
 		}
 		for id := range refused {
-			dropped, err := dropRefused(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leased, refused[id])
+			dropped, err := dropFirstRefusedEvent(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leased, refused[id])
 			if err != nil {
 				return model.Effects{}, err
 			}
-			done.passOver(dropped.job, dropped.why)
+			result.passOver(dropped.job, dropped.why)
 		}
 	}
-	refused, err := graphs.mayGoOn(ctx, tx, leased)
+	refused, err := graphs.completeRetries(ctx, tx, leased)
 	if err != nil {
 		return model.Effects{}, err
 	}
@@ -236,23 +236,23 @@ func (s *Store) operateRules(ctx context.Context, tx *pipelinedTx, graphs *graph
 		for _, e := range g.events {
 			if why := refused[g.id]; why != nil {
 				g.events = nil
-				done.passOver(uid.Job{Workflow: g.id, Node: int32(e.Node)}, why)
+				result.passOver(uid.Job{Workflow: g.id, Node: int32(e.Node)}, why)
 			} else {
-				done.change(g.id, int32(e.Node))
+				result.addChanged(g.id, int32(e.Node))
 			}
 		}
 	}
 	effects, err := graphs.writeStep(ctx, tx, writer)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
-		for i, id := range done.ids {
-			tx.queue(db.SetResultSQL, []byte(nil), int32(0), id, done.nodes[i])
+		for i, id := range result.changedIDs {
+			tx.queue(db.SetResultSQL, []byte(nil), int32(0), id, result.changedNodes[i])
 		}
 	}
 	return effects, err
 }
 
-// futile returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
-func (graphs *graphSet) futile(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
+// futileJobs returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
+func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
 	reasons := map[uid.Job]error{}
 	var flows jobList
 	for _, j := range jobs {
@@ -281,7 +281,7 @@ func (graphs *graphSet) futile(ctx context.Context, tx *pipelinedTx, op *model.O
 		marks, err := marksOf(ctx, tx, flows)
 		for j, mark := range marks {
 			if mark == heddlev1.Mark_MARK_UNDONE {
-				reasons[j] = errors.New(undoneAlready)
+				reasons[j] = errors.New(reasonAlreadyUndone)
 			}
 		}
 		return reasons, err
@@ -294,10 +294,10 @@ func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *
 	changed := withEvents(graphs.sorted())
 	for _, g := range changed {
 		writer.addDecision(g)
-		g.dropKept(tx)
+		g.queueWaitCleanup(tx)
 	}
 	if tx.plan != nil {
-		return model.Effects{}, (&description{tx: tx, writer: writer}).describe(ctx, changed...)
+		return model.Effects{}, (&planDescriber{tx: tx, writer: writer}).describe(ctx, changed...)
 	}
 	writer.queue(tx)
 	if err := tx.send(ctx); err != nil { // the rows it makes ready come back with it
@@ -306,10 +306,10 @@ func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *
 	return writer.effects.build(), nil
 }
 
-// dropRefused takes the first event that the rules refuse out of a graph's: the
+// dropFirstRefusedEvent takes the first event that the rules refuse out of a graph's: the
 // last one of the shortest run that is refused. refusal is that of all of them.
-func dropRefused(ctx context.Context, tx *pipelinedTx, g *graph, limit int32, leased func(uid.Workflow) (Leases, error), refusal error) (leftAlone, error) {
-	alone := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: limit}
+func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, cascadeLimit int32, leased func(uid.Workflow) (Leases, error), refusal error) (passedOverJob, error) {
+	onlyGraph := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: cascadeLimit}
 	all := g.events
 	var fault error
 	n := sort.Search(len(all)-1, func(i int) bool {
@@ -317,18 +317,18 @@ func dropRefused(ctx context.Context, tx *pipelinedTx, g *graph, limit int32, le
 			return true
 		}
 		g.events, g.decided = all[:i+1], false
-		refused, err := alone.decide(ctx, tx, leased)
+		refused, err := onlyGraph.decide(ctx, tx, leased)
 		fault, refusal = err, cmp.Or(refused[g.id], refusal)
 		return len(refused) > 0
 	})
 	g.events = slices.Delete(slices.Clone(all), n, n+1)
 	g.decision, g.decided = dag.Decision{}, false
-	return leftAlone{uid.Job{Workflow: g.id, Node: int32(all[n].Node)}, refusal}, fault
+	return passedOverJob{uid.Job{Workflow: g.id, Node: int32(all[n].Node)}, refusal}, fault
 }
 
-// applies tells whether there is something to do for an action; whether it may
+// actionApplies tells whether there is something to do for an action; whether it may
 // be done, the rules say.
-func applies(action heddlev1.Action, row *nodeRow) bool {
+func actionApplies(action heddlev1.Action, row *nodeRow) bool {
 	switch {
 	case row.kind == kindBatch:
 		return false
@@ -349,16 +349,16 @@ func eventOf(op *model.Operation, node dag.ID) dag.Event {
 }
 
 // words of the actions, in the audit.
-var auditWords = map[heddlev1.Action]string{
+var auditActions = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_RETRY: "retry", heddlev1.Action_ACTION_CANCEL: "cancel",
 	heddlev1.Action_ACTION_DISMISS: "dismiss", heddlev1.Action_ACTION_RUN_NOW: "run now", heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
 	heddlev1.Action_ACTION_RETRY_FROM: "retry",
 }
 
-// record queues what is kept of a step: in the audit of the workflows, and in
+// queueStepRecord queues what is kept of a step: in the audit of the workflows, and in
 // the operation's record.
-func (s *Store) record(tx *pipelinedTx, op *model.Operation, step *OperationStep, done *operated) {
-	action := auditWords[op.Request.GetAction()]
+func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *OperationStep, result *stepResult) {
+	action := auditActions[op.Request.GetAction()]
 	if action == nameCancel && op.Request.GetForce() {
 		action = tables.ActionForceCancel
 	}
@@ -366,17 +366,17 @@ func (s *Store) record(tx *pipelinedTx, op *model.Operation, step *OperationStep
 	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
 		note = noteFromCall(op.Request.GetFromCall(), note)
 	}
-	if len(done.ids) > 0 {
-		tx.queue(db.AddAuditsSQL, action, note, op.Author, done.ids, done.nodes)
+	if len(result.changedIDs) > 0 {
+		tx.queue(db.AddAuditsSQL, action, note, op.Author, result.changedIDs, result.changedNodes)
 	}
-	if step.Trying && len(done.ids) > 0 {
-		tx.queue(db.NoteTriedSQL, done.ids, done.nodes, op.ID)
+	if step.Trying && len(result.changedIDs) > 0 {
+		tx.queue(db.NoteTriedSQL, result.changedIDs, result.changedNodes, op.ID)
 	}
-	p := advance(op, step, int64(len(done.ids))+step.Posted, done.passedOver)
+	p := advanceParams(op, step, int64(len(result.changedIDs))+step.Posted, result.passedOver)
 	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
 }
 
-func advance(op *model.Operation, step *OperationStep, changed, passedOver int64) db.AdvanceOperationParams {
+func advanceParams(op *model.Operation, step *OperationStep, changed, passedOver int64) db.AdvanceOperationParams {
 	passedOver += step.PassedOver
 	p := db.AdvanceOperationParams{
 		ID: op.ID, Changed: changed, PassedOver: passedOver, Failed: step.Failed, Fault: step.Fault,
@@ -419,7 +419,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 			n++
 		}
 		i += n
-		switch removed, err := forget(ctx, tx, id, op.Author); {
+		switch removed, err := deleteRun(ctx, tx, id, op.Author); {
 		case err == nil:
 			changed += removed
 			effects.Touched = append(effects.Touched, id)
@@ -429,11 +429,11 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 			return effects, err
 		}
 	}
-	if err := q.AdvanceOperation(ctx, advance(op, step, changed, passedOver)); err != nil {
+	if err := q.AdvanceOperation(ctx, advanceParams(op, step, changed, passedOver)); err != nil {
 		return effects, err
 	}
 	if step.Page != nil && step.Page.Last {
-		if err := eraseWordsOf(ctx, q, op); err != nil {
+		if err := eraseWordsOfDelete(ctx, q, op); err != nil {
 			return effects, err
 		}
 	}

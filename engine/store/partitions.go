@@ -18,42 +18,42 @@ const (
 	daysAhead = 3
 )
 
-// partitioned lists the tables with a partition for each UTC day.
-var partitioned = []string{"finished_jobs", "payloads", "attempts", "edges", "job_logs", "job_progress", "tags"}
+// partitionedTables lists the tables with a partition for each UTC day.
+var partitionedTables = []string{"finished_jobs", "payloads", "attempts", "edges", "job_logs", "job_progress", "tags"}
 
 // dayCache remembers the days whose partitions are there.
 type dayCache struct {
 	mu   sync.RWMutex
-	have map[tables.Day]bool
+	days map[tables.Day]bool
 }
 
 func (c *dayCache) has(d tables.Day) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.have[d]
+	return c.days[d]
 }
 
 func (c *dayCache) add(from, to tables.Day) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.have == nil {
-		c.have = map[tables.Day]bool{}
+	if c.days == nil {
+		c.days = map[tables.Day]bool{}
 	}
 	for d := from; d <= to; d++ {
-		c.have[d] = true
+		c.days[d] = true
 	}
 }
 
 func (c *dayCache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	clear(c.have)
+	clear(c.days)
 }
 
 func (c *dayCache) drop(d tables.Day) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.have, d)
+	delete(c.days, d)
 }
 
 // EnsurePartitions creates the partitions from two days ago to three days

@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	// mergeAfter is for how many days past retention a day keeps its partitions. Most
+	// mergeAfterDays is for how many days past retention a day keeps its partitions. Most
 	// days are dropped within that time, which holds up nobody.
-	mergeAfter = 7
+	mergeAfterDays = 7
 	// One merge takes so many partitions of a table, with rows of so much weight (see
 	// WeighRows).
-	mergeDays   = 32
-	mergeWeight = 50_000
+	maxMergeDays   = 32
+	maxMergeWeight = 50_000
 
 	// A merge waits for its table for mergeWait, at most mergeTries times, and has it for
 	// at most mergeHold. Everybody else who needs the table waits meanwhile, and would
 	// give up after five seconds.
-	mergeWait  = 250 * time.Millisecond
-	mergeTries = 4
-	mergeHold  = 3 * time.Second
+	mergeLockTimeout      = 250 * time.Millisecond
+	maxMergeTries         = 4
+	mergeStatementTimeout = 3 * time.Second
 )
 
 // mergeOrder has the partitioned tables. The history comes last, because retention drops
 // the partitions of a day that has none in the history.
-var mergeOrder = append(slices.DeleteFunc(slices.Clone(partitioned), func(t string) bool { return t == history }), history)
+var mergeOrder = append(slices.DeleteFunc(slices.Clone(partitionedTables), func(t string) bool { return t == historyTable }), historyTable)
 
 // The errors of Postgres for lock_timeout and statement_timeout.
 const (
-	codeNoLock   = "55P03"
-	codeTimedOut = "57014"
+	codeLockNotAvailable = "55P03"
+	codeTimedOut         = "57014"
 )
 
 // period is the days of one partition, first to last.
@@ -72,12 +72,12 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 	if err != nil {
 		return err
 	}
-	rest, err := s.periodsUntil(ctx, history, tables.DayOf(now.Add(-max(keep, MinRetention)))-mergeAfter-1)
+	rest, err := s.periodsUntil(ctx, historyTable, tables.DayOf(now.Add(-max(keep, MinRetention)))-mergeAfterDays-1)
 	if err != nil {
 		return fmt.Errorf("merge partitions: %w", err)
 	}
 	for len(rest) > 0 {
-		n, err := s.mergeable(ctx, rest)
+		n, err := s.countMergeable(ctx, rest)
 		if err != nil {
 			return fmt.Errorf("merge partitions: %w", err)
 		}
@@ -86,12 +86,12 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 			continue
 		}
 		whole := period{rest[0].first, rest[n-1].last, true}
-		switch err := s.merge(ctx, whole); {
+		switch err := s.mergePeriod(ctx, whole); {
 		case err == nil:
 			s.log.InfoContext(ctx, "partitions merged", "days", whole.String())
 			rest = rest[n-1:]
 			rest[0] = whole
-		case ctx.Err() == nil && slices.Contains([]string{codeNoLock, codeTimedOut}, pg.Code(err)):
+		case ctx.Err() == nil && slices.Contains([]string{codeLockNotAvailable, codeTimedOut}, pg.Code(err)):
 			s.log.WarnContext(ctx, "partitions not merged, retention tries again later; if this goes on for days, look for long transactions in pg_stat_activity",
 				"days", whole.String(), "error", err)
 			return nil
@@ -102,30 +102,30 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 	return nil
 }
 
-// mergeable returns how many partitions, from the first on, one merge can take.
-func (s *Store) mergeable(ctx context.Context, all []period) (int, error) {
-	all = all[:min(len(all), mergeDays)]
-	room := int64(mergeWeight)
+// countMergeable returns how many partitions, from the first on, one merge can take.
+func (s *Store) countMergeable(ctx context.Context, all []period) (int, error) {
+	all = all[:min(len(all), maxMergeDays)]
+	weightLeft := int64(maxMergeWeight)
 	for i, p := range all {
 		if i == 0 && p.merged {
 			continue // its rows do not move
 		}
 		var weight int64
-		err := s.pruned(ctx, func(q *db.Queries) (err error) {
-			weight, err = q.WeighRows(ctx, db.WeighRowsParams{First: p.first.First(), Last: (p.last + 1).First(), MaxRows: room + 1})
+		err := s.withPartitionPruning(ctx, func(q *db.Queries) (err error) {
+			weight, err = q.WeighRows(ctx, db.WeighRowsParams{First: p.first.First(), Last: (p.last + 1).First(), MaxRows: weightLeft + 1})
 			return err
 		})
-		room -= weight
-		if err != nil || room < 0 {
+		weightLeft -= weight
+		if err != nil || weightLeft < 0 {
 			return i, err
 		}
 	}
 	return len(all), nil
 }
 
-// pruned runs reads that lock only the partitions of their ids. A generic plan would lock
+// withPartitionPruning runs reads that lock only the partitions of their ids. A generic plan would lock
 // every partition, and those of six tables may not fit into the lock table of Postgres.
-func (s *Store) pruned(ctx context.Context, read func(*db.Queries) error) error {
+func (s *Store) withPartitionPruning(ctx context.Context, read func(*db.Queries) error) error {
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if err := q.PlanForValues(ctx); err != nil {
@@ -135,9 +135,9 @@ func (s *Store) pruned(ctx context.Context, read func(*db.Queries) error) error 
 	})
 }
 
-// merge merges the partitions of a period. Each table has its own transaction: one that
+// mergePeriod merges the partitions of a period. Each table has its own transaction: one that
 // locked them all would deadlock with flushes and submissions.
-func (s *Store) merge(ctx context.Context, p period) error {
+func (s *Store) mergePeriod(ctx context.Context, p period) error {
 	for _, parent := range mergeOrder {
 		if err := s.mergeTable(ctx, parent, p); err != nil {
 			return err
@@ -153,13 +153,13 @@ func (s *Store) mergeTable(ctx context.Context, parent string, p period) error {
 		if err := q.PrepareMerge(ctx, db.PrepareMergeParams(what)); err != nil {
 			return err
 		}
-		if err := q.LimitMerge(ctx, db.LimitMergeParams{Wait: pg.Millis(mergeWait), Hold: pg.Millis(mergeHold)}); err != nil {
+		if err := q.LimitMerge(ctx, db.LimitMergeParams{Wait: pg.Millis(mergeLockTimeout), Hold: pg.Millis(mergeStatementTimeout)}); err != nil {
 			return err
 		}
 		for try := 1; ; try++ {
 			// A savepoint, so that the next try need not prepare again.
 			err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return db.New(tx).Merge(ctx, what) })
-			if pg.Code(err) != codeNoLock || try == mergeTries || !pace.Wait(ctx, nil, mergeWait) {
+			if pg.Code(err) != codeLockNotAvailable || try == maxMergeTries || !pace.Wait(ctx, nil, mergeLockTimeout) {
 				return err
 			}
 		}

@@ -41,7 +41,7 @@ func longRuns(t testing.TB, s *opened, reign model.Reign, n int) []uid.Workflow 
 	exec(t, s, `INSERT INTO job_progress (workflow_id, told_at, done, total, node, batch, note) VALUES ($1, now(), 1, 2, 1, 0, 'half')`, id)
 	exec(t, s, `INSERT INTO tags (hash, workflow_id, node) VALUES (7, $1, 1)`, id)
 	columns := map[string]string{"workflows": "id"}
-	for _, table := range append([]string{"jobs", "batches", "groups", "group_edges", "group_ranges"}, partitioned...) {
+	for _, table := range append([]string{"jobs", "batches", "groups", "group_edges", "group_ranges"}, partitionedTables...) {
 		columns[table] = "workflow_id"
 	}
 	ids := make([]uid.Workflow, n)
@@ -66,7 +66,7 @@ func longRuns(t testing.TB, s *opened, reign model.Reign, n int) []uid.Workflow 
 func contents(t testing.TB, s *opened) map[string]int64 {
 	t.Helper()
 	all := map[string]int64{}
-	for _, table := range partitioned {
+	for _, table := range partitionedTables {
 		all[table] = queryInt(t, s, `SELECT count(*) + coalesce(sum(hashtext(r::text)), 0) FROM `+table+` r`)
 	}
 	return all
@@ -87,7 +87,7 @@ func oldTables(t testing.TB, s *opened) int64 {
 
 func wantOld(t testing.TB, s *opened, each int) {
 	t.Helper()
-	if got := oldTables(t, s); got != int64(each*len(partitioned)) {
+	if got := oldTables(t, s); got != int64(each*len(partitionedTables)) {
 		t.Fatalf("%d old partitions, want %d of each table", got, each)
 	}
 }
@@ -131,7 +131,7 @@ func finishAll(t testing.TB, s *opened, reign model.Reign) {
 func TestLongRunsShareOnePartition(t *testing.T) {
 	s := openStore(t)
 	reign := newReign(t, s)
-	ids := longRuns(t, s, reign, rounds.Of(mergeDays+3, 365))
+	ids := longRuns(t, s, reign, rounds.Of(maxMergeDays+3, 365))
 	before := contents(t, s)
 	endedLone(t, s, longAgo+1)
 	endedGraph(t, s, longAgo+2)
@@ -168,7 +168,7 @@ func TestMergeDayAfterDay(t *testing.T) {
 	before := contents(t, s)
 	// The time that has passed is played by a shorter retention.
 	for age := longAgo + days; age >= longAgo-1; age-- {
-		tidy(t, s, time.Duration(age-mergeAfter-1)*oneDay)
+		tidy(t, s, time.Duration(age-mergeAfterDays-1)*oneDay)
 		wantContents(t, s, before)
 		if n := queryInt(t, s, `SELECT count(*) FROM heddle_merged('finished_jobs')`); n > 1 {
 			t.Fatalf("%d merged partitions", n)
@@ -180,7 +180,7 @@ func TestMergeDayAfterDay(t *testing.T) {
 func TestHeavyDayKeepsItsPartitions(t *testing.T) {
 	s := openStore(t)
 	ids := longRuns(t, s, newReign(t, s), 5)
-	exec(t, s, `INSERT INTO edges SELECT $1, 100, g FROM generate_series(1, $2::int) g`, ids[2], mergeWeight)
+	exec(t, s, `INSERT INTO edges SELECT $1, 100, g FROM generate_series(1, $2::int) g`, ids[2], maxMergeWeight)
 	before := contents(t, s)
 	tidy(t, s, keep)
 	wantOld(t, s, 3)
@@ -195,7 +195,7 @@ func TestHeavyDayKeepsItsPartitions(t *testing.T) {
 
 // A merge may stop after any table. Retention then finds some tables merged and others not.
 func TestMergeGoesOn(t *testing.T) {
-	for _, blocked := range []string{"attempts", history} {
+	for _, blocked := range []string{"attempts", historyTable} {
 		t.Run(blocked, func(t *testing.T) {
 			t.Parallel()
 			s := openStore(t)
@@ -211,7 +211,7 @@ func TestMergeGoesOn(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !hasTable(t, s, history, longAgo) || hasTable(t, s, "payloads", longAgo) {
+			if !hasTable(t, s, historyTable, longAgo) || hasTable(t, s, "payloads", longAgo) {
 				t.Fatal("the merge has not stopped half-way")
 			}
 			// One of the days is dropped meanwhile, though its payloads have moved.
@@ -248,7 +248,7 @@ func TestMergeDoesNotReadWhatStays(t *testing.T) {
 	ctx := t.Context()
 	longRuns(t, s, newReign(t, s), 2)
 	first := tables.DayOf(daysAgo(longAgo + 1))
-	if err := s.merge(ctx, period{first: first, last: first}); err != nil {
+	if err := s.mergePeriod(ctx, period{first: first, last: first}); err != nil {
 		t.Fatal(err)
 	}
 	oid := queryInt(t, s, `SELECT child::regclass::oid::int8 FROM heddle_merged('edges')`)
@@ -324,7 +324,7 @@ func TestMergeBesideWork(t *testing.T) {
 		return err
 	})
 	for age := longAgo + days; age >= longAgo; age-- {
-		tidy(t, s, time.Duration(age-mergeAfter-1)*oneDay)
+		tidy(t, s, time.Duration(age-mergeAfterDays-1)*oneDay)
 	}
 	merged()
 	wg.Wait()
@@ -389,7 +389,7 @@ func TestMergeIsReplicated(t *testing.T) {
 	exec(t, to, fmt.Sprintf(`CREATE SUBSCRIPTION shop CONNECTION '%s' PUBLICATION shop WITH (copy_data = false)`, from.dsn))
 	reign := newReign(t, from)
 	longRuns(t, from, reign, 3)
-	tidy(t, from, (longAgo-mergeAfter)*oneDay)
+	tidy(t, from, (longAgo-mergeAfterDays)*oneDay)
 	tidy(t, from, keep)
 	wantOld(t, from, 1)
 	finishAll(t, from, reign)

@@ -24,8 +24,8 @@ const beginPlanSQL = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 
 // A plan gives up beyond so many rows, and after so much time.
 const (
-	planRows = 10_000
-	planTime = 2 * time.Second
+	maxPlanRows = 10_000
+	planTimeout = 2 * time.Second
 )
 
 // codeQueryCanceled is the SQLSTATE of a statement that has run out of time.
@@ -39,21 +39,21 @@ func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, 
 	if err != nil {
 		return nil, err
 	}
-	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, plan: plan, planDeadline: time.Now().Add(planTime)}
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, plan: plan, planDeadline: time.Now().Add(planTimeout)}
 	tx.batch.Queue(beginPlanSQL)
-	tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTime))
+	tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTimeout))
 	return tx, nil
 }
 
-// forPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
+// queryForPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
 // queries, or the two could disagree. sql is always a constant from sqlc, and values stay parameters.
-func forPlan(sql string) string {
-	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), planRows+1)
+func queryForPlan(sql string) string {
+	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), maxPlanRows+1)
 }
 
-// withinPlan turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
-func (tx *pipelinedTx) withinPlan(err error) error {
-	if pg.Code(err) == codeQueryCanceled || err == nil && (tx.rowsRead > planRows || time.Now().After(tx.planDeadline)) {
+// checkPlanLimits turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
+func (tx *pipelinedTx) checkPlanLimits(err error) error {
+	if pg.Code(err) == codeQueryCanceled || err == nil && (tx.rowsRead > maxPlanRows || time.Now().After(tx.planDeadline)) {
 		return errTooLargeToPlan
 	}
 	return err
@@ -74,7 +74,7 @@ func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
 }
 
 func (c planConn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return c.DBTX.Query(ctx, forPlan(sql), args...)
+	return c.DBTX.Query(ctx, queryForPlan(sql), args...)
 }
 
 func tooLargeToPlan(err error) bool {

@@ -23,19 +23,19 @@ const (
 	nameDismissMark = "dismiss mark"
 )
 
-// undoneAlready is why a retry of a flow with the mark "undone" is of no use.
-const undoneAlready = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
+// reasonAlreadyUndone is why a retry of a flow with the mark "undone" is of no use.
+const reasonAlreadyUndone = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {
 	plan := cmd.tx.plan
-	d := description{tx: cmd.tx, writer: cmd.writer, named: cmd.node}
+	d := planDescriber{tx: cmd.tx, writer: cmd.writer, namedNode: cmd.node}
 	if err := d.describe(cmd.ctx, cmd.graph); err != nil {
 		return err
 	}
 	switch c.name {
 	case nameCancel:
-		plan.Jobs = d.cancelled
+		plan.Jobs = d.cancelledJobs
 		switch {
 		case len(cmd.graph.decision.Changes) > 0:
 		case len(cmd.writer.effects.Resumed) > 0: // the flow was paused after an earlier cancel
@@ -48,10 +48,10 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 	case nameRetry:
 		plan.Jobs = int64(cmd.writer.revivedJobs)
 		if plan.Undone > 0 && plan.Undone == plan.Jobs {
-			*plan = model.Plan{Futile: undoneAlready}
+			*plan = model.Plan{Futile: reasonAlreadyUndone}
 		}
 	case nameDismissMark:
-		if c.unaudited {
+		if c.skipAudit {
 			plan.Futile = "the mark is no problem, or has been dismissed"
 		} else {
 			plan.Jobs = 1
@@ -65,7 +65,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 // describeTooLarge fills in the plan of a command whose work could not be read. It counts the jobs that were.
 func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
-	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.forces()}
+	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.isForcedCancel()}
 	for _, row := range cmd.graph.rows {
 		open := row.kind == kindOpenJob && !row.before.Cleanup
 		troubled := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
@@ -75,17 +75,17 @@ func (cmd *lockedCommand) describeTooLarge(c *command) {
 	}
 }
 
-// forces reports whether the events are a cancel with force.
-func (g *graph) forces() bool {
+// isForcedCancel reports whether the events are a cancel with force.
+func (g *graph) isForcedCancel() bool {
 	return len(g.events) > 0 && g.events[0].Kind == dag.Cancel && g.events[0].Force
 }
 
-// takenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
+// runsWithTakenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
 // commits learns this by trying to take the key.
-func takenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
+func runsWithTakenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
-		if g.goesOnAgain() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
+		if g.revivesRun() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
 			ids = append(ids, g.id)
 		}
 	}
@@ -100,29 +100,29 @@ func takenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.
 	return taken, err
 }
 
-// description adds to the plan of a transaction what its decisions mean for people.
-type description struct {
+// planDescriber adds to the plan of a transaction what its decisions mean for people.
+type planDescriber struct {
 	tx     *pipelinedTx
 	writer *decisionWriter
-	// named is the node that a command names. A cancel reaches it even if it cleans up.
-	named dag.ID
+	// namedNode is the node that a command names. A cancel reaches it even if it cleans up.
+	namedNode dag.ID
 
-	cancelled int64
-	// stopped are the flows that a cancel has reached, and forced those of them that get no further round.
-	stopped jobList
-	forced  map[uid.Job]bool
+	cancelledJobs int64
+	// cancelledFlows are the flows that a cancel has reached, and forced those of them that get no further round.
+	cancelledFlows jobList
+	forced         map[uid.Job]bool
 	// cascades are the batches that hand a cancel down later.
 	cascades db.CountCancelledMembersParams
 }
 
-func (d *description) describe(ctx context.Context, graphs ...*graph) error {
+func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	d.forced = map[uid.Job]bool{}
 	for _, g := range graphs {
 		for i := range g.decision.Changes {
-			d.change(g, &g.decision.Changes[i])
+			d.describeChange(g, &g.decision.Changes[i])
 		}
 	}
-	for _, read := range []func(context.Context) error{d.readCascades, d.readStopped, d.readRevived, d.readForgotten, d.readSteps} {
+	for _, read := range []func(context.Context) error{d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps} {
 		if err := read(ctx); err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func (d *description) describe(ctx context.Context, graphs ...*graph) error {
 	return nil
 }
 
-func (d *description) change(g *graph, c *dag.Change) {
+func (d *planDescriber) describeChange(g *graph, c *dag.Change) {
 	plan, n, was := d.tx.plan, &c.Node, g.rows[c.Node.ID].before
 	job := uid.Job{Workflow: g.id, Node: int32(n.ID)}
 	if plan.Reached != nil && (c.Reset || c.Ended) {
@@ -142,7 +142,7 @@ func (d *description) change(g *graph, c *dag.Change) {
 			q := &d.cascades
 			q.Ids, q.Nodes, q.Los, q.His = append(q.Ids, g.id), append(q.Nodes, job.Node), append(q.Los, int32(n.Lo)), append(q.His, int32(n.Hi))
 			q.Forces = append(q.Forces, n.Cascade == dag.CascadeForceCancel)
-			plan.SkipsUnseen = plan.SkipsUnseen || g.forces()
+			plan.SkipsUnseen = plan.SkipsUnseen || g.isForcedCancel()
 		}
 	case n.LeftOut && c.Reset: // it never runs
 	case c.Reset:
@@ -153,19 +153,19 @@ func (d *description) change(g *graph, c *dag.Change) {
 			plan.RepeatedJobs++
 		}
 	case was.State != dag.Ended && (n.Outcome == dag.Cancelled || n.Cancelled != was.Cancelled || n.Stopping != was.Stopping):
-		d.cancelled++
-		if g.forces() && g.cleansUp(n.ID, d.named) {
+		d.cancelledJobs++
+		if g.isForcedCancel() && g.isInCleanup(n.ID, d.namedNode) {
 			plan.SkippedCleanup++
 		}
 		if n.Flow && was.Begun {
-			d.stopped.add(g.id, n.ID)
+			d.cancelledFlows.add(g.id, n.ID)
 			d.forced[job] = n.Cancelled || n.State == dag.Ended
 		}
 	}
 }
 
-// cleansUp reports whether a node cleans up, or lies in one that does. The search ends before the node top.
-func (g *graph) cleansUp(id, top dag.ID) bool {
+// isInCleanup reports whether a node cleans up, or lies in one that does. The search ends before the node top.
+func (g *graph) isInCleanup(id, top dag.ID) bool {
 	for ; id > dag.Root && id != top; id = g.rows[id].before.Batch {
 		if g.rows[id].before.Cleanup {
 			return true
@@ -175,24 +175,24 @@ func (g *graph) cleansUp(id, top dag.ID) bool {
 }
 
 // readCascades counts the first members of large batches.
-func (d *description) readCascades(ctx context.Context) error {
+func (d *planDescriber) readCascades(ctx context.Context) error {
 	if len(d.cascades.Ids) == 0 {
 		return nil
 	}
-	d.cascades.MaxRows = planRows
+	d.cascades.MaxRows = maxPlanRows
 	n, err := d.tx.queries().CountCancelledMembers(ctx, d.cascades)
-	d.cancelled += n
+	d.cancelledJobs += n
 	d.tx.plan.More = true
 	return err
 }
 
-// readStopped finds out which of the cancelled flows have undo functions, and whether they can run them.
-func (d *description) readStopped(ctx context.Context) error {
-	if len(d.stopped.ids) == 0 {
+// readCancelledFlows finds out which of the cancelled flows have undo functions, and whether they can run them.
+func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
+	if len(d.cancelledFlows.ids) == 0 {
 		return nil
 	}
 	plan, q := d.tx.plan, d.tx.queries()
-	owing, err := q.FlowsWithUndos(ctx, db.FlowsWithUndosParams{Ids: d.stopped.ids, Nodes: d.stopped.nodes})
+	owing, err := q.FlowsWithUndos(ctx, db.FlowsWithUndosParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
 	if err != nil {
 		return err
 	}
@@ -203,11 +203,11 @@ func (d *description) readStopped(ctx context.Context) error {
 			plan.Stopping++
 		}
 	}
-	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.stopped.ids, Nodes: d.stopped.nodes})
+	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
 	for i := range troubles {
 		at := troubles[i].Ord - 1
 		stuck := flows.StuckOf(&troubles[i])
-		if stuck == nil || d.forced[uid.Job{Workflow: d.stopped.ids[at], Node: d.stopped.nodes[at]}] || plan.CancelWaits != "" {
+		if stuck == nil || d.forced[uid.Job{Workflow: d.cancelledFlows.ids[at], Node: d.cancelledFlows.nodes[at]}] || plan.CancelWaits != "" {
 			continue
 		}
 		stuck.Stopping = true
@@ -216,8 +216,8 @@ func (d *description) readStopped(ctx context.Context) error {
 	return err
 }
 
-// readRevived finds the flows that a retry would bring back after they have begun to undo their work.
-func (d *description) readRevived(ctx context.Context) error {
+// readRevivedFlows finds the flows that a retry would bring back after they have begun to undo their work.
+func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
 	forgets := map[uid.Job]bool{}
 	for i, id := range d.writer.flows.forgottenCalls.Ids {
 		forgets[uid.Job{Workflow: id, Node: d.writer.flows.forgottenCalls.Nodes[i]}] = true
@@ -250,8 +250,8 @@ func marksOf(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]he
 	return marks, err
 }
 
-// readForgotten names the calls that flows would forget after they have done their work.
-func (d *description) readForgotten(ctx context.Context) error {
+// readForgottenCalls names the calls that flows would forget after they have done their work.
+func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	forget := &d.writer.flows.forgottenCalls
 	if len(forget.Ids) == 0 {
 		return nil
@@ -263,7 +263,7 @@ func (d *description) readForgotten(ctx context.Context) error {
 	}
 	d.tx.plan.ForgottenUndos += owing
 	rows, err := d.tx.queries().CallsFrom(ctx, from)
-	d.tx.plan.RepeatsUnseen = d.tx.plan.RepeatsUnseen || len(rows) > planRows
+	d.tx.plan.RepeatsUnseen = d.tx.plan.RepeatsUnseen || len(rows) > maxPlanRows
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {
@@ -279,23 +279,23 @@ func (d *description) readForgotten(ctx context.Context) error {
 	return err
 }
 
-// readSteps counts the stored steps that jobs would forget.
-func (d *description) readSteps(ctx context.Context) error {
+// readForgottenSteps counts the stored steps that jobs would forget.
+func (d *planDescriber) readForgottenSteps(ctx context.Context) error {
 	jobs := &d.writer.retryCleanup.steps
 	if len(jobs.ids) == 0 {
 		return nil
 	}
-	n, err := d.tx.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: planRows})
+	n, err := d.tx.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: maxPlanRows})
 	d.tx.plan.RepeatedSteps += n
 	return err
 }
 
 // describeStep adds to the plan what becomes of the jobs of an operation's step.
-func (tx *pipelinedTx) describeStep(done *operated) {
-	for i, id := range done.ids {
-		tx.plan.Changed = append(tx.plan.Changed, uid.Job{Workflow: id, Node: done.nodes[i]})
+func (tx *pipelinedTx) describeStep(result *stepResult) {
+	for i, id := range result.changedIDs {
+		tx.plan.Changed = append(tx.plan.Changed, uid.Job{Workflow: id, Node: result.changedNodes[i]})
 	}
-	for _, left := range done.reasons {
+	for _, left := range result.reasons {
 		why := model.Reason(left.why)
 		tx.plan.PassOver(left.job, tables.ErrorGroup(why), why)
 	}
@@ -308,7 +308,7 @@ func withEvents(graphs []*graph) []*graph {
 
 // describePosts finds the flows of a step that would get the message of an operation. A step that is carried out has no
 // jobs, since its messages go through Post.
-func describePosts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *operated) error {
+func describePosts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, result *stepResult) error {
 	if len(step.Jobs) == 0 {
 		return nil
 	}
@@ -325,7 +325,7 @@ func describePosts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *m
 		if row == nil {
 			continue
 		}
-		done.change(j.Workflow, j.Node)
+		result.addChanged(j.Workflow, j.Node)
 		if signal := op.Request.GetSignal(); signal != "" && !row.listensFor(signal) {
 			tx.plan.NotListening++
 		}

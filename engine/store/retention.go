@@ -23,9 +23,9 @@ const MinRetention = 48 * time.Hour
 // Workflows, nodes of theirs and lone jobs that one transaction of retention
 // removes; of one workflow all at once.
 const (
-	retainWorkflows = 100
-	retainNodes     = 100_000
-	retainLone      = 5000
+	retentionMaxWorkflows = 100
+	retentionMaxNodes     = 100_000
+	retentionMaxLoneJobs  = 5000
 )
 
 // Retain removes workflows and lone jobs that have ended for longer than keep,
@@ -51,13 +51,13 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 		if !(d + 1).Time().Before(cutoff) {
 			break
 		}
-		n, err := s.retainDay(ctx, d, cutoff)
+		n, err := s.expireDay(ctx, d, cutoff)
 		removed += n
 		if err != nil {
 			return removed, fmt.Errorf("retention of %s: %w", d.Time().Format(time.DateOnly), err)
 		}
 	}
-	n, err := s.retainMerged(ctx, cutoff)
+	n, err := s.removeExpiredFromMerged(ctx, cutoff)
 	removed += n
 	if err != nil {
 		return removed, err
@@ -69,11 +69,11 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	return removed, nil
 }
 
-// codeNoTable is the error of Postgres for a table that does not exist.
-const codeNoTable = "42P01"
+// codeUndefinedTable is the error of Postgres for a table that does not exist.
+const codeUndefinedTable = "42P01"
 
-// history is the table whose partitions say which days there are.
-const history = "finished_jobs"
+// historyTable is the table whose partitions say which days there are.
+const historyTable = "finished_jobs"
 
 // daysOfHistory lists the days that have partitions, in order, after it has
 // finished what an interrupted retention has left.
@@ -87,8 +87,8 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 		day    tables.Day
 	}
 	var days []tables.Day
-	var rest []partition
-	has := map[tables.Day]bool{}
+	var otherPartitions []partition
+	hasHistory := map[tables.Day]bool{}
 	for _, t := range names {
 		i := strings.LastIndexByte(t.Name, '_')
 		at, err := time.Parse("20060102", t.Name[i+1:])
@@ -98,7 +98,7 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 		p := partition{t.Name[:i], tables.DayOf(at)}
 		attached := t.Attached
 		if t.Leaving {
-			if err := s.utility(ctx, alter(p.parent, "DETACH PARTITION", p.day)+" FINALIZE"); err != nil {
+			if err := s.execUtility(ctx, alterPartitionSQL(p.parent, "DETACH PARTITION", p.day)+" FINALIZE"); err != nil {
 				return nil, err
 			}
 		}
@@ -109,17 +109,17 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 			}
 		}
 		switch {
-		case attached && p.parent == history:
+		case attached && p.parent == historyTable:
 			days = append(days, p.day)
-			has[p.day] = true
+			hasHistory[p.day] = true
 		case attached:
-			rest = append(rest, p)
+			otherPartitions = append(otherPartitions, p)
 		}
 	}
 	slices.Sort(days)
-	for _, p := range rest {
-		if !has[p.day] {
-			if err := s.detach(ctx, p.parent, p.day); err != nil {
+	for _, p := range otherPartitions {
+		if !hasHistory[p.day] {
+			if err := s.detachAndDrop(ctx, p.parent, p.day); err != nil {
 				return nil, err
 			}
 		}
@@ -127,18 +127,18 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 	return days, nil
 }
 
-func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
+func (s *Store) expireDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
 	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.TimeParam(cutoff)}
 	pinned, err := s.queries.DayPinned(ctx, span)
 	if err != nil {
 		return 0, err
 	}
 	if pinned {
-		return s.retainRows(ctx, span)
+		return s.removeExpiredRows(ctx, span)
 	}
 	// The rows of workflows go first, under their locks: afterwards no retry
 	// finds anything to bring back.
-	if _, err := s.removeEnded(ctx, span, removeStructureOnly); err != nil {
+	if _, err := s.removeExpiredGraphs(ctx, span, removeStructureOnly); err != nil {
 		return 0, err
 	}
 	pinned, err = s.queries.DayPinned(ctx, span)
@@ -158,20 +158,20 @@ func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	}
 	// The history goes first: once it is gone, no retry can bring a job back
 	// whose args another table still holds.
-	if err := s.detach(ctx, history, d); err != nil {
+	if err := s.detachAndDrop(ctx, historyTable, d); err != nil {
 		return 0, err
 	}
 	s.knownDays.drop(d)
-	for _, parent := range partitioned {
-		if parent == history {
+	for _, parent := range partitionedTables {
+		if parent == historyTable {
 			continue
 		}
 		// A day from before an upgrade may lack the partitions of newer tables.
-		if err := s.detach(ctx, parent, d); err != nil && pg.Code(err) != codeNoTable {
+		if err := s.detachAndDrop(ctx, parent, d); err != nil && pg.Code(err) != codeUndefinedTable {
 			return 0, err
 		}
 	}
-	if err := s.pruned(ctx, func(q *db.Queries) error {
+	if err := s.withPartitionPruning(ctx, func(q *db.Queries) error {
 		return q.RemoveTagsOfDay(ctx, db.RemoveTagsOfDayParams{First: span.First, Last: span.Last})
 	}); err != nil {
 		return 0, err
@@ -180,13 +180,13 @@ func (s *Store) retainDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	return removed, nil
 }
 
-// detach takes a partition out, without blocking anyone, and drops it.
-func (s *Store) detach(ctx context.Context, parent string, d tables.Day) error {
-	if err := s.utility(ctx, alter(parent, "DETACH PARTITION", d)+" CONCURRENTLY"); err != nil {
+// detachAndDrop takes a partition out, without blocking anyone, and drops it.
+func (s *Store) detachAndDrop(ctx context.Context, parent string, d tables.Day) error {
+	if err := s.execUtility(ctx, alterPartitionSQL(parent, "DETACH PARTITION", d)+" CONCURRENTLY"); err != nil {
 		return err
 	}
-	back, err := s.dropDetached(ctx, parent, d)
-	if err == nil && back {
+	reattached, err := s.dropDetached(ctx, parent, d)
+	if err == nil && reattached {
 		err = fmt.Errorf("a job of the day was retried: its partitions stay")
 	}
 	return err
@@ -195,28 +195,28 @@ func (s *Store) detach(ctx context.Context, parent string, d tables.Day) error {
 // dropDetached drops a table that is no partition any more. A lone job that
 // was retried by hand just before needs the history of its day again: that is
 // put back, and the answer is true.
-func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (back bool, err error) {
-	if parent == history {
+func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (reattached bool, err error) {
+	if parent == historyTable {
 		open, err := s.queries.DayOpen(ctx, db.DayOpenParams{First: d.First(), Last: (d + 1).First()})
 		if err != nil {
 			return false, err
 		}
 		if open {
 			bounds := fmt.Sprintf(" FOR VALUES FROM ('%s') TO ('%s')", d.First(), (d + 1).First())
-			return true, s.utility(ctx, alter(parent, "ATTACH PARTITION", d)+bounds)
+			return true, s.execUtility(ctx, alterPartitionSQL(parent, "ATTACH PARTITION", d)+bounds)
 		}
 	}
-	return false, s.utility(ctx, "DROP TABLE "+pgx.Identifier{parent + d.Suffix()}.Sanitize())
+	return false, s.execUtility(ctx, "DROP TABLE "+pgx.Identifier{parent + d.Suffix()}.Sanitize())
 }
 
-func alter(parent, what string, d tables.Day) string {
+func alterPartitionSQL(parent, what string, d tables.Day) string {
 	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + what + " " + pgx.Identifier{parent + d.Suffix()}.Sanitize()
 }
 
-// retainRows removes what has ended before the cutoff from a day of which
+// removeExpiredRows removes what has ended before the cutoff from a day of which
 // something stays.
-func (s *Store) retainRows(ctx context.Context, span db.DayPinnedParams) (int64, error) {
-	removed, err := s.removeEnded(ctx, span, removeWorkflows)
+func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) (int64, error) {
+	removed, err := s.removeExpiredGraphs(ctx, span, removeWorkflows)
 	if err != nil {
 		return removed, err
 	}
@@ -224,7 +224,7 @@ func (s *Store) retainRows(ctx context.Context, span db.DayPinnedParams) (int64,
 		n := int64(0)
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			ids, err := db.New(tx).TakeEndedLoneJobs(ctx, db.TakeEndedLoneJobsParams{
-				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retainLone,
+				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retentionMaxLoneJobs,
 			})
 			if err != nil || len(ids) == 0 {
 				return err
@@ -240,9 +240,9 @@ func (s *Store) retainRows(ctx context.Context, span db.DayPinnedParams) (int64,
 	}
 }
 
-// retainMerged removes what has ended before the cutoff from the merged
+// removeExpiredFromMerged removes what has ended before the cutoff from the merged
 // partitions. They are never dropped, so rows without an owner are deleted, too.
-func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int64, err error) {
+func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (removed int64, err error) {
 	// After an interrupted merge, the first table has merged the most days.
 	all, err := s.periodsUntil(ctx, mergeOrder[0], tables.DayOf(cutoff))
 	if err != nil {
@@ -253,7 +253,7 @@ func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int
 			continue
 		}
 		first, last := p.first.First(), (p.last + 1).First()
-		n, err := s.retainRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.TimeParam(cutoff)})
+		n, err := s.removeExpiredRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.TimeParam(cutoff)})
 		removed += n
 		if err == nil {
 			err = s.removeLeftovers(ctx, first, last)
@@ -267,14 +267,14 @@ func (s *Store) retainMerged(ctx context.Context, cutoff time.Time) (removed int
 
 func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) error {
 	var all []uid.Workflow
-	err := s.pruned(ctx, func(q *db.Queries) (err error) {
+	err := s.withPartitionPruning(ctx, func(q *db.Queries) (err error) {
 		all, err = q.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for ids := range slices.Chunk(all, retainWorkflows) {
+	for ids := range slices.Chunk(all, retentionMaxWorkflows) {
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			_, err := removeHistory(ctx, tx, ids)
 			return err
@@ -290,14 +290,14 @@ func removeStructureOnly(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (in
 	return 0, removeStructure(ctx, tx, ids)
 }
 
-// removeEnded locks ended graphs a few at a time and removes them.
-func (s *Store) removeEnded(ctx context.Context, span db.DayPinnedParams, remove func(context.Context, pgx.Tx, []uid.Workflow) (int64, error)) (removed int64, err error) {
+// removeExpiredGraphs locks ended graphs a few at a time and removes them.
+func (s *Store) removeExpiredGraphs(ctx context.Context, span db.DayPinnedParams, remove func(context.Context, pgx.Tx, []uid.Workflow) (int64, error)) (removed int64, err error) {
 	begin := span.First
 	for {
 		more := false
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			taken, err := db.New(tx).TakeEndedWorkflows(ctx, db.TakeEndedWorkflowsParams{
-				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retainWorkflows,
+				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retentionMaxWorkflows,
 			})
 			if err != nil {
 				return err
@@ -312,7 +312,7 @@ func (s *Store) removeEnded(ctx context.Context, span db.DayPinnedParams, remove
 			var ids []uid.Workflow
 			nodes := int32(0)
 			for _, tx := range taken {
-				if nodes >= retainNodes {
+				if nodes >= retentionMaxNodes {
 					break
 				}
 				ids, nodes = append(ids, tx.ID), nodes+tx.NextNode

@@ -51,7 +51,7 @@ func TestRetainDropsWholeDays(t *testing.T) {
 	if err != nil || removed != 6 {
 		t.Fatalf("removed %d, %v", removed, err)
 	}
-	for _, parent := range partitioned {
+	for _, parent := range partitionedTables {
 		if hasTable(t, s, parent, 5) {
 			t.Errorf("%s of five days ago is still there", parent)
 		}
@@ -84,7 +84,7 @@ func TestRetainOfLargeWorkflows(t *testing.T) {
 	exec(t, s, `CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO removed VALUES (OLD.id, pg_current_xact_id()); RETURN OLD; END $$`)
 	exec(t, s, `CREATE TRIGGER note BEFORE DELETE ON workflows FOR EACH ROW EXECUTE FUNCTION note()`)
 	for range 3 {
-		exec(t, s, `UPDATE workflows SET next_node = $2 WHERE id = $1`, endedGraph(t, s, 5), retainNodes)
+		exec(t, s, `UPDATE workflows SET next_node = $2 WHERE id = $1`, endedGraph(t, s, 5), retentionMaxNodes)
 	}
 	locked := endedGraph(t, s, 5)
 	age(t, s, campaign(t, s), 5) // pins the day
@@ -150,7 +150,7 @@ func TestRetainGoesOn(t *testing.T) {
 	if _, err := s.Retain(ctx, 3*24*time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	for _, parent := range partitioned {
+	for _, parent := range partitionedTables {
 		if hasTable(t, s, parent, 6) {
 			t.Errorf("%s is still there", parent)
 		}
@@ -167,7 +167,7 @@ func TestRetainPutsBackARetriedDay(t *testing.T) {
 	submitOne(t, s, sub)
 	age(t, s, sub.ID, 6)
 	d := tables.DayOf(daysAgo(6))
-	if err := s.detach(ctx, history, d); err == nil || !strings.Contains(err.Error(), "retried") {
+	if err := s.detachAndDrop(ctx, historyTable, d); err == nil || !strings.Contains(err.Error(), "retried") {
 		t.Errorf("detach: %v", err)
 	}
 	if n := queryInt(t, s, `SELECT count(*) FROM finished_jobs WHERE workflow_id = $1`, kept); n != 1 {
@@ -213,7 +213,7 @@ func TestVacuumAndPartitions(t *testing.T) {
 		}
 	}
 	for days := -daysAhead; days <= daysBack; days++ {
-		for _, parent := range partitioned {
+		for _, parent := range partitionedTables {
 			if !hasTableOf(t, s, parent, now.AddDate(0, 0, -days)) {
 				t.Errorf("no %s of %d days ago", parent, days)
 			}

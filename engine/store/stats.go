@@ -21,8 +21,8 @@ type MinuteSum struct {
 	Times                                 tables.Times
 }
 
-// arrayText turns a printed slice into an array of Postgres.
-var arrayText = strings.NewReplacer("[", "{", " ", ",", "]", "}")
+// toPostgresArray turns a printed slice into an array of Postgres.
+var toPostgresArray = strings.NewReplacer("[", "{", " ", ",", "]", "}")
 
 // AddMinutes adds sums to those that are there. Repeated after an error that
 // leaves it open whether it was done, they may count twice.
@@ -41,7 +41,7 @@ func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 		p.Retried = append(p.Retried, m.Retried)
 		p.RunUs = append(p.RunUs, m.RunUs)
 		p.WaitUs = append(p.WaitUs, m.WaitUs)
-		p.Times = append(p.Times, arrayText.Replace(fmt.Sprint(m.Times.Pack())))
+		p.Times = append(p.Times, toPostgresArray.Replace(fmt.Sprint(m.Times.Pack())))
 	}
 	if err := s.queries.AddMinutes(ctx, p); err != nil {
 		return fmt.Errorf("add statistics: %w", err)
@@ -49,8 +49,8 @@ func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 	return nil
 }
 
-// statsKept is how long statistics are kept.
-const statsKept = 400 * 24 * time.Hour
+// statsRetention is how long statistics are kept.
+const statsRetention = 400 * 24 * time.Hour
 
 // RetainMinutes sums older statistics up by the hour, and removes old ones.
 func (s *Store) RetainMinutes(ctx context.Context) error {
@@ -58,7 +58,7 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.queries.RemoveMinutes(ctx, tables.TimeParam(now.Add(-statsKept))); err != nil {
+	if _, err := s.queries.RemoveMinutes(ctx, tables.TimeParam(now.Add(-statsRetention))); err != nil {
 		return fmt.Errorf("remove old statistics: %w", err)
 	}
 	before := now.Add(-tables.StatsByMinuteFor).Truncate(time.Hour)

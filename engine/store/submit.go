@@ -13,20 +13,20 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// groupWeight is the number of rows at which a group of submissions is full.
-const groupWeight = 4000
+// maxGroupRows is the number of rows at which a group of submissions is full.
+const maxGroupRows = 4000
 
 var errClosed = errors.New("the store is closed")
 
 // submitQueue holds the planned submissions that wait for a committer.
 type submitQueue struct {
-	mu     sync.Mutex
-	some   sync.Cond
-	plans  []*create.Plan
-	closed bool
+	mu       sync.Mutex
+	notEmpty sync.Cond
+	plans    []*create.Plan
+	closed   bool
 }
 
-func (q *submitQueue) init() { q.some.L = &q.mu }
+func (q *submitQueue) init() { q.notEmpty.L = &q.mu }
 
 // put answers false when the store is closed.
 func (q *submitQueue) put(plans []*create.Plan) bool {
@@ -37,44 +37,44 @@ func (q *submitQueue) put(plans []*create.Plan) bool {
 	}
 	if len(plans) > 0 {
 		q.plans = append(q.plans, plans...)
-		q.some.Signal()
+		q.notEmpty.Signal()
 	}
 	return true
 }
 
-// take waits for submissions and takes a group of them, no id twice: a second
+// nextGroup waits for submissions and takes a group of them, no id twice: a second
 // one of the same id waits for the next group. It answers nil when the queue
 // is closed and empty.
-func (q *submitQueue) take() []*create.Plan {
+func (q *submitQueue) nextGroup() []*create.Plan {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.plans) == 0 {
 		if q.closed {
 			return nil
 		}
-		q.some.Wait()
+		q.notEmpty.Wait()
 	}
-	var group, twice []*create.Plan
+	var group, duplicates []*create.Plan
 	weight, next := 0, 0 // what is behind next waits on
-	seen := make(map[[16]byte]bool, min(len(q.plans), groupWeight))
+	seen := make(map[[16]byte]bool, min(len(q.plans), maxGroupRows))
 	for ; next < len(q.plans); next++ {
 		p := q.plans[next]
-		if weight > 0 && weight+p.Weight > groupWeight {
+		if weight > 0 && weight+p.RowCount > maxGroupRows {
 			break
 		}
 		if seen[p.ID] {
-			twice = append(twice, p)
+			duplicates = append(duplicates, p)
 			continue
 		}
 		seen[p.ID] = true
 		group = append(group, p)
-		weight += p.Weight
+		weight += p.RowCount
 	}
-	copy(q.plans[next-len(twice):next], twice)
-	clear(q.plans[:next-len(twice)])
-	q.plans = q.plans[next-len(twice):]
+	copy(q.plans[next-len(duplicates):next], duplicates)
+	clear(q.plans[:next-len(duplicates)])
+	q.plans = q.plans[next-len(duplicates):]
 	if len(q.plans) > 0 {
-		q.some.Signal()
+		q.notEmpty.Signal()
 	}
 	return group
 }
@@ -83,7 +83,7 @@ func (q *submitQueue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.some.Broadcast()
+	q.notEmpty.Broadcast()
 }
 
 // Submit writes workflows, each entirely or not at all, and answers in their
@@ -98,14 +98,14 @@ func (s *Store) Submit(ctx context.Context, subs []model.Submission) []model.Sub
 
 // submit is Submit. written, if given, tells when a submission was made, where
 // that is not now: its id must lie in the window around that.
-func (s *Store) submit(ctx context.Context, subs []model.Submission, written func(uid.Workflow) time.Time) []model.Submitted {
-	out := s.submitOnce(ctx, subs, written)
-	s.replaceRefusals(ctx, subs, out, written)
-	s.Keys.Settle(ctx, subs, out, func(some []model.Submission) []model.Submitted { return s.submitOnce(ctx, some, written) })
+func (s *Store) submit(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
+	out := s.submitOnce(ctx, subs, writtenAt)
+	s.replaceRefusals(ctx, subs, out, writtenAt)
+	s.Keys.Settle(ctx, subs, out, func(some []model.Submission) []model.Submitted { return s.submitOnce(ctx, some, writtenAt) })
 	return out
 }
 
-func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written func(uid.Workflow) time.Time) []model.Submitted {
+func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
 	out := make([]model.Submitted, len(subs))
 	for i := range subs {
 		out[i].ID = subs[i].ID
@@ -114,36 +114,36 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 	if err != nil {
 		return failAll(out, err)
 	}
-	var left atomic.Int64
+	var pending atomic.Int64
 	finished := make(chan struct{})
 	done := func() {
-		if left.Add(-1) == 0 {
+		if pending.Add(-1) == 0 {
 			close(finished)
 		}
 	}
 	plans := make([]*create.Plan, 0, len(subs))
-	at := make([]int, 0, len(subs))
+	indexes := make([]int, 0, len(subs))
 	for i := range subs {
-		made := now
-		if written != nil {
-			made = written(subs[i].ID)
+		submittedAt := now
+		if writtenAt != nil {
+			submittedAt = writtenAt(subs[i].ID)
 		}
-		p, err := s.plan(ctx, &subs[i], now, made)
+		p, err := s.planSubmission(ctx, &subs[i], now, submittedAt)
 		if err != nil {
 			out[i].Err = err
 			continue
 		}
 		p.Done = done
-		plans, at = append(plans, p), append(at, i)
+		plans, indexes = append(plans, p), append(indexes, i)
 	}
 	if len(plans) == 0 {
 		return out
 	}
-	left.Store(int64(len(plans)))
+	pending.Store(int64(len(plans)))
 	var keyed []*create.Plan
 	others := plans
 	if slices.ContainsFunc(plans, func(p *create.Plan) bool { return p.Unique != nil }) {
-		keyed, others = byKey(plans)
+		keyed, others = splitByUniqueKey(plans)
 	}
 	if !s.plainSubmits.put(others) || !s.keyedSubmits.put(keyed) {
 		return failAll(out, errClosed)
@@ -151,10 +151,10 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 	select {
 	case <-finished:
 		for i, p := range plans {
-			out[at[i]] = p.Out
+			out[indexes[i]] = p.Out
 		}
 	case <-ctx.Done():
-		for _, i := range at {
+		for _, i := range indexes {
 			out[i].Err = context.Cause(ctx)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// submitTries is how often a group is written again after errors that another
+// maxSubmitTries is how often a group is written again after errors that another
 // try may not meet, and after a COMMIT in doubt.
-const submitTries = 5
+const maxSubmitTries = 5
 
 // commitGroups is the loop of one committer.
 func (s *Store) commitGroups(queue *submitQueue) {
 	for {
-		group := queue.take()
+		group := queue.nextGroup()
 		if group == nil {
 			return
 		}
@@ -39,7 +39,7 @@ func (s *Store) commitGroups(queue *submitQueue) {
 // in the form that finds out what is there already.
 func (s *Store) commitGroup(group []*create.Plan) {
 	ctx := context.WithoutCancel(s.openCtx) // a closing store finishes what it has begun
-	write, rewrite := s.writeNew, s.writeAgain
+	write, rewrite := s.writeNew, s.writeIdempotently
 	if group[0].Unique != nil { // so have all
 		write, rewrite = s.writeKeyed, s.writeKeyed
 	} else if slices.ContainsFunc(group, func(p *create.Plan) bool { return p.Repeat || p.Doubt }) {
@@ -56,18 +56,18 @@ func (s *Store) commitGroup(group []*create.Plan) {
 			for _, p := range group {
 				p.Doubt = true
 			}
-			again = s.pause(try)
+			again = s.waitBeforeRetry(try)
 		case code == pg.CodeUnique || pg.Passing(err):
 			again = true
 		case pg.LostConnection(err), sqlstate.Of(code).Renew:
-			again = s.pause(try) // before the COMMIT
+			again = s.waitBeforeRetry(try) // before the COMMIT
 		case len(group) > 1 && pg.CausedByData(err):
 			for _, p := range group { // find out whose fault it is
 				s.commitGroup([]*create.Plan{p})
 			}
 			return
 		}
-		if !again || try == submitTries {
+		if !again || try == maxSubmitTries {
 			s.failGroup(group, err)
 			return
 		}
@@ -75,9 +75,9 @@ func (s *Store) commitGroup(group []*create.Plan) {
 	}
 }
 
-// pause waits longer with each try; false when the store closes, or the server is
+// waitBeforeRetry waits longer with each try; false when the store closes, or the server is
 // silent: then the callers had better try another node.
-func (s *Store) pause(try int) bool {
+func (s *Store) waitBeforeRetry(try int) bool {
 	if s.server.Gone() {
 		return false
 	}
@@ -97,8 +97,8 @@ func (s *Store) failGroup(group []*create.Plan, err error) {
 	}
 }
 
-// graphsAndLone splits a group.
-func graphsAndLone(group []*create.Plan) (graphs, lone []*create.Plan) {
+// splitGraphsAndLone splits a group.
+func splitGraphsAndLone(group []*create.Plan) (graphs, lone []*create.Plan) {
 	for _, p := range group {
 		if p.Lone {
 			lone = append(lone, p)
@@ -109,7 +109,7 @@ func graphsAndLone(group []*create.Plan) (graphs, lone []*create.Plan) {
 	return graphs, lone
 }
 
-func ids(plans []*create.Plan) []uid.Workflow {
+func planIDs(plans []*create.Plan) []uid.Workflow {
 	ids := make([]uid.Workflow, len(plans))
 	for i, p := range plans {
 		ids[i] = p.ID

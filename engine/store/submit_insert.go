@@ -19,19 +19,19 @@ func (s *Store) insertWorkflows(ctx context.Context, tx pgx.Tx, graphs []*create
 	return db.New(tx).InsertWorkflows(ctx, workflows)
 }
 
-// settled is what settling one plan has set free.
-type settled struct {
+// settleEffects is what settling one plan has set free.
+type settleEffects struct {
 	plan    *create.Plan
 	effects model.Effects
 }
 
-// addEffects puts what was set free into the answers.
-func addEffects(all []settled) {
+// addSettleEffects puts what was set free into the answers.
+func addSettleEffects(all []settleEffects) {
 	for _, e := range all {
 		out := &e.plan.Out
-		room := model.ReadyLimit - len(out.Ready)
+		spaceLeft := model.ReadyLimit - len(out.Ready)
 		for i, row := range e.effects.Ready {
-			if i < room {
+			if i < spaceLeft {
 				out.Ready = append(out.Ready, row)
 				continue
 			}
@@ -42,19 +42,19 @@ func addEffects(all []settled) {
 	}
 }
 
-// insertRest writes everything but the rows of workflows: all of new graphs
+// insertContents writes everything but the rows of workflows: all of new graphs
 // and lone jobs, then settles the graphs that need it.
-func (s *Store) insertRest(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) ([]settled, error) {
-	if err := create.Of(graphs, lone).Write(ctx, tx, func(q *db.Queries) error { return create.QueueCards(ctx, q, graphs) }); err != nil {
+func (s *Store) insertContents(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) ([]settleEffects, error) {
+	if err := create.RowsOf(graphs, lone).Write(ctx, tx, func(q *db.Queries) error { return create.QueueCards(ctx, q, graphs) }); err != nil {
 		return nil, err
 	}
-	return s.settle(ctx, tx, graphs)
+	return s.settleEmptyBatches(ctx, tx, graphs)
 }
 
-// settle lets the rules look at batches that were released without members: in
+// settleEmptyBatches lets the rules look at batches that were released without members: in
 // the transaction that writes them, they end and set free what waits for them.
-func (s *Store) settle(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([]settled, error) {
-	var all []settled
+func (s *Store) settleEmptyBatches(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([]settleEffects, error) {
+	var all []settleEffects
 	for _, p := range graphs {
 		if len(p.Settle) == 0 {
 			continue
@@ -63,7 +63,7 @@ func (s *Store) settle(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([
 		if err != nil {
 			return nil, fmt.Errorf("settle %s: %w", p.ID, err)
 		}
-		all = append(all, settled{p, effects})
+		all = append(all, settleEffects{p, effects})
 	}
 	return all, nil
 }

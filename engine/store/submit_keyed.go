@@ -18,54 +18,54 @@ import (
 
 // writeKeyed writes those of a group whose unique keys are free.
 func (s *Store) writeKeyed(ctx context.Context, group []*create.Plan) error {
-	return s.writeIn(ctx, group, s.createKeyed)
+	return s.writeInTx(ctx, group, s.createKeyed)
 }
 
 // createKeyed creates, in a transaction, the runs of submissions that get their keys,
 // and answers all others. What it has made is complete once that has committed.
-func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan) (made []*create.Plan, effects []settled, err error) {
-	won, again, err := unique.Take(ctx, tx, group)
-	if err != nil || len(won)+len(again) == 0 {
+func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan) (created []*create.Plan, effects []settleEffects, err error) {
+	won, repeated, err := unique.Take(ctx, tx, group)
+	if err != nil || len(won)+len(repeated) == 0 {
 		return nil, nil, err
 	}
-	made, effects, err = s.writeMissing(ctx, tx, append(won, again...))
+	created, effects, err = s.writeMissing(ctx, tx, append(won, repeated...))
 	if err != nil {
 		return nil, nil, err
 	}
-	isNew := make(map[uid.Workflow]bool, len(made))
-	for _, p := range made {
+	isNew := make(map[uid.Workflow]bool, len(created))
+	for _, p := range created {
 		isNew[p.ID] = true
 	}
-	var late []*create.Plan
-	for _, p := range again {
+	var createdOnRepeat []*create.Plan
+	for _, p := range repeated {
 		switch {
 		case isNew[p.ID]:
-			late = append(late, p)
+			createdOnRepeat = append(createdOnRepeat, p)
 		case p.Out.Err == nil:
 			p.Out.How, p.Out.Run = model.HowCreated, p.ID
 		}
 	}
-	var others []uid.Workflow // ids of work that was submitted without a key
+	var conflicting []uid.Workflow // ids of work that was submitted without a key
 	for _, p := range won {
 		if !isNew[p.ID] {
 			p.Out = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
-			others = append(others, p.ID)
+			conflicting = append(conflicting, p.ID)
 		}
 	}
-	if len(others) > 0 {
-		if _, err := unique.Forget(ctx, tx, others); err != nil {
+	if len(conflicting) > 0 {
+		if _, err := unique.Forget(ctx, tx, conflicting); err != nil {
 			return nil, nil, err
 		}
 	}
-	return made, effects, unique.Created(ctx, tx, late)
+	return created, effects, unique.Created(ctx, tx, createdOnRepeat)
 }
 
-// keyStream takes the key of a streamed submission, last in its transaction, so that
+// takeKeyOfStream takes the key of a streamed submission, last in its transaction, so that
 // nobody waits for its sender. If another run holds it, the transaction is undone, and
 // the answer names that run.
-func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, header *model.Submission) (done model.Submitted, err error) {
-	won, again, err := unique.Take(ctx, tx, []*create.Plan{plan})
-	if err == nil && len(won)+len(again) > 0 {
+func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, header *model.Submission) (done model.Submitted, err error) {
+	won, repeated, err := unique.Take(ctx, tx, []*create.Plan{plan})
+	if err == nil && len(won)+len(repeated) > 0 {
 		var ends unique.Ends
 		if len(plan.Settle) > 0 { // it may have ended at once
 			ends.Ended(plan.ID, tables.FlagUnique)
@@ -85,8 +85,8 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 	if out[0].Err != nil || out[0].How != model.HowJoined {
 		return out[0], out[0].Err
 	}
-	var before *model.JoinedError
-	if errors.As(s.Keys.RunOf(ctx, plan.ID), &before) {
+	var joinedEarlier *model.JoinedError
+	if errors.As(s.Keys.RunOf(ctx, plan.ID), &joinedEarlier) {
 		return out[0], nil
 	}
 	done, err = s.Keys.Join(ctx, header, out[0].Run)
@@ -96,8 +96,8 @@ func (s *Store) keyStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, hea
 	return done, err
 }
 
-// errStarted: it is too late to replace a run.
-var errStarted = errors.New("the run has started")
+// errRunStarted: it is too late to replace a run.
+var errRunStarted = errors.New("the run has started")
 
 // Replace cancels a run that has not started, and lets a submission follow it that
 // wants its unique key. It answers with the run that does the work: the holder itself
@@ -109,13 +109,13 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	c := command{
 		name: "cancel", id: holder,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
-		before: func(tx *pipelinedTx) error {
+		precheck: func(tx *pipelinedTx) error {
 			started, err := db.New(tx.conn).HasStarted(ctx, holder)
 			if err == nil && !started { // their senders were told that the flow has them
 				started, err = db.New(tx.conn).HasMessages(ctx, holder)
 			}
 			if err == nil && started {
-				err = errStarted
+				err = errRunStarted
 			}
 			if err == nil {
 				run, err = unique.Succeed(ctx, tx.conn, sub, holder)
@@ -123,9 +123,9 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 			return err
 		},
 	}
-	effects, _, err = s.run(ctx, reign, &c)
+	effects, _, err = s.runCommand(ctx, reign, &c)
 	switch {
-	case errors.Is(err, errStarted):
+	case errors.Is(err, errRunStarted):
 		return holder, effects, nil
 	case pg.Code(err) == pg.CodeUnique: // the submission was counted before, and is only repeated
 		return run, effects, unique.ErrMoved
@@ -133,8 +133,8 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	return run, effects, err
 }
 
-// byKey divides plans into those with a unique key and the others.
-func byKey(plans []*create.Plan) (keyed, others []*create.Plan) {
+// splitByUniqueKey divides plans into those with a unique key and the others.
+func splitByUniqueKey(plans []*create.Plan) (keyed, others []*create.Plan) {
 	for _, p := range plans {
 		if p.Unique != nil {
 			keyed = append(keyed, p)

@@ -13,15 +13,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// bounds are the limits of a workflow, also of one that grows.
-func (s *Store) bounds() dag.Limits {
+// graphLimits are the limits of a workflow, also of one that grows.
+func (s *Store) graphLimits() dag.Limits {
 	return dag.Limits{Nodes: s.config.MaxNodes, Edges: max(dag.DefaultLimits.Edges, 5*s.config.MaxNodes)}
 }
 
-// plan checks a submission, made at made, and turns it into rows. Errors of the submission
+// planSubmission checks a submission, made at made, and turns it into rows. Errors of the submission
 // wrap model.ErrInvalid; others are the database's.
-func (s *Store) plan(ctx context.Context, sub *model.Submission, now, made time.Time) (*create.Plan, error) {
-	if err := checkID(sub.ID, made); err != nil {
+func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, submittedAt time.Time) (*create.Plan, error) {
+	if err := checkID(sub.ID, submittedAt); err != nil {
 		return nil, err
 	}
 	names, err := create.RoutesOf(nil, 1, sub.Nodes)
@@ -35,11 +35,11 @@ func (s *Store) plan(ctx context.Context, sub *model.Submission, now, made time.
 	if err := s.ensureDay(ctx, tables.DayOf(uid.Time(sub.ID))); err != nil {
 		return nil, err
 	}
-	planned := s.planGraph
+	makePlan := s.planGraph
 	if sub.Lone {
-		planned = s.planLone
+		makePlan = s.planLone
 	}
-	p, err := planned(sub, now)
+	p, err := makePlan(sub, now)
 	if err == nil {
 		p.Edition, p.Unique = edition, sub.Unique
 	}
@@ -50,20 +50,20 @@ func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, er
 	if len(sub.Nodes) != 1 || sub.Nodes[0].Job == nil || len(sub.Edges) != 0 {
 		return nil, tables.Invalid("a lone job is one job without edges: got %d nodes and %d edges", len(sub.Nodes), len(sub.Edges))
 	}
-	p := &create.Planner{Rules: s.rules(), ID: sub.ID, Now: now}
-	row, err := p.Job(1, &sub.Nodes[0], -1, 0, true)
+	p := &create.Planner{Config: s.plannerConfig(), ID: sub.ID, Now: now}
+	row, err := p.PlanJob(1, &sub.Nodes[0], -1, 0, true)
 	if err != nil {
 		return nil, err
 	}
-	row.Flags |= create.Marks(sub)
-	plan := &create.Plan{ID: sub.ID, Lone: true, Repeat: sub.Repeat, Now: now.UnixMicro(), Nodes: 1, Jobs: []create.JobRow{row}, Weight: 1}
-	plan.Release(&row)
+	row.Flags |= create.RunFlags(sub)
+	plan := &create.Plan{ID: sub.ID, Lone: true, Repeat: sub.Repeat, Now: now.UnixMicro(), Nodes: 1, Jobs: []create.JobRow{row}, RowCount: 1}
+	plan.AddReady(&row)
 	return plan, nil
 }
 
 // planGraph plans a submission whose edges are at hand: it counts them itself.
 func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, error) {
-	g, err := create.NewGraphPlanner(s.rules(), sub, now)
+	g, err := create.NewGraphPlanner(s.plannerConfig(), sub, now)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 	for i := range sub.Nodes {
 		n := sub.Nodes[i]
 		n.Parents, n.Children = parents[i], children[i]
-		row, err := g.Node(&n)
+		row, err := g.AddNode(&n)
 		if err != nil {
 			return nil, err
 		}
@@ -82,18 +82,18 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 		}
 		p.Jobs = append(p.Jobs, *row)
 		if row.State == tables.StateReleased {
-			p.Release(row)
+			p.AddReady(row)
 		}
 	}
 	p.Edges = make([]dag.Edge, len(sub.Edges))
 	for i, e := range sub.Edges {
-		p.Edges[i] = g.Edge(e)
+		p.Edges[i] = g.AddEdge(e)
 	}
 	if err := g.Finish(p); err != nil {
 		return nil, err
 	}
-	p.Batches[0].Flags |= create.Marks(sub)
-	p.Weight = 1 + len(p.Jobs) + len(p.Batches) + len(p.Edges)
+	p.Batches[0].Flags |= create.RunFlags(sub)
+	p.RowCount = 1 + len(p.Jobs) + len(p.Batches) + len(p.Edges)
 	return p, nil
 }
 
@@ -120,6 +120,6 @@ func submitError(id uid.Workflow, err error) error {
 	return fmt.Errorf("submit %s: %w", id, err)
 }
 
-func (s *Store) rules() create.Rules {
-	return create.Rules{Route: s.routes.ID, MaxBody: s.config.MaxBody, Bounds: s.bounds()}
+func (s *Store) plannerConfig() create.Config {
+	return create.Config{RouteID: s.routes.ID, MaxBody: s.config.MaxBody, Limits: s.graphLimits()}
 }

@@ -13,13 +13,13 @@ func TestSubmitQueue(t *testing.T) {
 	var q submitQueue
 	q.init()
 	var plans []*create.Plan
-	for i := range 3*groupWeight + 10 {
-		plans = append(plans, &create.Plan{ID: uid.Workflow{byte(i), byte(i >> 8)}, Weight: 1})
+	for i := range 3*maxGroupRows + 10 {
+		plans = append(plans, &create.Plan{ID: uid.Workflow{byte(i), byte(i >> 8)}, RowCount: 1})
 		if i%100 == 0 {
-			plans = append(plans, &create.Plan{ID: plans[len(plans)-1].ID, Weight: 1})
+			plans = append(plans, &create.Plan{ID: plans[len(plans)-1].ID, RowCount: 1})
 		}
 	}
-	plans[50].Weight = 2 * groupWeight
+	plans[50].RowCount = 2 * maxGroupRows
 	if !q.put(plans[:1000]) || !q.put(plans[1000:]) {
 		t.Fatal("the queue is closed")
 	}
@@ -33,7 +33,7 @@ func TestSubmitQueue(t *testing.T) {
 	}
 	taken := map[uid.Workflow]int{}
 	n := 0
-	for group := q.take(); group != nil; group = q.take() {
+	for group := q.nextGroup(); group != nil; group = q.nextGroup() {
 		weight, last := 0, -1
 		in := map[uid.Workflow]bool{}
 		for _, p := range group {
@@ -48,9 +48,9 @@ func TestSubmitQueue(t *testing.T) {
 				t.Errorf("place %d comes behind place %d", place[p], last)
 			}
 			last, taken[p.ID] = place[p], place[p]
-			weight += p.Weight
+			weight += p.RowCount
 		}
-		if len(group) == 0 || weight > groupWeight && len(group) > 1 {
+		if len(group) == 0 || weight > maxGroupRows && len(group) > 1 {
 			t.Errorf("a group of %d with a weight of %d", len(group), weight)
 		}
 		n += len(group)

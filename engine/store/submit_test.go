@@ -84,7 +84,7 @@ func TestSubmitLone(t *testing.T) {
 
 func TestSubmitLoneAfterItsEnd(t *testing.T) {
 	for _, repeat := range []bool{false, true} {
-		for _, many := range []int{1, create.CopyFrom + 10} {
+		for _, many := range []int{1, create.MinRowsForCopy + 10} {
 			t.Run(fmt.Sprintf("repeat=%v/%d", repeat, many), func(t *testing.T) {
 				s := openStore(t)
 				subs := make([]model.Submission, many)

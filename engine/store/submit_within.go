@@ -48,10 +48,10 @@ func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *p
 // Creation is what CreateWithin has written.
 type Creation struct {
 	plans   []*create.Plan
-	made    []*create.Plan // the others joined, or are at fault
-	effects []settled
-	out     []model.Submitted
-	at      []int // of each plan, its place in out
+	created []*create.Plan // the others joined, or are at fault
+	effects []settleEffects
+	results []model.Submitted
+	indexes []int // of each plan, its place in out
 }
 
 // CreateWithin writes new workflows in a transaction of the leader. Their ids must
@@ -62,58 +62,58 @@ func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submis
 	if err != nil {
 		return nil, err
 	}
-	c := &Creation{out: make([]model.Submitted, len(subs))}
+	c := &Creation{results: make([]model.Submitted, len(subs))}
 	for i := range subs {
-		p, err := s.plan(ctx, &subs[i], now, now)
+		p, err := s.planSubmission(ctx, &subs[i], now, now)
 		if err != nil && !Refused(err) {
 			return nil, err
 		}
-		c.out[i] = model.Submitted{ID: subs[i].ID, Err: err}
+		c.results[i] = model.Submitted{ID: subs[i].ID, Err: err}
 		if err == nil {
-			c.plans, c.at = append(c.plans, p), append(c.at, i)
+			c.plans, c.indexes = append(c.plans, p), append(c.indexes, i)
 		}
 	}
 	if err := s.routes.Current(c.plans); err != nil {
 		return nil, err
 	}
-	keyed, plain := byKey(c.plans)
-	graphs, lone := graphsAndLone(plain)
+	keyed, plain := splitByUniqueKey(c.plans)
+	graphs, lone := splitGraphsAndLone(plain)
 	if len(graphs) > 0 {
 		if err := s.insertWorkflows(ctx, tx, graphs); err != nil {
 			return nil, fmt.Errorf("create workflows: %w", err)
 		}
 	}
 	if len(plain) > 0 {
-		c.effects, err = s.insertRest(ctx, tx, graphs, lone)
+		c.effects, err = s.insertContents(ctx, tx, graphs, lone)
 		if err != nil {
 			return nil, fmt.Errorf("create workflows: %w", err)
 		}
 	}
-	c.made = plain
+	c.created = plain
 	for try := 1; len(keyed) > 0 && try <= 2; try++ { // keys come last: others may wait for them
 		made, effects, err := s.createKeyed(ctx, tx, keyed)
 		if err != nil {
 			return nil, fmt.Errorf("create workflows with unique keys: %w", err)
 		}
-		c.made, c.effects = append(slices.Clip(c.made), made...), append(c.effects, effects...)
-		var over []uid.Workflow // holders that have ended
+		c.created, c.effects = append(slices.Clip(c.created), made...), append(c.effects, effects...)
+		var holders []uid.Workflow // holders that have ended
 		keyed = slices.DeleteFunc(keyed, func(p *create.Plan) bool {
-			held := heldBy(p)
+			held := keyTakenError(p)
 			if held != nil {
-				over = append(over, held.Holder)
+				holders = append(holders, held.Holder)
 			}
 			return held == nil
 		})
-		if err := unique.Free(ctx, tx, over...); err != nil {
+		if err := unique.Free(ctx, tx, holders...); err != nil {
 			return nil, fmt.Errorf("free unique keys: %w", err)
 		}
 	}
 	return c, nil
 }
 
-// heldBy tells who holds the key of a plan, and may end at any time; nil: the plan is
+// keyTakenError tells who holds the key of a plan, and may end at any time; nil: the plan is
 // answered.
-func heldBy(p *create.Plan) *unique.KeyTakenError {
+func keyTakenError(p *create.Plan) *unique.KeyTakenError {
 	var held *unique.KeyTakenError
 	errors.As(p.Out.Err, &held)
 	return held
@@ -130,20 +130,20 @@ type Became struct {
 
 // Each answers for all submissions, in their order.
 func (c *Creation) Each() []Became {
-	all := make([]Became, len(c.out))
-	for i, o := range c.out {
+	all := make([]Became, len(c.results))
+	for i, o := range c.results {
 		all[i] = Became{Run: o.ID, Err: o.Err}
 	}
-	made := make(map[*create.Plan]bool, len(c.made))
-	for _, p := range c.made {
+	made := make(map[*create.Plan]bool, len(c.created))
+	for _, p := range c.created {
 		made[p] = true
 	}
 	for j, p := range c.plans {
 		if made[p] {
 			continue
 		}
-		b := &all[c.at[j]]
-		b.Run, b.Joined, b.Moving, b.Err = p.Out.Run, p.Out.Err == nil, heldBy(p) != nil, p.Out.Err
+		b := &all[c.indexes[j]]
+		b.Run, b.Joined, b.Moving, b.Err = p.Out.Run, p.Out.Err == nil, keyTakenError(p) != nil, p.Out.Err
 	}
 	return all
 }
@@ -151,12 +151,12 @@ func (c *Creation) Each() []Became {
 // Committed gives the answers of what was made, for the dispatcher. The transaction
 // has committed.
 func (c *Creation) Committed() []model.Submitted {
-	for _, p := range c.made {
-		p.Created()
+	for _, p := range c.created {
+		p.MarkCreated()
 	}
-	addEffects(c.effects)
-	done := make([]model.Submitted, len(c.made))
-	for i, p := range c.made {
+	addSettleEffects(c.effects)
+	done := make([]model.Submitted, len(c.created))
+	for i, p := range c.created {
 		done[i] = p.Out
 	}
 	return done

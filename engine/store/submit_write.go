@@ -24,8 +24,8 @@ var errRepeated = &pgconn.PgError{Code: pg.CodeUnique, Message: "submitted befor
 // the job has ended and moved, is found by the probes, which are later
 // statements than the inserts (C7).
 func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
-	graphs, lone := graphsAndLone(group)
-	if len(graphs) == 0 && len(lone) < create.CopyFrom {
+	graphs, lone := splitGraphsAndLone(group)
+	if len(graphs) == 0 && len(lone) < create.MinRowsForCopy {
 		return s.writeLone(ctx, lone)
 	}
 	tx, err := s.flushPool.Begin(ctx)
@@ -41,11 +41,11 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 			return err
 		}
 	}
-	effects, err := s.insertRest(ctx, tx, graphs, lone)
+	effects, err := s.insertContents(ctx, tx, graphs, lone)
 	if err != nil {
 		return err
 	}
-	found, err := s.probe(ctx, tx, ids(graphs), ids(lone))
+	found, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return err
 	}
@@ -56,9 +56,9 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 		return err
 	}
 	for _, p := range group {
-		p.Created()
+		p.MarkCreated()
 	}
-	addEffects(effects)
+	addSettleEffects(effects)
 	return nil
 }
 
@@ -74,18 +74,18 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 		return err
 	}
 	batch := &create.Pipe{}
-	if err := create.Of(lone).Queue(ctx, db.New(batch)); err != nil {
+	if err := create.RowsOf(lone).Queue(ctx, db.New(batch)); err != nil {
 		return err
 	}
-	gone := map[uid.Workflow]bool{}
+	existed := map[uid.Workflow]bool{}
 	collect := func(rows pgx.Rows) error {
 		found, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])
 		for _, id := range found {
-			gone[id] = true
+			existed[id] = true
 		}
 		return err
 	}
-	all := tables.SpanOf(ids(lone))
+	all := tables.SpanOf(planIDs(lone))
 	batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
 	batch.Queue(db.TextDeleteMisplacedJobs, all.Ids).Query(collect)
 	s.clock.Take(&batch.Batch)
@@ -95,24 +95,24 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 	}
 	var repeats []*create.Plan
 	for _, p := range lone {
-		if gone[p.ID] {
+		if existed[p.ID] {
 			repeats = append(repeats, p)
 		} else {
-			p.Created()
+			p.MarkCreated()
 		}
 	}
 	conn.Release() // the next question has a connection of its own
-	return s.answerRepeats(ctx, s.flushQueries, repeats)
+	return s.setResultsOfRepeats(ctx, s.flushQueries, repeats)
 }
 
-// writeAgain writes what of a group is not there yet, and compares the rest
+// writeIdempotently writes what of a group is not there yet, and compares the rest
 // with what is.
-func (s *Store) writeAgain(ctx context.Context, group []*create.Plan) error {
-	return s.writeIn(ctx, group, s.writeMissing)
+func (s *Store) writeIdempotently(ctx context.Context, group []*create.Plan) error {
+	return s.writeInTx(ctx, group, s.writeMissing)
 }
 
-// writeIn writes a group in a transaction. write answers with the plans that are new.
-func (s *Store) writeIn(ctx context.Context, group []*create.Plan, write func(context.Context, pgx.Tx, []*create.Plan) ([]*create.Plan, []settled, error)) error {
+// writeInTx writes a group in a transaction. write answers with the plans that are new.
+func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(context.Context, pgx.Tx, []*create.Plan) ([]*create.Plan, []settleEffects, error)) error {
 	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
 		return err
@@ -121,11 +121,11 @@ func (s *Store) writeIn(ctx context.Context, group []*create.Plan, write func(co
 	if err := s.routes.Current(group); err != nil {
 		return err
 	}
-	made, effects, err := write(ctx, tx, group)
+	created, effects, err := write(ctx, tx, group)
 	if err != nil {
 		return err
 	}
-	if len(made) == 0 {
+	if len(created) == 0 {
 		// Nothing new: a COMMIT without WAL would not wait for the standby that
 		// the first one's may still wait for.
 		if err := db.New(tx).WriteCommitRecord(ctx); err != nil {
@@ -135,46 +135,46 @@ func (s *Store) writeIn(ctx context.Context, group []*create.Plan, write func(co
 	if err := pg.Commit(ctx, tx); err != nil {
 		return err
 	}
-	for _, p := range made {
-		p.Created()
+	for _, p := range created {
+		p.MarkCreated()
 	}
-	addEffects(effects)
+	addSettleEffects(effects)
 	return nil
 }
 
 // writeMissing is writeAgain within a transaction.
-func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Plan) (made []*create.Plan, effects []settled, err error) {
-	graphs, lone := graphsAndLone(group)
-	isNew, err := s.insertIDs(ctx, tx, graphs, lone)
+func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Plan) (created []*create.Plan, effects []settleEffects, err error) {
+	graphs, lone := splitGraphsAndLone(group)
+	isNew, err := s.claimIDs(ctx, tx, graphs, lone)
 	if err != nil {
 		return nil, nil, err
 	}
 	var repeats []*create.Plan
 	for _, p := range group {
 		if isNew[p.ID] {
-			made = append(made, p)
+			created = append(created, p)
 		} else {
 			repeats = append(repeats, p)
 		}
 	}
-	newGraphs, newLone := graphsAndLone(made)
-	effects, err = s.insertRest(ctx, tx, newGraphs, nil)
+	newGraphs, newLone := splitGraphsAndLone(created)
+	effects, err = s.insertContents(ctx, tx, newGraphs, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	rest := create.Of(newLone)
+	rest := create.RowsOf(newLone)
 	if err := rest.CopyPayloads(ctx, tx); err != nil {
 		return nil, nil, err
 	}
 	if err := rest.Tags.Insert(ctx, db.New(tx)); err != nil {
 		return nil, nil, err
 	}
-	return made, effects, s.answerRepeats(ctx, db.New(tx), repeats)
+	return created, effects, s.setResultsOfRepeats(ctx, db.New(tx), repeats)
 }
 
-// insertIDs takes the ids that are not taken yet, and tells which these are: by the
+// claimIDs takes the ids that are not taken yet, and tells which these are: by the
 // rows of workflows, and by those of lone jobs.
-func (s *Store) insertIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) (map[uid.Workflow]bool, error) {
+func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) (map[uid.Workflow]bool, error) {
 	q := db.New(tx)
 	isNew := map[uid.Workflow]bool{}
 	if len(graphs) > 0 {
@@ -191,7 +191,7 @@ func (s *Store) insertIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create
 		}
 	}
 	if len(lone) > 0 {
-		made, err := q.InsertNewJobs(ctx, db.InsertNewJobsParams(create.Of(lone).JobRows()))
+		made, err := q.InsertNewJobs(ctx, db.InsertNewJobsParams(create.RowsOf(lone).JobParams()))
 		if err != nil {
 			return nil, err
 		}
@@ -199,7 +199,7 @@ func (s *Store) insertIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create
 			isNew[row.WorkflowID] = true
 		}
 	}
-	found, err := s.probe(ctx, tx, ids(graphs), ids(lone))
+	found, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return nil, err
 	}
@@ -211,15 +211,15 @@ func (s *Store) insertIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create
 		}
 	}
 	if len(mistaken) > 0 {
-		if err := q.RemoveWorkflows(ctx, only(mistaken, graphs)); err != nil {
+		if err := q.RemoveWorkflows(ctx, idsAmongPlans(mistaken, graphs)); err != nil {
 			return nil, err
 		}
 	}
 	return isNew, nil
 }
 
-// only gives the ids that are those of plans.
-func only(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
+// idsAmongPlans gives the ids that are those of plans.
+func idsAmongPlans(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 	var some []uid.Workflow
 	for _, p := range plans {
 		for _, id := range found {
@@ -231,9 +231,9 @@ func only(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 	return some
 }
 
-// probe tells which of the ids just inserted were there before in another
+// findDuplicateIDs tells which of the ids just inserted were there before in another
 // table, and deletes the rows of lone jobs among them.
-func (s *Store) probe(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
+func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
 	batch := &pgx.Batch{}
 	var found []uid.Workflow
 	collect := func(rows pgx.Rows) error {
@@ -255,15 +255,15 @@ func (s *Store) probe(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflo
 	return found, err
 }
 
-// answerRepeats compares submissions whose ids are taken with what is there.
-func (s *Store) answerRepeats(ctx context.Context, q *db.Queries, repeats []*create.Plan) error {
+// setResultsOfRepeats compares submissions whose ids are taken with what is there.
+func (s *Store) setResultsOfRepeats(ctx context.Context, q *db.Queries, repeats []*create.Plan) error {
 	if len(repeats) == 0 {
 		return nil
 	}
-	graphs, lone := graphsAndLone(repeats)
+	graphs, lone := splitGraphsAndLone(repeats)
 	same := map[uid.Workflow]bool{}
 	if len(graphs) > 0 {
-		rows, err := q.WorkflowDigests(ctx, ids(graphs))
+		rows, err := q.WorkflowDigests(ctx, planIDs(graphs))
 		if err != nil {
 			return err
 		}
@@ -302,23 +302,23 @@ func alreadyExists(id uid.Workflow) error {
 
 // compareLone compares kind, queue and args.
 func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.Plan, same map[uid.Workflow]bool) error {
-	rows, err := q.FindFirstJobs(ctx, db.FindFirstJobsParams(tables.SpanOf(ids(lone))))
+	rows, err := q.FindFirstJobs(ctx, db.FindFirstJobsParams(tables.SpanOf(planIDs(lone))))
 	if err != nil {
 		return err
 	}
-	there := make(map[uid.Workflow]db.FindFirstJobsRow, len(rows))
-	var outside db.ReadPayloadsParams
+	storedRows := make(map[uid.Workflow]db.FindFirstJobsRow, len(rows))
+	var payloadParams db.ReadPayloadsParams
 	for _, r := range rows {
-		there[r.WorkflowID] = r
+		storedRows[r.WorkflowID] = r
 		if r.Flags&tables.FlagArgsInPayloads != 0 {
-			outside.WorkflowIds = append(outside.WorkflowIds, r.WorkflowID)
-			outside.Nodes = append(outside.Nodes, 1)
+			payloadParams.WorkflowIds = append(payloadParams.WorkflowIds, r.WorkflowID)
+			payloadParams.Nodes = append(payloadParams.Nodes, 1)
 		}
 	}
 	bodies := map[uid.Workflow][]byte{}
-	if len(outside.Nodes) > 0 {
-		outside.Slot = tables.SlotArgs
-		payloads, err := q.ReadPayloads(ctx, outside)
+	if len(payloadParams.Nodes) > 0 {
+		payloadParams.Slot = tables.SlotArgs
+		payloads, err := q.ReadPayloads(ctx, payloadParams)
 		if err != nil {
 			return err
 		}
@@ -327,15 +327,15 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 		}
 	}
 	for _, p := range lone {
-		row, ok := there[p.ID]
-		args, mine := row.Args, p.Jobs[0].Args
+		row, ok := storedRows[p.ID]
+		args, submittedArgs := row.Args, p.Jobs[0].Args
 		if row.Flags&tables.FlagArgsInPayloads != 0 {
 			args = bodies[p.ID]
 		}
 		if p.Jobs[0].Payload != nil {
-			mine = p.Jobs[0].Payload
+			submittedArgs = p.Jobs[0].Payload
 		}
-		same[p.ID] = ok && row.Route == p.Jobs[0].Route && bytes.Equal(args, mine)
+		same[p.ID] = ok && row.Route == p.Jobs[0].Route && bytes.Equal(args, submittedArgs)
 	}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// indexedAtOnce is how many open jobs, and how many finished ones, one call of IndexTags reads.
-const indexedAtOnce = 5000
+// tagIndexBatchSize is how many open jobs, and how many finished ones, one call of IndexTags reads.
+const tagIndexBatchSize = 5000
 
 // IndexTags adds the tags of the next stored jobs to the index, from the newest to the oldest, and reports whether the
 // index is complete. Call it only while no engine of an earlier release is running.
 func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
-	err = s.pruned(ctx, func(q *db.Queries) error {
+	err = s.withPartitionPruning(ctx, func(q *db.Queries) error {
 		at, err := q.TagIndex(ctx)
 		if err != nil || len(at) == 0 {
 			return err
@@ -26,8 +26,8 @@ func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
 		if complete {
 			return nil
 		}
-		open, err1 := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: indexedAtOnce})
-		ended, err2 := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: indexedAtOnce})
+		open, err1 := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
+		ended, err2 := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}

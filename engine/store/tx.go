@@ -106,7 +106,7 @@ func (tx *pipelinedTx) queueCounted(rowsAffected *int64, sql string, args ...any
 // because methods cannot have type parameters.
 func queueQuery[V db.View](tx *pipelinedTx, query db.Query[V], args ...any) queuedQuery[V] {
 	if tx.plan != nil {
-		query = db.Query[V](forPlan(string(query)))
+		query = db.Query[V](queryForPlan(string(query)))
 	}
 	return queuedQuery[V]{tx: tx, query: query, queued: tx.batch.Queue(string(query), args...)}
 }
@@ -137,7 +137,7 @@ func (tx *pipelinedTx) send(ctx context.Context) error {
 	}
 	err := tx.roundTrip(ctx)
 	if err == nil && tx.needsKeepAlive() {
-		tx.stopKeepAlive = pg.Keep(context.WithoutCancel(ctx), tx.sender.Conn(), thinkTime)
+		tx.stopKeepAlive = pg.Keep(context.WithoutCancel(ctx), tx.sender.Conn(), decisionTimeout)
 	}
 	return err
 }
@@ -161,7 +161,7 @@ func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 	}
 	if tx.needsKeepAlive() {
 		// Encoding a large batch takes long, and nothing can keep the connection alive meanwhile.
-		if _, err := tx.sender.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(writeTime)); err != nil {
+		if _, err := tx.sender.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(encodeTimeout)); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 	tx.batch = &pgx.Batch{}
 	err := wrapIfFenced(tx.sender.SendBatch(ctx, batch).Close())
 	if tx.plan != nil {
-		return tx.withinPlan(err)
+		return tx.checkPlanLimits(err)
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func TestTimeToThink(t *testing.T) {
 		most := ""
 		const setting db.Query[db.TakenNamesView] = `SELECT current_setting('idle_in_transaction_session_timeout')`
 		queueQuery(tx, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
-		if err := tx.send(ctx); err != nil || most != writeTime.String() {
+		if err := tx.send(ctx); err != nil || most != encodeTimeout.String() {
 			t.Fatalf("%v to put a write together, %v", most, err)
 		}
 	}
