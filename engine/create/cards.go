@@ -7,37 +7,45 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// maxStoredCards is the number of cards from which the groups of a graph are merged
-// before they are stored: a chain of a million jobs has a million groups, and
-// no answer shows more than 2,000.
+// maxStoredCards is the number of cards above which the cards of a graph are merged before they are stored.
+// A chain of a million jobs would have a million cards, but the graph view never shows more than 2,000.
 const maxStoredCards = 4000
 
-// cards is the structure of the graph view, as it is stored.
+// cards is the graph view of a workflow, as it is stored.
 type cards struct {
-	picture                 *layout.Picture
+	picture *layout.Picture
+	// The nodes from rangeStarts[i] up to the next start belong to the card rangeCards[i].
 	rangeStarts, rangeCards []int32
 }
 
-// LayOut makes the cards of a complete graph. Numbers behind the last node are
-// in no card: those are appended later.
-func LayOut(b layout.Structure) *cards {
-	all := layout.Group(b)
+// noCard is the card of the last range, which has the numbers of nodes that may be appended later.
+const noCard = -1
+
+// LayOut computes the cards of a complete graph, and their positions.
+func LayOut(structure layout.Structure) *cards {
+	unmerged := layout.Group(structure)
 	c := &cards{}
-	picture, to := all.Merge(maxStoredCards)
-	last := int32(-1)
-	for i, lo := range all.Los {
-		if grp := to[all.Grps[i]]; grp != last {
-			c.rangeStarts, c.rangeCards = append(c.rangeStarts, int32(lo)), append(c.rangeCards, grp)
-			last = grp
+	picture, mergedCardOf := unmerged.Merge(maxStoredCards)
+	previous := int32(noCard)
+	for i, start := range unmerged.Los {
+		if card := mergedCardOf[unmerged.Grps[i]]; card != previous {
+			c.addRange(int32(start), card)
+			previous = card
 		}
 	}
-	c.rangeStarts, c.rangeCards = append(c.rangeStarts, int32(b.Len())+1), append(c.rangeCards, -1)
+	c.addRange(int32(structure.Len())+1, noCard)
 	picture.Place()
 	c.picture = picture
 	return c
 }
 
-// QueueCards adds the cards of graphs.
+func (c *cards) addRange(start, card int32) {
+	c.rangeStarts = append(c.rangeStarts, start)
+	c.rangeCards = append(c.rangeCards, card)
+}
+
+// QueueCards inserts the cards of those graphs that have any. The tables call them groups. With queries on a Pipe,
+// it only queues the statements.
 func QueueCards(ctx context.Context, q *db.Queries, graphs []*Plan) error {
 	var groups db.InsertGroupsParams
 	var edges db.InsertGroupEdgesParams

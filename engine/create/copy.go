@@ -13,32 +13,38 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// MinRowsForCopy is the number of rows from which COPY beats a statement with
-// arrays.
+// MinRowsForCopy is the number of rows from which COPY is faster than an INSERT with arrays.
 const MinRowsForCopy = 64
 
-// typicalCopyRowBytes is about what a lone job with a few bytes of arguments takes.
+// typicalCopyRowBytes is about the size of a lone job with short arguments in a COPY.
 const typicalCopyRowBytes = 160
 
-// CopyBuffer builds the rows of a COPY in PostgreSQL's binary format. Encoding
-// them by hand costs a tenth of going through values of any.
+// CopyBuffer builds the rows of a COPY in PostgreSQL's binary format. Encoding them by hand costs a tenth of what the
+// driver needs for values of type any. Call Reset before the first row.
 type CopyBuffer struct {
 	Buf  []byte
 	Rows int64
 }
 
+// copySignature is the header of the binary format: its signature, no flags, and no extension.
 var copySignature = []byte("PGCOPY\n\xff\r\n\x00\x00\x00\x00\x00\x00\x00\x00\x00")
 
+// Reset empties the buffer, and writes the header. It keeps the memory.
 func (c *CopyBuffer) Reset() {
 	c.Buf = append(c.Buf[:0], copySignature...)
 	c.Rows = 0
 }
+
+// Exceeds reports whether the buffer has rows, and is longer than a number of bytes.
+func (c *CopyBuffer) Exceeds(size int) bool { return c.Rows > 0 && len(c.Buf) > size }
 
 // beginRow begins a row of n columns.
 func (c *CopyBuffer) beginRow(n int) {
 	c.Buf = binary.BigEndian.AppendUint16(c.Buf, uint16(n))
 	c.Rows++
 }
+
+// Each value begins with its length in four bytes. The length -1 stands for NULL.
 
 func (c *CopyBuffer) null() { c.Buf = append(c.Buf, 0xff, 0xff, 0xff, 0xff) }
 
@@ -52,7 +58,7 @@ func (c *CopyBuffer) int4(v int32) {
 	c.Buf = binary.BigEndian.AppendUint32(c.Buf, uint32(v))
 }
 
-// int4Unless writes NULL for the value that stands for nothing.
+// int4Unless writes v, or NULL if v equals nullValue.
 func (c *CopyBuffer) int4Unless(v, nullValue int32) {
 	if v == nullValue {
 		c.null()
@@ -100,9 +106,9 @@ func (c *CopyBuffer) bytes(b []byte) {
 	c.Buf = append(c.Buf, b...)
 }
 
-// Send copies the rows into table.
+// Send copies the rows into a table. Call Reset before the buffer is used again.
 func (c *CopyBuffer) Send(ctx context.Context, tx pgx.Tx, table string, columns string) error {
-	c.Buf = append(c.Buf, 0xff, 0xff)
+	c.Buf = append(c.Buf, 0xff, 0xff) // this marks the end of the rows
 	tag, err := tx.Conn().PgConn().CopyFrom(ctx, bytes.NewReader(c.Buf), "COPY "+table+" ("+columns+") FROM STDIN BINARY")
 	if err != nil {
 		return fmt.Errorf("copy into %s: %w", table, err)
@@ -113,6 +119,7 @@ func (c *CopyBuffer) Send(ctx context.Context, tx pgx.Tx, table string, columns 
 	return nil
 }
 
+// These are the columns for Send, in the order in which AddJob, AddEdge and AddPayload write them.
 const (
 	JobColumns = "workflow_id, run_at, expires_at, deadline_at, node, route, batch, flags, need, slack, join_k," +
 		" state, priority, max_attempts, key, name, args, opts"
@@ -120,6 +127,7 @@ const (
 	PayloadColumns = "workflow_id, node, slot, body"
 )
 
+// AddJob adds a row for the table jobs.
 func (c *CopyBuffer) AddJob(id uid.Workflow, j *JobRow) {
 	c.beginRow(18)
 	c.uuid(id)
@@ -142,6 +150,7 @@ func (c *CopyBuffer) AddJob(id uid.Workflow, j *JobRow) {
 	c.bytes(j.opts)
 }
 
+// AddEdge adds a row for the table edges.
 func (c *CopyBuffer) AddEdge(id uid.Workflow, e dag.Edge) {
 	c.beginRow(4)
 	c.uuid(id)
@@ -150,6 +159,7 @@ func (c *CopyBuffer) AddEdge(id uid.Workflow, e dag.Edge) {
 	c.int2(int16(e.On))
 }
 
+// AddPayload adds a row for the table payloads, with the arguments of a job that are too large for its own row.
 func (c *CopyBuffer) AddPayload(id uid.Workflow, j *JobRow) {
 	c.beginRow(4)
 	c.uuid(id)

@@ -15,16 +15,27 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// Digest hashes the content of a graph, node by node and edge by edge, so
-// that it does not matter how a stream was cut. Every string is preceded by
-// its length.
+// Digest hashes the content of a graph, so that a repeated submission can be told from a different one with the same id.
+// It goes node by node and edge by edge, so it does not matter how a stream was cut into chunks.
+// Digests are stored, so the encoding must not change.
 type Digest struct {
 	sum hash.Hash
-	buf []byte
-	// The last options that had a trace, with and without it: neighbours mostly have the same.
+	buf []byte // encoded values that have not been hashed yet
+	// These cache the last options that had a trace, with and without it. Consecutive jobs mostly have the same.
 	lastTracedOpts, lastUntracedOpts []byte
 }
 
+// digestBufferBytes is how many bytes are gathered before they are hashed.
+const digestBufferBytes = 4 << 10
+
+// These tags say what follows in the encoding.
+const (
+	tagBatch = 1
+	tagJob   = 2
+	tagEdge  = 3
+)
+
+// NewDigest begins a digest with the name, the headers and the root of a submission.
 func NewDigest(sub *model.Submission) *Digest {
 	d := &Digest{sum: sha256.New(), buf: make([]byte, 0, 256)}
 	d.text(sub.Name)
@@ -42,7 +53,7 @@ func (d *Digest) text(s string) {
 
 func (d *Digest) bytes(b []byte) {
 	d.number(int64(len(b)))
-	if len(b) > 4<<10 {
+	if len(b) > digestBufferBytes {
 		d.flush()
 		d.sum.Write(b)
 		return
@@ -50,14 +61,15 @@ func (d *Digest) bytes(b []byte) {
 	d.buf = append(d.buf, b...)
 }
 
-// options hashes encoded options, without the headers of a trace.
+// options hashes encoded options without the headers of a trace, which differ when a submission is repeated.
 func (d *Digest) options(b []byte) {
 	if !bytes.Contains(b, []byte(header.Trace)) {
 		d.bytes(b)
 		return
 	}
 	if !bytes.Equal(b, d.lastTracedOpts) {
-		d.lastTracedOpts, d.lastUntracedOpts = b, b
+		d.lastTracedOpts = b
+		d.lastUntracedOpts = b
 		var o heddlev1.JobOptions
 		if proto.Unmarshal(b, &o) == nil {
 			header.DropTrace(o.GetHeaders())
@@ -89,6 +101,7 @@ func (d *Digest) batch(b *model.NewBatch) {
 	d.number(int64(b.Priority))
 }
 
+// AddNode hashes the next node.
 func (d *Digest) AddNode(n *model.NewNode) {
 	d.text(n.Name)
 	d.number(int64(n.Container))
@@ -96,11 +109,11 @@ func (d *Digest) AddNode(n *model.NewNode) {
 	d.flag(n.Hold)
 	d.flag(n.Cleanup)
 	if n.Batch != nil {
-		d.number(1)
+		d.number(tagBatch)
 		d.batch(n.Batch)
 	} else {
 		j := n.Job
-		d.number(2)
+		d.number(tagJob)
 		d.text(j.Kind)
 		d.text(j.Queue)
 		d.text(j.Key)
@@ -117,21 +130,23 @@ func (d *Digest) AddNode(n *model.NewNode) {
 		d.bytes(j.Args)
 		d.options(j.Opts)
 	}
-	if len(d.buf) > 4<<10 {
+	if len(d.buf) > digestBufferBytes {
 		d.flush()
 	}
 }
 
+// AddEdge hashes the next edge.
 func (d *Digest) AddEdge(e dag.Edge) {
-	d.number(3)
+	d.number(tagEdge)
 	d.number(int64(e.Parent))
 	d.number(int64(e.Child))
 	d.number(int64(e.On))
-	if len(d.buf) > 4<<10 {
+	if len(d.buf) > digestBufferBytes {
 		d.flush()
 	}
 }
 
+// Finish returns the digest.
 func (d *Digest) Finish() []byte {
 	d.flush()
 	return d.sum.Sum(nil)

@@ -1,5 +1,7 @@
-// Package create (internal to the engine, not API) makes the rows of new workflows, batches
-// and jobs out of what was submitted, and inserts them. Everything that creates a job goes
-// through it: a submission, a stream, an append, what a job returns. It checks what only
-// the store knows; whether the graph is sound is for package dag to say.
+// Package create (internal to the engine, not API) turns what was submitted into the rows of new workflows, batches
+// and jobs, and inserts them. Every job is created through it, whether it is submitted, streamed, appended or returned
+// by another job. It checks sizes and ranges of values. Package dag checks whether the graph is sound.
+//
+// A Planner or GraphPlanner makes the rows, a Plan holds those of one submission, and Rows inserts them.
+// The package starts no goroutines.
 package create

@@ -8,18 +8,18 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// classifiedError is what the rules refuse, under the word of the model for it. The text
-// is the rules' own, which begins with that word.
+// classifiedError is an error of package dag that also matches an error of package model, its class.
 type classifiedError struct{ class, err error }
 
-// WithClass gives what the rules refuse under a word of the model.
+// WithClass returns an error that has the text of err, and that errors.Is also finds to be class, such as
+// model.ErrInvalid. It is for errors whose text already begins with that of the class.
 func WithClass(class, err error) error { return classifiedError{class, err} }
 
 func (e classifiedError) Error() string   { return e.err.Error() }
 func (e classifiedError) Unwrap() []error { return []error{e.class, e.err} }
 
-// AsInvalid marks what package dag says of a graph as the submitter's fault. But
-// for cycles the text of dag begins with that word.
+// AsInvalid returns an error that matches model.ErrInvalid, and whose text begins with that of model.ErrInvalid once.
+// The errors of package dag already begin so, except those about cycles.
 func AsInvalid(err error) error {
 	var cycle *dag.CycleError
 	switch {

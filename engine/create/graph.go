@@ -17,12 +17,12 @@ type GraphPlanner struct {
 	structure  *dag.Builder
 	digest     *Digest
 	Root       model.NewBatch
-	Batches    []BatchRow       // the root first, without their counters
-	batchIndex map[dag.ID]int32 // of batches by number
-	LastNode   int32            // of the last node
+	Batches    []BatchRow       // the root comes first; Finish fills in the ranges, totals and flags
+	batchIndex map[dag.ID]int32 // for the number of each batch, its index in Batches
+	LastNode   int32            // the number of the node that was added last
 }
 
-// NewGraphPlanner begins with what is known of a graph before its nodes.
+// NewGraphPlanner checks the name, the headers and the root of a submission, and returns a planner for its nodes and edges.
 func NewGraphPlanner(config Config, sub *model.Submission, now time.Time) (*GraphPlanner, error) {
 	if err := tables.CheckText("name of the workflow", sub.Name, tables.MaxNameBytes); err != nil {
 		return nil, err
@@ -43,8 +43,8 @@ func NewGraphPlanner(config Config, sub *model.Submission, now time.Time) (*Grap
 	}, nil
 }
 
-// AddNode takes the next node. A job gives its row; a batch nil. What is wrong
-// with the structure is told by finish.
+// AddNode adds the next node. It returns the row of a job, and nil for a batch. Errors in the structure of the graph are
+// reported only by Finish.
 func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 	g.LastNode++
 	g.digest.AddNode(n)
@@ -53,9 +53,11 @@ func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 		Parents: n.Parents, Children: n.Children,
 	}
 	if n.Batch != nil {
-		def.Open, def.Tolerance = n.Batch.Open, n.Batch.Tolerance
+		def.Open = n.Batch.Open
+		def.Tolerance = n.Batch.Tolerance
 	} else {
-		def.Kind, def.Flow = n.Job.Kind, n.Job.Flow
+		def.Kind = n.Job.Kind
+		def.Flow = n.Job.Flow
 	}
 	node := g.structure.Add(def)
 	var inherited int16
@@ -71,7 +73,8 @@ func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 		return nil, err
 	}
 	if !released {
-		row.Need, row.Slack = node.Need, node.Slack
+		row.Need = node.Need
+		row.Slack = node.Slack
 	}
 	row.Join = n.Join
 	row.Flags |= NodeFlags(&node)
@@ -93,7 +96,7 @@ func (g *GraphPlanner) addBatch(n *model.NewNode, node dag.Node, inherited int16
 	return nil
 }
 
-// NodeFlags gives the bits that say how a node takes part in its graph.
+// NodeFlags returns the flags of a new node's row that follow from the structure of its graph.
 func NodeFlags(n *dag.Node) int32 {
 	var flags int32
 	if n.HasChildren {
@@ -111,6 +114,7 @@ func NodeFlags(n *dag.Node) int32 {
 	return flags
 }
 
+// AddEdge adds an edge, and returns it as it is to be stored. An edge that names no outcome waits for success.
 func (g *GraphPlanner) AddEdge(e dag.Edge) dag.Edge {
 	if e.On == dag.None {
 		e.On = dag.Succeeded
@@ -120,21 +124,24 @@ func (g *GraphPlanner) AddEdge(e dag.Edge) dag.Edge {
 	return e
 }
 
-// Finish checks the whole structure and completes the plan: the rows of the
-// batches, what has to be settled, the digest, the cards.
+// Finish checks the structure of the whole graph. It then completes the plan with the batches, the events for empty
+// batches, the digest and the cards.
 func (g *GraphPlanner) Finish(p *Plan) error {
 	if err := g.structure.Finish(); err != nil {
 		return AsInvalid(err)
 	}
 	for _, node := range g.structure.Batches() {
 		row := &g.Batches[g.batchIndex[node.ID]]
-		row.Lo, row.Hi, row.Total = int32(node.Lo), int32(node.Hi), node.Total
+		row.Lo = int32(node.Lo)
+		row.Hi = int32(node.Hi)
+		row.Total = node.Total
 		row.Flags = NodeFlags(&node)
 		row.Tolerance = node.Tolerance
 		row.released = node.State == dag.Released
 		if row.released {
 			row.Flags |= tables.FlagReleased
-			row.need, row.slack = 0, 0
+			row.need = 0
+			row.slack = 0
 			if node.Total == 0 && !node.Open {
 				p.Settle = append(p.Settle, dag.Event{Kind: dag.Settle, Node: node.ID})
 			}
@@ -143,16 +150,19 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 	p.Batches = g.Batches
 	p.Nodes = g.LastNode
 	p.Digest = g.digest.Finish()
-	if p.Nodes > tables.MaxNodesWithLazyCards || p.Nodes < 2 { // views take a run of one node without cards for a lone job
+	// The cards of a small graph are computed when somebody looks at it. But the views would take a graph of one node
+	// without cards for a lone job.
+	if p.Nodes > tables.MaxNodesWithLazyCards || p.Nodes < 2 {
 		p.Cards = LayOut(g.structure)
 	}
 	return nil
 }
 
-// Degrees counts the edges into and out of each node. Ends that do not exist
-// are left to the validation.
+// Degrees counts the parents and the children of each node. Index 0 is node 1. It ignores the ends of edges that are
+// not nodes of the graph, since Finish reports those.
 func Degrees(nodes int, edges []dag.Edge) (parents, children []int32) {
-	parents, children = make([]int32, nodes), make([]int32, nodes)
+	parents = make([]int32, nodes)
+	children = make([]int32, nodes)
 	for _, e := range edges {
 		if e.Child >= 1 && int(e.Child) <= nodes {
 			parents[e.Child-1]++

@@ -11,15 +11,17 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// batchesPerStatement bounds the arrays of one statement.
+// batchesPerStatement is how many batches one statement inserts at most.
 const batchesPerStatement = 5000
 
-// Rows collects the rows of new nodes and edges, which all come into the tables
-// through it: with a submission, or added to a workflow. Only a stream, which never
-// has all of its rows at once, copies them as they come.
+// maxPayloadCopyBytes is the size at which CopyPayloads sends what it has, and begins another COPY.
+const maxPayloadCopyBytes = 4 << 20
+
+// Rows collects the rows of new nodes and edges, and inserts them. Submissions and appends both use it. Only a streamed
+// submission copies its jobs and edges itself, because it never has all of them at once.
 type Rows struct {
 	jobs    []newJobRow
-	batches []db.InsertBatchesParams // full ones but for the last
+	batches []db.InsertBatchesParams // one element for each statement
 	edges   []newEdgeRow
 	Tags    Tags
 }
@@ -34,13 +36,16 @@ type newEdgeRow struct {
 	dag.Edge
 }
 
+// AddJob adds a job with its tags. The row is read only when it is inserted.
 func (r *Rows) AddJob(id uid.Workflow, j *JobRow) {
 	r.jobs = append(r.jobs, newJobRow{id, j})
 	r.Tags.AddJob(id, j)
 }
 
+// AddEdge adds an edge.
 func (r *Rows) AddEdge(id uid.Workflow, e dag.Edge) { r.edges = append(r.edges, newEdgeRow{id, e}) }
 
+// AddBatch adds a batch. If that is released, now is its start, in microseconds since the Unix epoch.
 func (r *Rows) AddBatch(id uid.Workflow, now int64, b *BatchRow) {
 	last := len(r.batches) - 1
 	if last < 0 || len(r.batches[last].Nodes) == batchesPerStatement {
@@ -50,8 +55,7 @@ func (r *Rows) AddBatch(id uid.Workflow, now int64, b *BatchRow) {
 	addBatch(&r.batches[last], id, now, b)
 }
 
-// RowsOf has all of submissions but the rows of their workflows, which are also
-// their roots.
+// RowsOf returns all rows of the plans, except their root batches. Those are rows of workflows; see AddWorkflow.
 func RowsOf(submissions ...[]*Plan) *Rows {
 	rows := &Rows{}
 	for _, plans := range submissions {
@@ -71,7 +75,7 @@ func RowsOf(submissions ...[]*Plan) *Rows {
 	return rows
 }
 
-// Queue has everything inserted with q, by one statement for each table.
+// Queue inserts all rows without COPY. With queries on a Pipe, it only queues the statements.
 func (r *Rows) Queue(ctx context.Context, q *db.Queries) error {
 	errs := []error{r.QueueBatches(ctx, q), r.queueJobs(ctx, q), r.queueEdges(ctx, q), r.Tags.Insert(ctx, q)}
 	var payloads db.InsertPayloadsParams
@@ -84,6 +88,7 @@ func (r *Rows) Queue(ctx context.Context, q *db.Queries) error {
 	return errors.Join(errs...)
 }
 
+// QueueBatches is like Queue, for the batches only.
 func (r *Rows) QueueBatches(ctx context.Context, q *db.Queries) error {
 	for _, rows := range r.batches {
 		if err := q.InsertBatches(ctx, rows); err != nil {
@@ -100,6 +105,7 @@ func (r *Rows) queueJobs(ctx context.Context, q *db.Queries) error {
 	return q.InsertJobs(ctx, r.JobParams())
 }
 
+// JobParams returns the jobs as the arguments of an INSERT.
 func (r *Rows) JobParams() (rows db.InsertJobsParams) {
 	for _, j := range r.jobs {
 		addJob(&rows, j.id, j.JobRow)
@@ -118,8 +124,8 @@ func (r *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
 	return q.InsertEdges(ctx, rows)
 }
 
-// Write inserts everything in tx, with what else the caller queues: few rows by
-// statements of one round trip, many by COPY.
+// Write inserts all rows in a transaction. Tables that get few rows share one round trip, and those that get many use COPY.
+// queueMore may add statements to that round trip.
 func (r *Rows) Write(ctx context.Context, tx pgx.Tx, queueMore func(q *db.Queries) error) error {
 	batch := &Pipe{}
 	q := db.New(batch)
@@ -172,7 +178,7 @@ func (r *Rows) copyEdges(ctx context.Context, tx pgx.Tx) error {
 	return buffer.Send(ctx, tx, "edges", EdgeColumns)
 }
 
-// CopyPayloads copies the args that do not live in their rows.
+// CopyPayloads inserts the arguments that are too large for the rows of their jobs.
 func (r *Rows) CopyPayloads(ctx context.Context, tx pgx.Tx) error {
 	var buffer CopyBuffer
 	buffer.Reset()
@@ -180,7 +186,7 @@ func (r *Rows) CopyPayloads(ctx context.Context, tx pgx.Tx) error {
 		if j.Payload != nil {
 			buffer.AddPayload(j.id, j.JobRow)
 		}
-		if len(buffer.Buf) > 4<<20 {
+		if buffer.Exceeds(maxPayloadCopyBytes) {
 			if err := buffer.Send(ctx, tx, "payloads", PayloadColumns); err != nil {
 				return err
 			}

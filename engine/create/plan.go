@@ -18,42 +18,51 @@ import (
 // maxRunAt is the last second of the year 9999, in microseconds.
 const maxRunAt = 253_402_300_799_000_000
 
-// Plan is a submission as rows to write.
+// Plan is a submission that has been checked and turned into rows. It has nothing to do with the plan of a dry run.
 type Plan struct {
-	ID           uid.Workflow
-	Lone, Repeat bool
-	Now          int64 // the database's clock when it was planned, microseconds
-	Name         string
-	Headers      []byte
-	Digest       []byte
-	Nodes        int32
-	Batches      []BatchRow // the root first; none for a lone job
-	Jobs         []JobRow
-	Edges        []dag.Edge
-	Settle       []dag.Event
-	Cards        *cards
-	Ready        []dispatch.Row
-	Lanes        Lanes
-	RowCount     int
-	Doubt        bool   // a COMMIT of it was lost sight of
-	Edition      uint64 // of the dictionary that has its routes
-	Unique       *model.Unique
+	ID      uid.Workflow
+	Lone    bool  // it is a lone job, and gets no row of workflows
+	Repeat  bool  // the submitter says that it may have been submitted before
+	Now     int64 // the database's time when it was planned, in microseconds since the Unix epoch
+	Name    string
+	Headers []byte        // encoded JobOptions with the headers and tags of the workflow
+	Unique  *model.Unique // nil if it has no unique key
+	Digest  []byte        // nil for a lone job
+	Nodes   int32         // the number of nodes, without the root
 
-	Out  model.Submitted
-	Done func()
+	Batches  []BatchRow // the root comes first; a lone job has none
+	Jobs     []JobRow
+	Edges    []dag.Edge
+	Cards    *cards // nil if they are computed only when somebody looks at the graph
+	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
+	// Settle has an event for each batch that is released without members. The rules must end those after the insert.
+	Settle []dag.Event
+	// Edition is that of the dictionary of routes when the plan was made. If the database has lost routes since, the
+	// numbers of the routes in the rows may be wrong.
+	Edition uint64
+
+	// Ready has the first model.ReadyLimit jobs that can start at once, and Lanes has the streams of the others.
+	Ready []dispatch.Row
+	Lanes Lanes
+
+	Doubt bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
+	Out   model.Submitted // the result for the submitter
+	Done  func()          // the committer calls it when Out is set
 }
 
-// maxLanes bounds the streams an answer names; the scheduler finds the
-// others by itself.
+// maxLanes is how many streams Lanes holds at most. The scheduler finds the others by itself.
 const maxLanes = 10_000
 
+// LaneOf returns the stream of a ready job: its lane and priority.
 func LaneOf(row *dispatch.Row) dispatch.LanePriority {
 	return dispatch.LanePriority{Lane: row.Lane, Priority: row.Priority}
 }
 
-// Lanes collects the streams that got rows. Most answers need none.
+// Lanes is a set of streams with new ready jobs, which the dispatcher has to read from the table. The zero value is an
+// empty set, so the many transactions that need none allocate nothing.
 type Lanes map[dispatch.LanePriority]struct{}
 
+// Add adds the stream of a job, unless the set is full.
 func (l *Lanes) Add(row *dispatch.Row) {
 	if *l == nil {
 		*l = Lanes{}
@@ -63,6 +72,7 @@ func (l *Lanes) Add(row *dispatch.Row) {
 	}
 }
 
+// List returns the streams in no particular order.
 func (l Lanes) List() []dispatch.LanePriority {
 	if len(l) == 0 {
 		return nil
@@ -74,7 +84,7 @@ func (l Lanes) List() []dispatch.LanePriority {
 	return lanes
 }
 
-// DescribeNode names a node in messages.
+// DescribeNode returns the words by which an error refers to a node.
 func DescribeNode(number int32, name string) string {
 	if name == "" {
 		return fmt.Sprintf("node %d", number)
@@ -82,26 +92,44 @@ func DescribeNode(number int32, name string) string {
 	return fmt.Sprintf("node %d (%s)", number, name)
 }
 
-// Config are what a store knows and allows.
+// Config is what a Planner needs from the store.
 type Config struct {
-	RouteID func(Route) (int32, bool)
-	MaxBody int
+	RouteID func(Route) (int32, bool) // returns the number of a route, if it is known
+	MaxBody int                       // the largest size of a job's arguments, in bytes
 	Limits  dag.Limits
 }
 
-// Route is a pair of the dictionary.
+// Route is a queue and a kind. Rows refer to it by a number.
 type Route struct{ Queue, Kind string }
 
-// Planner turns the nodes of one submission into rows, in their order. The
-// routes must be known.
+// Planner turns the jobs of one workflow into rows. Their routes must already have numbers; see RoutesOf.
 type Planner struct {
 	Config Config
 	ID     uid.Workflow
 	Now    time.Time
 }
 
-// PlanJob makes the row of one job. released jobs get their times; released says
-// that the job waits for nothing.
+// checkJob checks the sizes and ranges of a job's values.
+func (p *Planner) checkJob(n *model.NewNode) error {
+	j := n.Job
+	if err := errors.Join(tables.CheckText("name", n.Name, tables.MaxNameBytes), tables.CheckText("key", j.Key, resource.MaxRow)); err != nil {
+		return err
+	}
+	switch {
+	case len(j.Args) > p.Config.MaxBody:
+		return tables.Invalid("args have %d bytes, the limit is %d", len(j.Args), p.Config.MaxBody)
+	case len(j.Opts) > bounds.Options:
+		return tables.Invalid("options have %d bytes, the limit is %d", len(j.Opts), bounds.Options)
+	case j.Priority < 0 || j.Priority > 4:
+		return tables.Invalid("priority is %d, must be 1 to 4", j.Priority)
+	case j.MaxAttempts < 0:
+		return tables.Invalid("attempts are %d, must be at least 1", j.MaxAttempts)
+	}
+	return nil
+}
+
+// PlanJob checks a job, and returns its row. released says that the job waits for no other node. Its delay and its time
+// limits then count from now. Otherwise the row is blocked, and they count from its release.
 func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inheritedPriority int16, released bool) (JobRow, error) {
 	j := n.Job
 	queue := j.Queue
@@ -111,24 +139,12 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 	fail := func(err error) (JobRow, error) {
 		return JobRow{}, fmt.Errorf("%s: %w", DescribeNode(number, n.Name), err)
 	}
-	if err := errors.Join(tables.CheckText("name", n.Name, tables.MaxNameBytes), tables.CheckText("key", j.Key, resource.MaxRow)); err != nil {
+	if err := p.checkJob(n); err != nil {
 		return fail(err)
-	}
-	if len(j.Args) > p.Config.MaxBody {
-		return fail(tables.Invalid("args have %d bytes, the limit is %d", len(j.Args), p.Config.MaxBody))
-	}
-	if len(j.Opts) > bounds.Options {
-		return fail(tables.Invalid("options have %d bytes, the limit is %d", len(j.Opts), bounds.Options))
-	}
-	if j.Priority < 0 || j.Priority > 4 {
-		return fail(tables.Invalid("priority is %d, must be 1 to 4", j.Priority))
-	}
-	if j.MaxAttempts < 0 {
-		return fail(tables.Invalid("attempts are %d, must be at least 1", j.MaxAttempts))
 	}
 	route, ok := p.Config.RouteID(Route{Queue: queue, Kind: j.Kind})
 	if !ok {
-		return fail(model.ErrOutdated) // it was known a moment ago
+		return fail(model.ErrOutdated) // the dictionary has dropped the route since the caller added it
 	}
 	row := JobRow{
 		node: number, Route: route, batch: batch, State: tables.StateBlocked,
@@ -142,7 +158,8 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 		row.Flags = tables.FlagFlow
 	}
 	if len(j.Args) > tables.PayloadThreshold {
-		row.Args, row.Payload = nil, j.Args
+		row.Args = nil
+		row.Payload = j.Args
 		row.Flags |= tables.ArgsFlags(len(j.Args))
 	}
 	if len(row.Args) == 0 {
@@ -170,9 +187,9 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 	return row, nil
 }
 
-// Deadlines gives the deadline over all attempts and the time at which a waiting
-// job fails (T3), in microseconds; 0 is none. The wait in the queue
-// counts from runAt, the deadline from the later of release and runAt.
+// Deadlines returns the deadline over all attempts of a job, and the time at which the job fails if it is still waiting
+// in its queue. Both limits count from the later of released and runAt (T3). Times are microseconds since the Unix
+// epoch, and 0 means that there is no limit.
 func Deadlines(runAt, released int64, wait, deadline time.Duration) (deadlineAt, expiresAt int64) {
 	if deadline > 0 {
 		deadlineAt = max(released, runAt) + deadline.Microseconds()
@@ -186,6 +203,7 @@ func Deadlines(runAt, released int64, wait, deadline time.Duration) (deadlineAt,
 	return deadlineAt, expiresAt
 }
 
+// FirstPriority returns the first of the priorities that is set, or 0 if none is.
 func FirstPriority(priorities ...int16) int16 {
 	for _, p := range priorities {
 		if p != 0 {
@@ -198,7 +216,8 @@ func FirstPriority(priorities ...int16) int16 {
 // DefaultQueue is the queue of jobs that name none.
 const DefaultQueue = "default"
 
-// RoutesOf lists the (queue, kind) pairs of nodes and refuses malformed ones.
+// RoutesOf appends the routes of the jobs among nodes to routes, where a route may then occur more than once. It refuses
+// invalid queues and kinds, and nodes that are not either a job or a batch. first is the number of nodes[0] in errors.
 func RoutesOf(routes []Route, first int32, nodes []model.NewNode) ([]Route, error) {
 	for i := range nodes {
 		n := &nodes[i]
@@ -227,8 +246,8 @@ func RoutesOf(routes []Route, first int32, nodes []model.NewNode) ([]Route, erro
 	return routes, nil
 }
 
-// AddReady notes an available row for the answer: the row itself or, when there
-// are too many, its stream.
+// AddReady notes a job that can start at once, for the dispatcher. Beyond model.ReadyLimit jobs, it notes only the
+// job's stream.
 func (p *Plan) AddReady(row *JobRow) {
 	ready := row.DispatchRow(p.ID)
 	if len(p.Ready) < model.ReadyLimit {
@@ -238,15 +257,16 @@ func (p *Plan) AddReady(row *JobRow) {
 	p.Lanes.Add(&ready)
 }
 
-// MarkCreated fills in the answer of a plan that was written.
+// MarkCreated sets the result of a plan whose rows have been committed.
 func (p *Plan) MarkCreated() {
 	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.Settle) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
-		p.Out.How, p.Out.Run = model.HowCreated, p.ID
+		p.Out.How = model.HowCreated
+		p.Out.Run = p.ID
 	}
 }
 
-// RunFlags are the flags of a submission's workflow or lone job.
+// RunFlags returns the flags that belong to a submission as a whole. They go into its row of workflows, or its lone job's row.
 func RunFlags(sub *model.Submission) int32 {
 	if sub.Unique == nil {
 		return 0

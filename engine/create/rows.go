@@ -13,31 +13,41 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// JobRow is a job to write. Times are microseconds since the Unix epoch; 0 is
-// none. batch is -1 for a lone job.
+// JobRow is a row to insert into the table jobs.
 type JobRow struct {
+	// Times are microseconds since the Unix epoch, and 0 is NULL. See Deadlines for the last two.
 	RunAt, ExpiresAt, DeadlineAt int64
-	node, Route, batch, Flags    int32
-	Need, Slack, Join            int32
+
+	node  int32
+	Route int32
+	batch int32 // -1 for a lone job
+	Flags int32
+	Need  int32 // how many edges must still fire
+	Slack int32 // how many edges may still die
+	Join  int32 // as in model.NewNode
+
 	State, priority, maxAttempts int16
-	key, name                    string
-	Args, opts                   []byte
-	Payload                      []byte // args above tables.PayloadThreshold
 
+	key, name string
+	Args      []byte // nil if Payload has them
+	opts      []byte // encoded JobOptions
+	Payload   []byte // the arguments if they are larger than tables.PayloadThreshold
 }
 
-// BatchRow is a batch to write; row 0 of a graph is its root.
+// BatchRow is a row to insert into the table batches or, for a root, into workflows.
 type BatchRow struct {
-	Node, Parent, Lo, Hi int32
-	need, slack, Join    int32
-	Flags, Total         int32
-	Tolerance            dag.Tolerance
-	released             bool
-	Priority             int16
-	Name                 string
+	Node, Parent      int32
+	Lo, Hi            int32 // the range of the numbers of its members, including nested ones
+	need, slack, Join int32 // as in JobRow
+	Flags             int32
+	Total             int32 // the number of its direct members
+	Tolerance         dag.Tolerance
+	released          bool
+	Priority          int16 // what its members inherit, or 0
+	Name              string
 }
 
-// DispatchRow gives the job as the dispatcher wants it.
+// DispatchRow returns the job in the form that the dispatcher needs.
 func (j *JobRow) DispatchRow(id uid.Workflow) dispatch.Row {
 	return dispatch.Row{
 		Job:  uid.Job{Workflow: id, Node: j.node},
@@ -51,7 +61,7 @@ func (j *JobRow) DispatchRow(id uid.Workflow) dispatch.Row {
 // AddOptions adds encoded fields to the options of the row. Rows share their options, so it makes a copy.
 func (j *JobRow) AddOptions(fields []byte) { j.opts = slices.Concat(j.opts, fields) }
 
-// TimestampOfMicros maps 0 to NULL.
+// TimestampOfMicros converts microseconds since the Unix epoch into an argument of a statement. 0 becomes NULL.
 func TimestampOfMicros(micros int64) pgtype.Timestamptz {
 	if micros == 0 {
 		return pgtype.Timestamptz{}
@@ -90,6 +100,7 @@ func addPayload(p *db.InsertPayloadsParams, id uid.Workflow, j *JobRow) {
 	p.Bodies = append(p.Bodies, j.Payload)
 }
 
+// AddWorkflow adds the row of workflows for a plan, which is also its root batch, to the arguments of an INSERT.
 func AddWorkflow(p *db.InsertWorkflowsParams, plan *Plan) {
 	root := &plan.Batches[0]
 	p.Ids = append(p.Ids, plan.ID)
@@ -106,9 +117,11 @@ func AddWorkflow(p *db.InsertWorkflowsParams, plan *Plan) {
 }
 
 func addBatch(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow) {
-	state, started := tables.StateBlocked, int64(0)
+	state := tables.StateBlocked
+	var started int64
 	if b.released {
-		state, started = tables.StateReleased, now
+		state = tables.StateReleased
+		started = now
 	}
 	p.WorkflowIds = append(p.WorkflowIds, id)
 	p.StartedAts = append(p.StartedAts, TimestampOfMicros(started))

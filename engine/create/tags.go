@@ -8,22 +8,23 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// TagsPerStatement bounds the arrays of one statement.
+// TagsPerStatement is how many tags one statement inserts at most.
 const TagsPerStatement = 10_000
 
 // Tags collects rows of the table tags. Insert them after the rows of their jobs: two submissions of one id then wait
 // for each other in the same order.
 type Tags struct{ rows db.InsertTagsParams }
 
-// Add takes the tags in the encoded options of a job or, for node 0, of a workflow.
+// Add adds the tags that are in the encoded options of a job or, for node 0, of a workflow.
 func (t *Tags) Add(id uid.Workflow, node int32, opts []byte) {
 	for tag := range tables.Tags(opts) {
 		t.rows.Hashes = append(t.rows.Hashes, tables.TagHash(tag, node == 0))
-		t.rows.WorkflowIds, t.rows.Nodes = append(t.rows.WorkflowIds, id), append(t.rows.Nodes, node)
+		t.rows.WorkflowIds = append(t.rows.WorkflowIds, id)
+		t.rows.Nodes = append(t.rows.Nodes, node)
 	}
 }
 
-// AddJob takes the tags of a job.
+// AddJob adds the tags of a job.
 func (t *Tags) AddJob(id uid.Workflow, j *JobRow) { t.Add(id, j.node, j.opts) }
 
 // Len returns the number of rows.

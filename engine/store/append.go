@@ -15,42 +15,37 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// jobAdditionKeyPrefix begins the stored keys of what jobs have added: see queries/additions.sql.
+// jobAdditionKeyPrefix begins the keys under which append_keys stores what jobs have added, so the key of a caller must
+// not begin with it. See queries/additions.sql.
 const jobAdditionKeyPrefix = "\x1f"
 
-// AppendRequest adds nodes to a workflow.
+// AppendRequest asks to add nodes to a workflow.
 type AppendRequest struct {
-	// Reign, if the leader appends: the transaction is fenced with it.
+	// Reign is set if the leader appends. The transaction then begins with the fence.
 	Reign *model.Reign
 	ID    uid.Workflow
-	// Batch takes the new nodes whose Container is not a new node. A lone
-	// job's is 0, or -1.
+	// Batch gets the new nodes whose Container is not a new node. For a lone job, it is 0 or -1.
 	Batch dag.ID
-	// Chunk is the graph: containers and edge ends below 0 are its own nodes,
-	// -1 the first; edge parents from 0 on are existing nodes.
+	// Chunk has the new nodes and edges. In containers and edges, a negative number refers to a node of the chunk,
+	// and -1 is its first. The parent of an edge may also be an existing node, whose number is 0 or more.
 	Chunk model.Chunk
-	// Key makes the append repeatable: a second one of the same key adds
-	// nothing and answers with the nodes of the first. Each job has keys of its
-	// own. Empty: none.
+	// Key makes the append safe to repeat: a second one with the same key adds nothing, and returns the nodes of the
+	// first. Each job has keys of its own. If empty, every call adds nodes.
 	Key string
-	// Lease of the job of this workflow that appends while it runs; it must
-	// still hold, else model.ErrStale. Nil: from outside.
+	// Lease is set if a running job of this workflow appends, and is nil for any other caller.
+	// If the lease is no longer valid, the append fails with model.ErrStale.
 	Lease *fsm.Lease
 }
 
-// Append adds nodes to a batch of a workflow and answers with the number of
-// the first, how many there are, and whether this call has added them. It
-// locks the workflow, or the lone job, before it looks at anything: parents
-// that end meanwhile do so before or after, never in between (C8).
+// Append adds nodes to a batch of a workflow. It returns the number of the first new node, how many there are, and
+// whether this call has added them. It locks the workflow or lone job before it reads anything, so a parent of a new
+// node ends either before the append or after it (C8).
 func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n int32, created bool, effects model.Effects, err error) {
 	fail := func(err error) (dag.ID, int32, bool, model.Effects, error) {
 		return 0, 0, false, model.Effects{}, fmt.Errorf("append to workflow %s: %w", req.ID, err)
 	}
-	if err := tables.CheckText("key", req.Key, tables.MaxNameBytes); err != nil {
+	if err := checkAppendKey(req.Key); err != nil {
 		return fail(err)
-	}
-	if strings.HasPrefix(req.Key, jobAdditionKeyPrefix) {
-		return fail(tables.Invalid("key %q begins with a control character that the engine uses; choose another key", req.Key))
 	}
 	if err := s.prepareChunk(ctx, &req.Chunk); err != nil {
 		return fail(err)
@@ -65,22 +60,23 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	defer tx.close()
-	reads := s.queueAppendReads(tx, graphs, &req, batch, lone == nil)
+	g := graphs.get(req.ID)
+	reads := queueAppendReads(tx, graphs, &req, batch)
 	if err := tx.send(ctx); err != nil {
 		return fail(err)
 	}
-	g := graphs.get(req.ID)
-	_, found := g.rows[batch]
+	_, batchExists := g.rows[batch]
 	switch {
-	case req.Lease != nil && !reads.leased(g, req.Lease):
+	case req.Lease != nil && !g.leaseAllowsAppend(req.Lease):
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
 	case reads.earlierCount > 0:
 		return reads.earlierFirst, reads.earlierCount, false, model.Effects{}, nil
 	case g.isTopLevelFlow(1) && batch == dag.Root:
 		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
-	case !found:
+	case !batchExists:
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
 	}
+
 	if lone != nil {
 		reads.takenNames = append(reads.takenNames, lone.name)
 	}
@@ -89,88 +85,122 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	g.stampKeys(&event, g.appendScope(&req).Nodes(keyNodes(&req.Chunk)))
-	if l := req.Lease; l != nil && g.rows[dag.ID(l.Job.Node)].before.Batch == batch {
-		event = g.asAddedByJob(dag.ID(l.Job.Node), lone != nil, false, event)
+	if lease := req.Lease; lease != nil && g.rows[dag.ID(lease.Job.Node)].before.Batch == batch {
+		const returned = false // the job is still running
+		event = g.asAddedByJob(dag.ID(lease.Job.Node), lone != nil, returned, event)
 	}
 	if lone != nil {
 		g.addition.promoted = lone
 		g.rootImplied = false
 	}
 	g.events = []dag.Event{event}
-	refused, err := graphs.decide(ctx, tx, nil)
-	if err == nil {
-		err = refused[req.ID]
-	}
-	if err == nil {
-		refused, err = rejoinSchedules(ctx, tx, g)
-		err = cmp.Or(err, refused[req.ID])
-	}
-	if err != nil {
+	if err := graphs.decideAppend(ctx, tx, g); err != nil {
 		return fail(err)
 	}
-	first, n = event.New[0].ID, int32(len(event.New))
+
+	first = event.New[0].ID
+	n = int32(len(event.New))
 	writer := &decisionWriter{}
 	writer.addDecision(g)
 	if err := g.addition.queueInserts(tx, g); err != nil {
 		return fail(err)
 	}
 	writer.queue(tx)
-	switch {
-	case req.Key == "":
-	case req.Lease != nil:
-		tx.queue(db.PutAdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key, int32(first), n)
-	default:
-		tx.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), n)
-	}
-	if req.Lease == nil { // what running jobs add, they are the authors of
-		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNoteFormat, n), access.From(ctx).Name)
-	}
+	queueAppendRecord(ctx, tx, &req, first, n)
 	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
 	return first, n, true, writer.effects.build(), nil
 }
 
-// appendReads is what an append finds behind the lock.
-type appendReads struct {
-	earlierFirst dag.ID // of an append of the same key
-	earlierCount int32
-	takenNames   []string
+func checkAppendKey(key string) error {
+	if err := tables.CheckText("key", key, tables.MaxNameBytes); err != nil {
+		return err
+	}
+	if strings.HasPrefix(key, jobAdditionKeyPrefix) {
+		return tables.Invalid("key %q begins with a control character that the engine uses; choose another key", key)
+	}
+	return nil
 }
 
-// queueAppendReads queues what an append has to know: whether its key is taken, what
-// its batch lies in, which of its names are taken, and the job that appends.
-func (s *Store) queueAppendReads(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, batch dag.ID, hasWorkflowRow bool) *appendReads {
+// appendReads is what an append reads after it has locked the workflow.
+type appendReads struct {
+	// These are the nodes that an earlier append with the same key has added. The count is 0 if there was none.
+	earlierFirst dag.ID
+	earlierCount int32
+	takenNames   []string // the names of new nodes that members of the batch already have
+}
+
+// queueAppendReads queues the reads of an append. The next send fills in the result. It also loads into the graph
+// the batch, the batches around it, and the job that appends.
+func queueAppendReads(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, batch dag.ID) *appendReads {
 	reads := &appendReads{}
-	taken := func(r db.NodeRangeView) { reads.earlierFirst, reads.earlierCount = dag.ID(r.FirstNode()), r.Nodes() }
+	ids := []uid.Workflow{req.ID}
+	readEarlierAppend := func(row db.NodeRangeView) {
+		reads.earlierFirst = dag.ID(row.FirstNode())
+		reads.earlierCount = row.Nodes()
+	}
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
-		queueQuery(tx, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(taken)
-		graphs.queueEarlierGraphsRead(tx, jobList{ids: []uid.Workflow{req.ID}, nodes: []int32{req.Lease.Job.Node}})
+		queueQuery(tx, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(readEarlierAppend)
+		graphs.queueEarlierGraphsRead(tx, jobList{ids: ids, nodes: []int32{req.Lease.Job.Node}})
 	default:
-		queueQuery(tx, db.AppendOfKeyQuery, req.ID, req.Key).forEach(taken)
+		queueQuery(tx, db.AppendOfKeyQuery, req.ID, req.Key).forEach(readEarlierAppend)
 	}
-	if !hasWorkflowRow {
+	g := graphs.get(req.ID)
+	if g.rootImplied { // a lone job has only one row, which was read with the lock
 		return reads
 	}
-	graphs.get(req.ID).queueHeadersRead(tx)
-	graphs.get(req.ID).queueLeftOutRead(tx, &req.Chunk)
+	g.queueHeadersRead(tx)
+	g.queueLeftOutRead(tx, &req.Chunk)
 	if batch != dag.Root {
-		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode) // it may be a flow
-		queueQuery(tx, db.BatchesUpQuery, []uid.Workflow{req.ID}, []int32{int32(batch)}).forEach(graphs.putNode)
+		// The node may be a flow, which the query of batches would not find.
+		queueQuery(tx, db.NodesByNumberQuery, ids, []int32{int32(batch)}).forEach(graphs.putNode)
+		queueQuery(tx, db.BatchesUpQuery, ids, []int32{int32(batch)}).forEach(graphs.putNode)
 	}
 	if names := topLevelNames(&req.Chunk); len(names) > 0 {
-		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(r db.TakenNamesView) { reads.takenNames = append(reads.takenNames, r.Name()) })
+		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(row db.TakenNamesView) {
+			reads.takenNames = append(reads.takenNames, row.Name())
+		})
 	}
 	if req.Lease != nil {
-		queueQuery(tx, db.NodesByNumberQuery, []uid.Workflow{req.ID}, []int32{req.Lease.Job.Node}).forEach(graphs.putNode)
+		queueQuery(tx, db.NodesByNumberQuery, ids, []int32{req.Lease.Job.Node}).forEach(graphs.putNode)
 	}
 	return reads
 }
 
-// leased tells whether the lease under which the append comes still holds.
-func (l *appendReads) leased(g *graph, lease *fsm.Lease) bool {
-	row, ok := g.rows[dag.ID(lease.Job.Node)]
-	return ok && lease.Job.Workflow == g.id && row.kind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
+// leaseAllowsAppend reports whether a lease is for a job of this graph, and the attempt has not ended yet.
+func (g *graph) leaseAllowsAppend(lease *fsm.Lease) bool {
+	row, loaded := g.rows[dag.ID(lease.Job.Node)]
+	if !loaded || lease.Job.Workflow != g.id {
+		return false
+	}
+	return row.kind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
+}
+
+// decideAppend lets the rules decide about the new nodes of g. If those revive a run that had ended, the run's schedule
+// may refuse that too.
+func (graphs *graphSet) decideAppend(ctx context.Context, tx *pipelinedTx, g *graph) error {
+	refused, err := graphs.decide(ctx, tx, nil)
+	if err := cmp.Or(err, refused[g.id]); err != nil {
+		return err
+	}
+	refused, err = rejoinSchedules(ctx, tx, g)
+	return cmp.Or(err, refused[g.id])
+}
+
+// queueAppendRecord stores the key of an append, by which a repeat is recognized, and the entry of the audit.
+// What a running job adds is part of its work, and is not audited.
+func queueAppendRecord(ctx context.Context, tx *pipelinedTx, req *AppendRequest, first dag.ID, count int32) {
+	switch {
+	case req.Key == "":
+	case req.Lease != nil:
+		tx.queue(db.PutAdditionOfJobSQL, req.ID, req.Lease.Job.Node, req.Key, int32(first), count)
+	default:
+		tx.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), count)
+	}
+	if req.Lease == nil {
+		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNoteFormat, count), access.From(ctx).Name)
+	}
 }

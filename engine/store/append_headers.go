@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
-// queueHeadersRead queues the read of the workflow's headers, once.
+// queueHeadersRead queues the read of the workflow's headers, unless it has been queued before.
 func (g *graph) queueHeadersRead(tx *pipelinedTx) {
 	if !g.headersQueued {
 		g.headersQueued = true
@@ -21,41 +21,50 @@ func (g *graph) queueHeadersRead(tx *pipelinedTx) {
 	}
 }
 
-// inheritance is what jobs get that are added to a workflow: its headers, or what their flow hands down.
+// inheritance is what added nodes inherit from their workflow, or from the flow that starts them.
 type inheritance struct {
 	headers  map[string]string
-	key      string // of a flow's row
-	priority int16  // of a flow
-	maxNodes int    // nodes of the workflow
-	// The options of the last job, without and with the headers: neighbours mostly have the same.
+	key      string // the flow's column key, which packs its key and tenant
+	priority int16  // the flow's priority
+	maxNodes int    // how many nodes the workflow may have afterwards
+
+	// These cache the options of the previous job, without and with the inherited headers.
+	// Consecutive jobs mostly have the same options.
 	lastOpts, lastMergedOpts []byte
 }
 
-// applyTo returns a job with the headers, key and tenant under its own. n stays as it is: a flush may be repeated.
-func (h *inheritance) applyTo(n *model.NewNode) (*model.NewNode, error) {
-	if len(h.headers) == 0 && h.key == "" || n.Job.Queue == model.WaitQueue {
-		return n, nil
+// applyTo returns a job with the inherited headers, key and tenant. What the job sets itself wins.
+// The original is not changed, because a flush that is repeated uses it again.
+func (inherited *inheritance) applyTo(original *model.NewNode) (*model.NewNode, error) {
+	nothingToInherit := len(inherited.headers) == 0 && inherited.key == ""
+	if nothingToInherit || original.Job.Queue == model.WaitQueue {
+		return original, nil
 	}
-	node, job := *n, *n.Job
+	node := *original
+	job := *original.Job
 	node.Job = &job
-	if h.key != "" {
-		own, from := resource.Unpack(job.Key), resource.Unpack(h.key)
-		own.Key, own.Tenant = cmp.Or(own.Key, from.Key), cmp.Or(own.Tenant, from.Tenant)
+	if inherited.key != "" {
+		own := resource.Unpack(job.Key)
+		ofFlow := resource.Unpack(inherited.key)
+		own.Key = cmp.Or(own.Key, ofFlow.Key)
+		own.Tenant = cmp.Or(own.Tenant, ofFlow.Tenant)
 		job.Key = own.Pack()
 	}
-	if len(h.headers) == 0 {
+	if len(inherited.headers) == 0 {
 		return &node, nil
 	}
-	if h.lastMergedOpts == nil || !bytes.Equal(h.lastOpts, n.Job.Opts) {
-		o, all := decodeJobOptions(n.Job.Opts), maps.Clone(h.headers)
-		maps.Copy(all, o.GetHeaders())
-		o.Headers = all
-		merged, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
+	if inherited.lastMergedOpts == nil || !bytes.Equal(inherited.lastOpts, job.Opts) {
+		options := decodeJobOptions(job.Opts)
+		headers := maps.Clone(inherited.headers)
+		maps.Copy(headers, options.GetHeaders())
+		options.Headers = headers
+		merged, err := proto.MarshalOptions{Deterministic: true}.Marshal(options)
 		if err != nil {
-			return nil, fmt.Errorf("options of a job of kind %q: %w", n.Job.Kind, err)
+			return nil, fmt.Errorf("options of a job of kind %q: %w", job.Kind, err)
 		}
-		h.lastOpts, h.lastMergedOpts = n.Job.Opts, merged
+		inherited.lastOpts = job.Opts
+		inherited.lastMergedOpts = merged
 	}
-	job.Opts = h.lastMergedOpts
+	job.Opts = inherited.lastMergedOpts
 	return &node, nil
 }

@@ -19,18 +19,19 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A job that is added to a run gets the next free number, which after a restore may be that of other work. So its
-// idempotency key is derived when it is added, and stored in its options. From there it reaches the worker with
-// the lease, whichever release leads.
+// The idempotency key of a submitted job follows from its workflow and its number. That is not safe for a job that is
+// added later: it gets the next free number, and after a restore of the database, other work may have had that number.
+// So its key is derived from who adds it and why, and is stored in its options as a "stamp". From there it reaches
+// the worker with the lease, whichever release the leader runs.
 
-// keyStampField is the number of heddle.v1.JobOptions.key_stamp.
+// keyStampField is the number of the field heddle.v1.JobOptions.key_stamp.
 const keyStampField = 9
 
-// keyFacts is what a transaction has read of a workflow to derive keys.
+// keyFacts is what a transaction has read about a workflow in order to derive idempotency keys.
 type keyFacts struct {
-	earlierGraphs map[dag.ID]int32  // of jobs, as Key.Then counts them
-	laps          map[dag.ID]int32  // of flows
-	forgotten     map[dag.ID][]byte // of flows, as JSON
+	earlierGraphs map[dag.ID]int32  // how many graphs each job has added in earlier lives
+	laps          map[dag.ID]int32  // how often each flow has begun anew in its place
+	forgotten     map[dag.ID][]byte // the calls that retries have made each flow forget, as JSON
 }
 
 // queueEarlierGraphsRead queues the read of how many graphs these jobs have added in earlier lives.
@@ -47,8 +48,8 @@ func (graphs *graphSet) queueEarlierGraphsRead(tx *pipelinedTx, jobs jobList) {
 	})
 }
 
-// queueCallKeyReads queues the reads for the keys of the nodes that rounds add: what their flows have forgotten, and
-// the batches that they go on filling.
+// queueCallKeyReads queues the reads that are needed to derive the keys of the nodes that rounds add: the histories of
+// their flows, and the batches of earlier rounds that they add members to.
 func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPlan) {
 	var flows, batches jobList
 	for _, r := range p.items {
@@ -58,7 +59,7 @@ func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPl
 		}
 		flows.add(item.Job.Workflow, dag.ID(item.Job.Node))
 		for _, add := range item.Round.Nodes {
-			if add.Into < 0 {
+			if add.Into < 0 { // the nodes are a new call, not further members of a batch
 				continue
 			}
 			i := slices.IndexFunc(item.Round.Calls, func(c model.Call) bool { return c.Place == add.Place })
@@ -74,11 +75,13 @@ func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPl
 		return
 	}
 	queueQuery(tx, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
-		facts, id := &graphs.get(r.WorkflowID()).keyFacts, dag.ID(r.Node())
+		facts := &graphs.get(r.WorkflowID()).keyFacts
 		if facts.laps == nil {
-			facts.laps, facts.forgotten = map[dag.ID]int32{}, map[dag.ID][]byte{}
+			facts.laps = map[dag.ID]int32{}
+			facts.forgotten = map[dag.ID][]byte{}
 		}
-		facts.laps[id], facts.forgotten[id] = r.Laps(), []byte(r.Forgotten())
+		facts.laps[dag.ID(r.Node())] = r.Laps()
+		facts.forgotten[dag.ID(r.Node())] = []byte(r.Forgotten())
 	})
 }
 
@@ -87,12 +90,13 @@ func (g *graph) idempotencyKeyOf(job dag.ID) idempotency.Key {
 	return idempotency.OfJob(g.id, int32(job), decodeJobOptions(g.rows[job].opts).GetKeyStamp())
 }
 
-// thenScope returns the scope of the graph that a job returns.
+// thenScope returns the scope from which the keys of a graph are derived that a job returns with Then.
 func (g *graph) thenScope(job dag.ID) idempotency.Scope {
 	return g.idempotencyKeyOf(job).Then(g.keyFacts.earlierGraphs[job])
 }
 
-// appendScope returns the scope of an append. Nothing identifies one without a key, so it is new work every time.
+// appendScope returns the scope from which the keys of appended nodes are derived. An append without a key cannot be
+// recognized again, so it gets a random scope.
 func (g *graph) appendScope(req *AppendRequest) idempotency.Scope {
 	switch {
 	case req.Key == "":
@@ -122,31 +126,38 @@ func (g *graph) newCallKeys(id dag.ID) (*callKeys, error) {
 	return keys, nil
 }
 
-// stamp gives their keys to the nodes that the event adds for the call of this name.
+// stamp stores the idempotency keys of the nodes that an event adds for the call with this name.
 func (k *callKeys) stamp(name string, add *model.CallNodes, event *dag.Event) {
-	call, nodes := k.flow.Call(k.history, name), keyNodes(&add.Chunk)
+	call := k.flow.Call(k.history, name)
+	nodes := keyNodes(&add.Chunk)
 	if add.Into < 0 {
 		k.graph.stampKeys(event, call.CallNodes(nodes))
 	} else {
-		before := k.graph.rows[event.Node].before.Total + k.addedMembers[event.Node]
-		k.graph.stampKeys(event, call.Sequence(add.Into, before).Nodes(nodes))
+		// Further members of a batch get their keys by their position in it.
+		earlierMembers := k.graph.rows[event.Node].before.Total + k.addedMembers[event.Node]
+		k.graph.stampKeys(event, call.Sequence(add.Into, earlierMembers).Nodes(nodes))
 	}
 	for i := range event.New {
 		k.addedMembers[event.New[i].Batch]++
 	}
 }
 
-// keyNodes returns what the keys of a chunk are made from.
+// keyNodes returns the properties of a chunk's nodes that go into their idempotency keys.
 func keyNodes(chunk *model.Chunk) []idempotency.Node {
 	nodes := make([]idempotency.Node, len(chunk.Nodes))
 	for i := range chunk.Nodes {
-		from, node := &chunk.Nodes[i], &nodes[i]
-		node.Container, node.Name = int32(from.Container), from.Name
+		from := &chunk.Nodes[i]
+		node := &nodes[i]
+		node.Container = int32(from.Container)
+		node.Name = from.Name
 		if from.Job == nil || from.Job.Queue == model.WaitQueue {
 			continue
 		}
 		lane := resource.Unpack(from.Job.Key)
-		node.Kind, node.Key, node.Tenant, node.Args = strings.TrimPrefix(from.Job.Kind, flow.Prefix), lane.Key, lane.Tenant, from.Job.Args
+		node.Kind = strings.TrimPrefix(from.Job.Kind, flow.Prefix)
+		node.Key = lane.Key
+		node.Tenant = lane.Tenant
+		node.Args = from.Job.Args
 	}
 	return nodes
 }
@@ -163,8 +174,9 @@ func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 	}
 }
 
-// nextRunOptions returns the options of the run that follows a flow which was submitted alone. After Again, its
-// key follows from that of the flow. A run that a message starts is new work, and is known by its own id.
+// nextRunOptions returns the options of the run that follows a top-level flow. If the flow continues with Again, the
+// idempotency key of the next run is derived from its own. A run that a message starts is new work, so it gets no
+// stamp, and its key follows from its id.
 func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, continues bool) ([]byte, error) {
 	options := decodeJobOptions(opts)
 	options.KeyStamp = nil

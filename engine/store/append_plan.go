@@ -16,21 +16,22 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// addition is what one transaction adds to one workflow: nodes and edges, and
-// first of all the workflow itself if it has been a lone job so far.
+// addition has the nodes and edges that one transaction adds to one workflow.
 type addition struct {
 	now       time.Time
-	firstNode int32 // the workflow's next number before
-	promoted  *promotedJob
+	firstNode int32 // the number of the first new node
+	// promoted is set if the run has been a lone job so far. Its row of workflows is then inserted too.
+	promoted *promotedJob
 
 	jobs    map[dag.ID]*newJob
 	batches map[dag.ID]*create.BatchRow
-	order   []dag.ID // of all new nodes
+	order   []dag.ID // the numbers of all new nodes, ascending
 	edges   []dag.Edge
-	names   map[batchName]bool // given in batches that existed before
+	// names has the names of the top-level nodes of each chunk, so that a later chunk cannot use them in the same batch.
+	names map[batchName]bool
 }
 
-// batchName is a name in a batch.
+// batchName is the name of a member of a batch.
 type batchName struct {
 	batch dag.ID
 	name  string
@@ -40,12 +41,14 @@ func newAddition(now time.Time) *addition {
 	return &addition{now: now, jobs: map[dag.ID]*newJob{}, batches: map[dag.ID]*create.BatchRow{}, names: map[batchName]bool{}}
 }
 
-// newJob is a job to insert. Its clocks start when it is released.
+// newJob is a job to insert. The job as it was requested is kept beside the row, because its delay and time limits
+// apply only if the rules release it.
 type newJob struct {
 	row create.JobRow
 	job *model.Job
 }
 
+// outcomesOrDefault returns the outcomes that an edge waits for. An edge that names none waits for success.
 func outcomesOrDefault(on dag.Outcome) dag.Outcome {
 	if on == dag.None {
 		return dag.Succeeded
@@ -53,8 +56,8 @@ func outcomesOrDefault(on dag.Outcome) dag.Outcome {
 	return on
 }
 
-// prepareChunk checks a chunk and adds its routes to the dictionary; it runs
-// before the transaction.
+// prepareChunk checks a chunk, and stores those of its routes that are new. Call it before the transaction begins,
+// because it may need a connection of its own.
 func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 	if len(chunk.Nodes) == 0 {
 		return tables.Invalid("the graph has no nodes")
@@ -79,87 +82,112 @@ func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 	return s.routes.Add(ctx, names)
 }
 
-// planAppend plans the nodes of a chunk behind the last node of the workflow and
-// gives the event that adds them to batch. They inherit its priority, and the
-// headers of the workflow. Taken are the names among theirs that the batch has.
+// planAppend adds the rows of a chunk to g.addition, with the next free numbers. It returns the event that tells the
+// rules to add these nodes to a batch. They inherit the priority of the batch and the headers of the workflow.
+// takenNames are the names in the chunk that stored members of the batch already have.
 func (g *graph) planAppend(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string) (dag.Event, error) {
-	return g.planAppendInheriting(s, now, batch, chunk, takenNames, &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: s.config.MaxNodes})
+	inherited := &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: s.config.MaxNodes}
+	return g.planAppendInheriting(s, now, batch, chunk, takenNames, inherited)
 }
 
-// planAppendInheriting is append for nodes that inherit something else.
-func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string, inherited_ *inheritance) (dag.Event, error) {
+// planAppendInheriting is like planAppend, but the caller says what the nodes inherit.
+// After an error, g.addition has nothing of the chunk.
+func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string, inherited *inheritance) (dag.Event, error) {
 	if g.addition == nil {
 		g.addition = newAddition(now)
 		g.addition.firstNode = g.nextNode
 	}
-	priority := inherited_.priority
-	if row, ok := g.rows[batch]; ok {
-		priority = row.priority
-	} else if b, ok := g.addition.batches[batch]; ok {
-		priority = b.Priority
+	if int(g.nextNode)-1+len(chunk.Nodes) > inherited.maxNodes {
+		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", inherited.maxNodes)
 	}
 	limits := s.graphLimits()
-	limits.Nodes = inherited_.maxNodes
-	if int(g.nextNode)-1+len(chunk.Nodes) > inherited_.maxNodes {
-		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", inherited_.maxNodes)
+	limits.Nodes = inherited.maxNodes
+	isTaken := func(name string) bool {
+		return g.addition.names[batchName{batch, name}] || slices.Contains(takenNames, name)
 	}
 	structure := chunkGraph(chunk, batch)
-	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: func(name string) bool {
-		return g.addition.names[batchName{batch, name}] || slices.Contains(takenNames, name)
-	}}, limits)
+	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: isTaken}, limits)
 	if err != nil {
 		return dag.Event{}, create.AsInvalid(err)
 	}
-	p := &create.Planner{Config: s.plannerConfig(), ID: g.id, Now: now}
-	a := newAddition(now)
+	planner := &create.Planner{Config: s.plannerConfig(), ID: g.id, Now: now}
+	planned := newAddition(now)
+	planned.edges = edges
+	batchPriority := g.priorityOfBatch(batch, inherited.priority)
 	for i := range chunk.Nodes {
-		n, node := &chunk.Nodes[i], &nodes[i]
-		inherited := priority
-		if b, ok := a.batches[node.Batch]; ok {
-			inherited = b.Priority
+		requested := &chunk.Nodes[i]
+		node := &nodes[i]
+		priority := batchPriority
+		if newBatch, ok := planned.batches[node.Batch]; ok {
+			priority = newBatch.Priority
 		}
-		if node.Batch == batch && n.Name != "" {
-			a.names[batchName{batch, n.Name}] = true
+		if node.Batch == batch && requested.Name != "" {
+			planned.names[batchName{batch, requested.Name}] = true
 		}
-		if n.Batch != nil {
-			a.batches[node.ID] = &create.BatchRow{
-				Node: int32(node.ID), Parent: int32(node.Batch), Join: n.Join, Tolerance: n.Batch.Tolerance, Lo: int32(node.ID) + 1, Hi: int32(node.ID),
-				Priority: create.FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
-			}
-		} else {
-			n, err := inherited_.applyTo(n)
-			if err != nil {
-				return dag.Event{}, err
-			}
-			row, err := p.PlanJob(int32(node.ID), n, int32(node.Batch), inherited, false)
-			if err != nil {
-				return dag.Event{}, err
-			}
-			row.Join = n.Join
-			node.LeftOut = g.leavesOut(n)
-			a.jobs[node.ID] = &newJob{row: row, job: n.Job}
+		planned.order = append(planned.order, node.ID)
+		if requested.Batch != nil {
+			planned.batches[node.ID] = newBatchRow(node, requested, priority)
+			continue
 		}
-		a.order = append(a.order, node.ID)
+		requested, err = inherited.applyTo(requested)
+		if err != nil {
+			return dag.Event{}, err
+		}
+		const released = false // the rules decide that later; see applyChange
+		row, err := planner.PlanJob(int32(node.ID), requested, int32(node.Batch), priority, released)
+		if err != nil {
+			return dag.Event{}, err
+		}
+		row.Join = requested.Join
+		node.LeftOut = g.leavesOut(requested)
+		planned.jobs[node.ID] = &newJob{row: row, job: requested.Job}
 	}
-	a.edges = edges
-	g.addition.merge(a)
+	g.addition.merge(planned)
 	g.nextNode += int32(len(nodes))
 	return dag.Event{Kind: dag.Append, Node: batch, New: nodes, Edges: edges}, nil
 }
 
-// asAddedByJob makes an event that of a job of its batch. The cancel of a lone job was
-// meant for the whole run, and so for what the job adds.
+// priorityOfBatch returns the priority of a batch that is loaded or is being added, and otherwise the fallback.
+func (g *graph) priorityOfBatch(batch dag.ID, fallback int16) int16 {
+	if row, loaded := g.rows[batch]; loaded {
+		return row.priority
+	}
+	if row, isNew := g.addition.batches[batch]; isNew {
+		return row.Priority
+	}
+	return fallback
+}
+
+// newBatchRow returns the row of an added batch, still without members. The decision of the rules updates it.
+func newBatchRow(node *dag.Node, requested *model.NewNode, inheritedPriority int16) *create.BatchRow {
+	return &create.BatchRow{
+		Node:      int32(node.ID),
+		Parent:    int32(node.Batch),
+		Join:      requested.Join,
+		Tolerance: requested.Batch.Tolerance,
+		Lo:        int32(node.ID) + 1,
+		Hi:        int32(node.ID),
+		Priority:  create.FirstPriority(requested.Batch.Priority, inheritedPriority),
+		Name:      requested.Name,
+	}
+}
+
+// asAddedByJob converts the event of an append into one that says that a job adds the nodes to its own batch.
+// returned is true if the job has returned them with its success.
+//
+// If the job is a lone job that was cancelled, the root is marked as cancelled too. That cancel was meant for the
+// whole run, and so it must reach the new nodes.
 func (g *graph) asAddedByJob(job dag.ID, lone, returned bool, event dag.Event) dag.Event {
-	by := g.rows[job].before
-	if lone && by.Cancelled {
+	adder := g.rows[job].before
+	if lone && adder.Cancelled {
 		root, _ := g.region.Node(dag.Root)
 		root.Cancelled = true
 		g.region.Put(root)
 	}
-	return dag.AddedBy(by, returned, event.New, event.Edges)
+	return dag.AddedBy(adder, returned, event.New, event.Edges)
 }
 
-// chunkGraph gives the structure of a chunk as the rules take it.
+// chunkGraph returns the structure of a chunk that is added to a batch, in the form that the rules need.
 func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 	g := dag.Graph{Nodes: make([]dag.Def, len(chunk.Nodes)), Edges: make([]dag.Edge, len(chunk.Edges))}
 	for i := range chunk.Nodes {
@@ -169,9 +197,12 @@ func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 			def.Batch = batch
 		}
 		if n.Batch != nil {
-			def.Open, def.Tolerance = n.Batch.Open, n.Batch.Tolerance
+			def.Open = n.Batch.Open
+			def.Tolerance = n.Batch.Tolerance
 		} else {
-			def.Kind, def.Wait, def.Flow = n.Job.Kind, n.Job.Queue == model.WaitQueue, n.Job.Flow
+			def.Kind = n.Job.Kind
+			def.Wait = n.Job.Queue == model.WaitQueue
+			def.Flow = n.Job.Flow
 		}
 		g.Nodes[i] = def
 	}
@@ -181,7 +212,7 @@ func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 	return g
 }
 
-// merge takes another graph of the same transaction in.
+// merge adds the nodes and edges of a further chunk.
 func (a *addition) merge(other *addition) {
 	maps.Copy(a.jobs, other.jobs)
 	maps.Copy(a.batches, other.batches)
@@ -190,7 +221,7 @@ func (a *addition) merge(other *addition) {
 	a.edges = append(a.edges, other.edges...)
 }
 
-// topLevelNames lists the names that a chunk gives in the batch it goes into.
+// topLevelNames returns the names of those nodes of a chunk that are not inside one of its own batches.
 func topLevelNames(chunk *model.Chunk) []string {
 	var names []string
 	for i := range chunk.Nodes {
@@ -201,51 +232,53 @@ func topLevelNames(chunk *model.Chunk) []string {
 	return names
 }
 
-// applyChange takes what the rules say of a new node.
-func (a *addition) applyChange(writer *decisionWriter, g *graph, c *dag.Change) {
-	n := &c.Node
-	if b, ok := a.batches[n.ID]; ok {
-		b.Flags = withRuleFlags(n, 0)
-		writer.addBatchChange(g, c, &nodeRow{kind: kindBatch, priority: b.Priority})
+// applyChange takes over what the rules have decided about a new node. What the insert cannot express, such as a job
+// that ends at once, goes to the writer as a change of the inserted row.
+func (a *addition) applyChange(writer *decisionWriter, g *graph, change *dag.Change) {
+	node := &change.Node
+	if batch, isBatch := a.batches[node.ID]; isBatch {
+		batch.Flags = withRuleFlags(node, 0)
+		writer.addBatchChange(g, change, &nodeRow{kind: kindBatch, priority: batch.Priority})
 		return
 	}
-	j := a.jobs[n.ID]
-	row := &j.row
-	row.Flags = withRuleFlags(n, row.Flags)
-	if n.State == dag.Ended {
+	added := a.jobs[node.ID]
+	row := &added.row
+	row.Flags = withRuleFlags(node, row.Flags)
+	if node.State == dag.Ended {
 		row.Flags &^= tables.FlagReleased
-		writer.addOpenJobChange(g, c, &nodeRow{kind: kindOpenJob, flags: row.Flags})
+		writer.addOpenJobChange(g, change, &nodeRow{kind: kindOpenJob, flags: row.Flags})
 		return
 	}
-	row.Need, row.Slack = blockedCounters(n)
-	if n.ReleasedBy != 0 {
-		// The insert of a submission knows no parent that has ended.
-		writer.addOpenJobUpdate(g.id, n, row.Flags)
+	row.Need, row.Slack = blockedCounters(node)
+	if node.ReleasedBy != 0 {
+		// The insert is shared with submissions, where no parent has ended yet, so it cannot store ReleasedBy.
+		writer.addOpenJobUpdate(g.id, node, row.Flags)
 	}
-	if n.State != dag.Released {
+	if node.State != dag.Released {
 		return
 	}
 	now := a.now.UnixMicro()
 	row.State = tables.StateReleased
-	row.RunAt = max(row.RunAt, now+j.job.Delay.Microseconds())
-	row.DeadlineAt, row.ExpiresAt = create.Deadlines(row.RunAt, now, j.job.WaitTimeout, j.job.Deadline)
+	row.RunAt = max(row.RunAt, now+added.job.Delay.Microseconds())
+	row.DeadlineAt, row.ExpiresAt = create.Deadlines(row.RunAt, now, added.job.WaitTimeout, added.job.Deadline)
 	writer.effects.addReady(row.DispatchRow(g.id))
 }
 
-// drop forgets a graph that is not added after all. Its numbers are used again,
-// unless others follow them.
+// drop removes the nodes and edges of an event that is not carried out after all. Later transactions use its numbers
+// again, unless this one adds nodes with higher numbers.
 func (a *addition) drop(event *dag.Event) {
-	children := map[dag.ID]bool{}
+	dropped := map[dag.ID]bool{}
 	for i := range event.New {
 		id := event.New[i].ID
-		children[id] = true
+		dropped[id] = true
 		delete(a.jobs, id)
 		delete(a.batches, id)
 	}
-	a.edges = slices.DeleteFunc(a.edges, func(e dag.Edge) bool { return children[e.Child] })
+	a.edges = slices.DeleteFunc(a.edges, func(e dag.Edge) bool { return dropped[e.Child] })
 }
 
-// queueInserts queues the inserts of a graph's addition.
+// queueInserts queues the inserts of all new rows, and the update of the workflow's next free number.
+// It does nothing if a is nil.
 func (a *addition) queueInserts(tx *pipelinedTx, g *graph) error {
 	if a == nil {
 		return nil
@@ -253,96 +286,95 @@ func (a *addition) queueInserts(tx *pipelinedTx, g *graph) error {
 	if a.promoted != nil {
 		a.promoted.queuePromotion(tx, g.id)
 	}
-	var c create.Rows
-	next := a.firstNode
-	for _, id := range a.order {
-		if b, ok := a.batches[id]; ok {
-			c.AddBatch(g.id, 0, b)
-			next = int32(id) + 1
+	var rows create.Rows
+	nextNode := a.firstNode
+	for _, id := range a.order { // it still has the numbers of dropped nodes
+		if batch, ok := a.batches[id]; ok {
+			rows.AddBatch(g.id, 0, batch)
+			nextNode = int32(id) + 1
 		}
-		if j, ok := a.jobs[id]; ok {
-			c.AddJob(g.id, &j.row)
-			next = int32(id) + 1
+		if job, ok := a.jobs[id]; ok {
+			rows.AddJob(g.id, &job.row)
+			nextNode = int32(id) + 1
 		}
 	}
-	for _, e := range a.edges {
-		c.AddEdge(g.id, e)
+	for _, edge := range a.edges {
+		rows.AddEdge(g.id, edge)
 	}
 	pipe := &create.Pipe{}
-	q, ctx := db.New(pipe), context.Background()
-	err := errors.Join(c.Queue(ctx, q), q.SetNextNode(ctx, db.SetNextNodeParams{ID: g.id, NextNode: next}))
+	q := db.New(pipe)
+	ctx := context.Background() // a pipe only collects statements
+	err := errors.Join(rows.Queue(ctx, q), q.SetNextNode(ctx, db.SetNextNodeParams{ID: g.id, NextNode: nextNode}))
 	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 	return err
 }
 
-// promotedJob is a lone job that becomes node 1 of a graph.
+// promotedJob is what is needed to promote a lone job: to give it a row of workflows, and make it node 1 of that graph.
+// A transaction has one for each lone job that it locks, whether or not it goes on to promote the job.
 type promotedJob struct {
-	kind      int16
+	kind      int16 // kindOpenJob or kindFinishedJob
 	outcome   dag.Outcome
 	name      string
-	rootFlags int32 // of its flags, those of the workflow
+	rootFlags int32 // the flags that the row of workflows gets
 }
 
-// putLone puts a lone job's row, of LockLone or LockFinishedLone, as node 1 of
-// a graph that is only implied.
-func (g *graph) putLone(r db.LoneJobView) *promotedJob {
-	lone := &promotedJob{kind: r.Kind(), outcome: dag.Outcome(r.Outcome()), name: r.Name()}
-	flags := r.Flags()
-	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(r.State()), Outcome: lone.outcome, Hi: -1}
+// putLone adds a lone job to the graph as node 1, below a root that has no row.
+func (g *graph) putLone(row db.LoneJobView) *promotedJob {
+	lone := &promotedJob{kind: row.Kind(), outcome: dag.Outcome(row.Outcome()), name: row.Name()}
+	flags := row.Flags()
+	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(row.State()), Outcome: lone.outcome, Hi: -1}
 	applyRuleFlags(&job, flags)
 	job.Released = true
 	if job.Flow {
-		job.Life = r.Life()
+		job.Life = row.Life()
 	}
-	if job.Parked {
+	if job.Parked { // its row is blocked, but to the rules it is released
 		job.State = dag.Released
 	}
 	if lone.kind == kindFinishedJob {
 		flags |= tables.FlagReleased
 	}
-	g.headers = r.Opts()
+	g.headers = row.Opts()
 	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: lone.kind, flags: flags, turn: r.Turn(), attempt: r.Attempt(), priority: r.Priority(), opts: r.Opts(), before: job}
+	g.rows[1] = nodeRow{kind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
 	g.implyRoot(lone, flags)
 	return lone
 }
 
-// implyRoot puts the root that a lone job with these flags would have in a graph.
-func (g *graph) implyRoot(lone *promotedJob, flags int32) {
-	lone.rootFlags = tables.FlagReleased | flags&(tables.FlagUnique|tables.FlagFlow)
+// implyRoot adds the root that a lone job with these flags would have if it were the only node of a graph.
+func (g *graph) implyRoot(lone *promotedJob, jobFlags int32) {
+	lone.rootFlags = tables.FlagReleased | jobFlags&(tables.FlagUnique|tables.FlagFlow)
 	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
 	if lone.kind == kindFinishedJob {
-		root.State, root.Outcome = dag.Ended, lone.outcome
-		switch lone.outcome {
-		case dag.Succeeded:
-			root.NumSucceeded = 1
-		case dag.Failed:
-			root.NumFailed = 1
-		case dag.Cancelled:
-			root.NumCancelled = 1
-		}
+		root.State = dag.Ended
+		root.Outcome = lone.outcome
+		root.NumSucceeded = lone.count(dag.Succeeded)
+		root.NumFailed = lone.count(dag.Failed)
+		root.NumCancelled = lone.count(dag.Cancelled)
 	}
 	g.nextNode = 2
 	g.region.Put(root)
 	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: lone.rootFlags, before: root}
 }
 
-// queuePromotion queues the birth of the workflow's row and the job's entry into it.
-func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
-	one := func(o dag.Outcome) int32 {
-		if lone.outcome == o {
-			return 1
-		}
-		return 0
+// count returns how many members of the root have an outcome. That is 1 or 0, since the job is the only member.
+func (lone *promotedJob) count(outcome dag.Outcome) int32 {
+	if lone.outcome == outcome {
+		return 1
 	}
+	return 0
+}
+
+// queuePromotion queues the insert of the row of workflows, and the update that makes the job a member of it.
+func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
 	state := tables.StateReleased
+	adoptJobSQL := db.AdoptJobSQL
 	if lone.kind == kindFinishedJob {
 		state = tables.StateEnded
+		adoptJobSQL = db.AdoptFinishedJobSQL
 	}
-	tx.queue(db.AdoptWorkflowSQL, id, create.TimestampOfMicros(uid.Time(id).UnixMicro()), state, lone.rootFlags, one(dag.Succeeded), one(dag.Failed), one(dag.Cancelled), int16(lone.outcome))
-	if lone.kind == kindFinishedJob {
-		tx.queue(db.AdoptFinishedJobSQL, id)
-	} else {
-		tx.queue(db.AdoptJobSQL, id)
-	}
+	createdAt := create.TimestampOfMicros(uid.Time(id).UnixMicro())
+	tx.queue(db.AdoptWorkflowSQL, id, createdAt, state, lone.rootFlags,
+		lone.count(dag.Succeeded), lone.count(dag.Failed), lone.count(dag.Cancelled), int16(lone.outcome))
+	tx.queue(adoptJobSQL, id)
 }

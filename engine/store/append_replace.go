@@ -7,29 +7,37 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// A retry with downstream starts all members of a batch again. A job among them then adds its nodes anew, so those
-// that it has added before must not run again as well. The rules are not shown them, if they have succeeded.
+// A retry with downstream starts all members of a batch again. A job among them then adds its nodes once more, so the
+// nodes that it has added before must not run again as well. If those have succeeded, they are hidden from the rules.
 
-// queueAdditionsRead queues the read of what jobs have added, if a retry with downstream is being decided.
+// retriesDownstream reports whether one of the events is a retry with downstream.
+func (g *graph) retriesDownstream() bool {
+	return slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream })
+}
+
+// queueAdditionsRead queues the read of which job has added which nodes. Only a retry with downstream needs that.
 func (g *graph) queueAdditionsRead(tx *pipelinedTx) {
-	if g.additionsQueued || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
+	if g.additionsQueued || !g.retriesDownstream() {
 		return
 	}
 	g.additionsQueued = true
-	queueQuery(tx, db.AdditionsQuery, g.id, false).forEach(func(r db.AdditionsView) {
+	const onlyReplaced = false
+	queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(r db.AdditionsView) {
 		g.storedAdditions = append(g.storedAdditions, db.AdditionsRow{FirstNode: r.FirstNode(), Nodes: r.Nodes(), ByNode: r.ByNode()})
 	})
 }
 
-// withoutReplacedMembers leaves those members out that one of the others has added, and that are done with.
+// withoutReplacedMembers removes the members of a batch that another member has added, if nothing in them has failed
+// or was cancelled.
 func (g *graph) withoutReplacedMembers(members []dag.ID) []dag.ID {
 	return slices.DeleteFunc(members, func(id dag.ID) bool {
-		a, added := db.AdditionOf(g.storedAdditions, int32(id))
-		if !added {
+		stored, wasAdded := db.AdditionOf(g.storedAdditions, int32(id))
+		if !wasAdded {
 			return false
 		}
-		n := g.rows[id].before
-		by, known := g.rows[dag.ID(a.ByNode)]
-		return known && by.before.Batch == n.Batch && n.Outcome == dag.Succeeded && n.NumFailed+n.NumCancelled == 0
+		member := g.rows[id].before
+		adder, loaded := g.rows[dag.ID(stored.ByNode)]
+		addedBySibling := loaded && adder.before.Batch == member.Batch
+		return addedBySibling && member.Outcome == dag.Succeeded && member.NumFailed+member.NumCancelled == 0
 	})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// Audit notes what somebody did that belongs to no workflow, or to one that is
-// gone: it stands under the nil id, until the retention takes it.
+// Audit records an action that belongs to no workflow, or to one that has been deleted. The entry is stored under the
+// zero id until retention removes it.
 func (s *Store) Audit(ctx context.Context, action, note string) error {
 	if err := addGlobalAudit(ctx, s.queries, action, note); err != nil {
 		return fmt.Errorf("audit of %q: %w", action, err)
@@ -17,6 +17,7 @@ func (s *Store) Audit(ctx context.Context, action, note string) error {
 	return nil
 }
 
+// addGlobalAudit adds an entry under the zero id. Its author comes from the context.
 func addGlobalAudit(ctx context.Context, q *db.Queries, action, note string) error {
 	return q.AddAudit(ctx, db.AddAuditParams{Action: action, Note: note, Author: access.From(ctx).Name})
 }

@@ -14,13 +14,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Cancel ends or marks a node and what is inside it; node 0 is the workflow.
-// leased are the jobs of the workflow that a session holds, or may hold: they
-// are told instead of ended, and come back in Effects.Tell. With force nodes
-// that clean up are cancelled too, and flows end without their undo functions. A cancel of the workflow lifts its pause.
-func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased Leases) (model.Effects, error) {
+// Cancel cancels a node and everything inside it; node 0 is the workflow. A cancel of the workflow lifts its pause.
+//
+// leases are those that sessions have, or may have, on the jobs of the workflow. Such jobs do not end yet. They are
+// returned in Effects.CancelRequests, so that their workers can be asked to stop.
+//
+// With force, cleanup jobs are cancelled too, and flows end without their undo functions.
+func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leases Leases) (model.Effects, error) {
 	c := command{
-		name: nameCancel, id: id, node: node, leases: leased, forced: force,
+		name: nameCancel, id: id, node: node, leases: leases, forced: force,
 		prepare: func(cmd *lockedCommand) error {
 			cmd.liftFlowPause()
 			cmd.graph.events = []dag.Event{{Kind: dag.Cancel, Node: cmd.node, Force: force}}
@@ -31,10 +33,9 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 	return effects, err
 }
 
-// Retry takes the outcome of a node back: of a job that failed or was
-// cancelled, or of all such jobs below a batch; node 0 is the workflow. With
-// downstream also what ran after it. Fresh jobs forget their steps, as those do that run
-// again because of downstream. It answers how many jobs run again.
+// Retry runs a job again that has failed or was cancelled, or all such jobs in a batch; node 0 is the workflow.
+// With downstream, the jobs that ran after them run again too, and forget their steps. With fresh, all retried jobs
+// forget their steps. It returns how many jobs run again.
 func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
 	c := command{
 		name: nameRetry, id: id, node: node, leases: leased, fresh: fresh,
@@ -64,7 +65,7 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 	return jobs, effects, err
 }
 
-// GiveUp ends the hold of a node: the edges that its failure left open die.
+// GiveUp ends the hold of a node with HoldOnFailure. The edges that its failure has left open can then never fire.
 func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
 		name: "give up", id: id, node: node,
@@ -84,33 +85,43 @@ func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, no
 	return effects, err
 }
 
-// command is something done to one node by hand. Its name goes into the audit, with
-// the caller and the note in its context.
+// The names of the commands whose dry runs are described in a way of their own.
+const (
+	nameCancel      = "cancel"
+	nameRetry       = "retry"
+	nameDismissMark = "dismiss mark"
+)
+
+// command says what runCommand is to do to one node. Either events or prepare must be set.
 type command struct {
+	// name goes into errors and into the audit. The author and the note of the audit come from the context.
 	name   string
 	id     uid.Workflow
 	node   dag.ID
-	leases Leases
-	fresh  bool
-	// forced: somebody has asked for a cancel with force, which the audit records.
-	forced  bool
-	events  func(node dag.ID) []dag.Event
-	prepare func(h *lockedCommand) error // in place of events, if they depend on what is stored
-	// skipAudit: the engine or a flow does it, not a person.
-	skipAudit        bool
-	precheck         func(tx *pipelinedTx) error        // refuses it, behind the locks
-	queueExtraWrites func(tx *pipelinedTx, node dag.ID) // queues more behind the rules' changes
+	leases Leases // of the jobs of the workflow
+
+	fresh     bool // retried jobs forget their steps
+	forced    bool // somebody has asked for a cancel with force, and the audit says so
+	skipAudit bool // no person has asked for the command, or it writes its own entry
+
+	// precheck, if set, runs right after the workflow is locked. An error refuses the command.
+	precheck func(tx *pipelinedTx) error
+	// events returns the events for the rules, if they do not depend on what is stored.
+	events func(node dag.ID) []dag.Event
+	// prepare reads what it needs, and sets the events of cmd.graph itself.
+	prepare func(cmd *lockedCommand) error
+	// queueExtraWrites, if set, queues statements that follow those of the rules' decision.
+	queueExtraWrites func(tx *pipelinedTx, node dag.ID)
 }
 
-// maxLockTries bounds how often a lone job that an append makes a graph meanwhile
-// is looked for again.
+// maxLockTries is how often a transaction tries to lock a run. A try finds nothing if the run is a lone job that
+// becomes a graph at that moment.
 const maxLockTries = 3
 
-// beginWithLock begins a transaction and locks a workflow in it: the row of a graph, or
-// that of a lone job, which is then put as node 1 of a graph that is only
-// implied.
+// beginWithLock begins a transaction, and locks the row of a workflow or lone job. The returned set has its graph,
+// and the promotedJob is nil unless it is a lone job. If there is no such run, the error is a bare model.ErrNotFound.
 func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphSet, *promotedJob, error) {
-	for try := 1; ; try++ {
+	for range maxLockTries {
 		tx, err := s.begin(ctx, reign)
 		if err != nil {
 			return nil, nil, nil, err
@@ -125,11 +136,8 @@ func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Wo
 		if _, locked := g.region.Node(dag.Root); locked {
 			return tx, graphs, nil, nil
 		}
-		// No graph. A lone job's row that an append changes while it is waited
-		// for comes back as nothing, yet stays locked: then this transaction
-		// must be given up before the workflow's row is asked for.
 		var lone *promotedJob
-		put := func(r db.LoneJobView) { lone = g.putLone(r) }
+		put := func(row db.LoneJobView) { lone = g.putLone(row) }
 		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
 		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
 		if err := tx.send(ctx); err != nil {
@@ -140,36 +148,35 @@ func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Wo
 			g.rootImplied = true
 			return tx, graphs, lone, nil
 		}
+		// An append may have made the job a graph while this transaction waited for its row. The query then returns
+		// nothing, but the row stays locked. Workflows are locked before jobs, so the next try needs a new transaction.
 		tx.close()
-		if try == maxLockTries {
-			return nil, nil, nil, model.ErrNotFound // of what, the caller says
-		}
 	}
+	return nil, nil, nil, model.ErrNotFound
 }
 
-// runCommand carries a command out and answers with the number of revived jobs.
+// runCommand carries out a command in one transaction, and returns how many jobs run again because of it.
+// In a dry run, it fills in the plan and writes nothing.
 func (s *Store) runCommand(ctx context.Context, reign model.Reign, c *command) (model.Effects, int, error) {
 	fail := func(err error) (model.Effects, int, error) {
-		what := "workflow " + c.id.String()
+		target := "workflow " + c.id.String()
 		if c.node != dag.Root {
-			what = fmt.Sprintf("node %s/%d", c.id, c.node)
+			target = fmt.Sprintf("node %s/%d", c.id, c.node)
 		}
-		return model.Effects{}, 0, fmt.Errorf("%s %s: %w", c.name, what, err)
+		return model.Effects{}, 0, fmt.Errorf("%s %s: %w", c.name, target, err)
 	}
 	tx, graphs, lone, err := s.beginWithLock(ctx, &reign, c.id)
 	if err != nil {
 		return fail(err)
 	}
 	defer tx.close()
-	node := c.node
-	if lone != nil {
-		if node > 1 {
-			return fail(fmt.Errorf("%w: node %d of a lone job", model.ErrNotFound, node))
-		}
-		node = 1
-	}
 	g := graphs.get(c.id)
-	if node == dag.Root && g.isTopLevelFlow(1) {
+	node := c.node
+	if lone != nil && node > 1 {
+		return fail(fmt.Errorf("%w: node %d of a lone job", model.ErrNotFound, node))
+	}
+	// A command for a run that is one job or one flow means that job or flow.
+	if lone != nil || (node == dag.Root && g.isTopLevelFlow(1)) {
 		node = 1
 	}
 	if c.precheck != nil {
@@ -180,88 +187,106 @@ func (s *Store) runCommand(ctx context.Context, reign model.Reign, c *command) (
 	writer := &decisionWriter{forgetSteps: c.fresh}
 	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leases}
 	if tx.plan != nil {
-		*tx.plan = model.Plan{} // it may be about an earlier run of a chain
+		err = cmd.dryRun(c)
+	} else {
+		err = cmd.decideAndCommit(c)
 	}
-	err = cmd.decide(c)
-	if err == nil && tx.plan != nil {
-		err = cmd.describeCommand(c)
-	}
-	if tx.plan != nil && tooLargeToPlan(err) {
-		cmd.describeTooLarge(c)
-		err = nil
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return fail(err)
-	}
-	if tx.plan != nil {
+	case tx.plan != nil:
 		return model.Effects{}, 0, nil
-	}
-	writer.queue(tx)
-	g.queueWaitCleanup(tx)
-	if c.queueExtraWrites != nil {
-		c.queueExtraWrites(tx, node)
-	}
-	action := c.name
-	if c.forced && len(g.decision.Changes) > 0 {
-		action = tables.ActionForceCancel
-	}
-	if !c.skipAudit {
-		tx.queue(db.AddAuditSQL, c.id, int32(node), action, access.Note(ctx), access.From(ctx).Name)
-	}
-	if err := tx.commit(ctx); err != nil {
-		return fail(err)
 	}
 	return writer.effects.build(), writer.revivedJobs, nil
 }
 
-// decide has the rules decide about a command, and gives their decision to the writer.
+// dryRun decides a command, and describes the decision in the plan of the transaction.
+func (cmd *lockedCommand) dryRun(c *command) error {
+	*cmd.tx.plan = model.Plan{} // what it says so far may be about an earlier run of the chain
+	err := cmd.decide(c)
+	if err == nil {
+		err = cmd.describeCommand(c)
+	}
+	if tooLargeToPlan(err) {
+		cmd.describeTooLarge(c)
+		return nil
+	}
+	return err
+}
+
+func (cmd *lockedCommand) decideAndCommit(c *command) error {
+	if err := cmd.decide(c); err != nil {
+		return err
+	}
+	tx := cmd.tx
+	cmd.writer.queue(tx)
+	cmd.graph.queueWaitCleanup(tx)
+	if c.queueExtraWrites != nil {
+		c.queueExtraWrites(tx, cmd.node)
+	}
+	action := c.name
+	if c.forced && len(cmd.graph.decision.Changes) > 0 {
+		action = tables.ActionForceCancel
+	}
+	if !c.skipAudit {
+		tx.queue(db.AddAuditSQL, c.id, int32(cmd.node), action, access.Note(cmd.ctx), access.From(cmd.ctx).Name)
+	}
+	return tx.commit(cmd.ctx)
+}
+
+// decide lets the rules decide about a command, and passes their decision to the writer.
 func (cmd *lockedCommand) decide(c *command) error {
 	if c.prepare == nil {
 		cmd.graph.events = c.events(cmd.node)
 	} else if err := c.prepare(cmd); err != nil {
 		return err
 	}
-	leased := func(uid.Workflow) (Leases, error) { return c.leases, nil }
-	refused, err := cmd.graphs.decide(cmd.ctx, cmd.tx, leased)
-	if err == nil {
-		err = cmd.correctAdvice(refused[c.id])
+	leasesOf := func(uid.Workflow) (Leases, error) { return c.leases, nil }
+	refused, err := cmd.graphs.decide(cmd.ctx, cmd.tx, leasesOf)
+	if err != nil {
+		return err
 	}
-	if err == nil && cmd.checkDecision != nil {
-		err = cmd.checkDecision()
+	if err := cmd.correctAdvice(refused[c.id]); err != nil {
+		return err
 	}
-	if err == nil {
-		refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, leased)
-		err = cmp.Or(err, refused[c.id])
+	if cmd.checkDecision != nil {
+		if err := cmd.checkDecision(); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		cmd.writer.addDecision(cmd.graph)
+	refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, leasesOf)
+	if err := cmp.Or(err, refused[c.id]); err != nil {
+		return err
 	}
-	return err
+	cmd.writer.addDecision(cmd.graph)
+	return nil
 }
 
-// completeRetries completes the decisions of retries, and returns the runs that must not go on again.
-func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	if err := graphs.dropReplacedNodes(ctx, tx, leased); err != nil {
+// completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
+// add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
+func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
 		return nil, err
 	}
-	refused, err = rejoinSchedules(ctx, tx, graphs.sorted()...)
+	overlapping, err := rejoinSchedules(ctx, tx, graphs.sorted()...)
 	if err != nil || tx.plan == nil {
-		return refused, err
+		return overlapping, err
 	}
-	taken, err := runsWithTakenKeys(ctx, tx, graphs.sorted()...)
-	maps.Copy(taken, refused)
-	return taken, err
+	// A dry run does not try to take the unique keys, so it has to ask whether they are free.
+	refused, err = runsWithTakenKeys(ctx, tx, graphs.sorted()...)
+	maps.Copy(refused, overlapping)
+	return refused, err
 }
 
-// SetPaused pauses a workflow, or resumes it: then the waits of its jobs in
-// their queues begin anew. A lone job gets a row in workflows for it.
+// SetPaused pauses or resumes a workflow. After a resume, the limits on how long its jobs may wait in their queues
+// count from the start again. A lone job becomes a graph, because the pause is a flag of the row of workflows.
 func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflow, paused bool) (effects model.Effects, err error) {
-	name := "resume"
+	action := "resume"
 	if paused {
-		name = "pause"
+		action = "pause"
 	}
 	fail := func(err error) (model.Effects, error) {
-		return model.Effects{}, fmt.Errorf("%s workflow %s: %w", name, id, err)
+		return model.Effects{}, fmt.Errorf("%s workflow %s: %w", action, id, err)
 	}
 	tx, graphs, lone, err := s.beginWithLock(ctx, &reign, id)
 	if err != nil {
@@ -269,17 +294,18 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	}
 	defer tx.close()
 	root := graphs.get(id).rows[dag.Root]
+	wasPaused := root.flags&tables.FlagPaused != 0
 	switch {
 	case root.before.State == dag.Ended:
 		return fail(fmt.Errorf("%w: the workflow has ended", model.ErrRefused))
-	case (root.flags&tables.FlagPaused != 0) == paused:
+	case wasPaused == paused:
 		return model.Effects{}, nil
 	}
 	if lone != nil {
 		lone.queuePromotion(tx, id)
 	}
 	tx.queue(db.SetWorkflowFlagsSQL, root.flags^tables.FlagPaused, id)
-	tx.queue(db.AddAuditSQL, id, int32(dag.Root), name, "", access.From(ctx).Name)
+	tx.queue(db.AddAuditSQL, id, int32(dag.Root), action, "", access.From(ctx).Name)
 	if !paused {
 		if err := s.restartWaitTimeouts(ctx, tx, id); err != nil {
 			return fail(err)
@@ -291,18 +317,20 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	return model.Effects{Touched: []uid.Workflow{id}}, nil
 }
 
-// restartWaitTimeouts lets the waits in the queue begin at the later of run_at and now.
+// restartWaitTimeouts lets the wait timeouts of a workflow's jobs count from now, or from run_at if that is later.
+// Otherwise the time of the pause would count, and jobs could fail as soon as it ends.
 func (s *Store) restartWaitTimeouts(ctx context.Context, tx *pipelinedTx, id uid.Workflow) error {
 	var nodes []int32
-	var waits []int64
-	queueQuery(tx, db.WaitingJobsQuery, id).forEach(func(r db.WaitingJobsView) {
-		if wait := durationMicros(decodeJobOptions(r.Opts()).GetWaitTimeout()); wait > 0 {
-			nodes, waits = append(nodes, r.Node()), append(waits, wait)
+	var timeoutsMicros []int64
+	queueQuery(tx, db.WaitingJobsQuery, id).forEach(func(row db.WaitingJobsView) {
+		if timeout := durationMicros(decodeJobOptions(row.Opts()).GetWaitTimeout()); timeout > 0 {
+			nodes = append(nodes, row.Node())
+			timeoutsMicros = append(timeoutsMicros, timeout)
 		}
 	})
 	if err := tx.send(ctx); err != nil || len(nodes) == 0 {
 		return err
 	}
-	tx.queue(db.SetWaitsSQL, id, nodes, waits)
+	tx.queue(db.SetWaitsSQL, id, nodes, timeoutsMicros)
 	return nil
 }

@@ -20,14 +20,14 @@ import (
 
 var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
 
-// Delete removes one ended workflow or lone job with all that belongs to it.
-// model.ErrNotFound if there is none, model.ErrRefused if it has not ended.
+// Delete removes a workflow or lone job with everything that belongs to it. It returns model.ErrNotFound if there is
+// no such run, and model.ErrRefused if the run has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 	err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		if _, err := deleteRun(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}
-		return addGlobalAudit(ctx, db.New(tx), "delete", id.String()) // its own audit is gone
+		return addGlobalAudit(ctx, db.New(tx), "delete", id.String()) // the run's own audit has just been removed
 	})
 	if err != nil {
 		return fmt.Errorf("delete workflow %s: %w", id, err)
@@ -35,8 +35,8 @@ func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 	return nil
 }
 
-// removeEndedRun removes one that has ended, and answers with the number of its
-// jobs; else nothing is done.
+// removeEndedRun removes a workflow or lone job, and returns the number of its jobs. If the run has not ended or does
+// not exist, it removes nothing and returns an error.
 func removeEndedRun(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, error) {
 	q := db.New(tx)
 	rows, err := q.LockWorkflow(ctx, id)
@@ -64,32 +64,33 @@ func removeEndedRun(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 	return 0, model.ErrNotFound
 }
 
-// deleteRun removes one that has ended, and frees its unique key. That may be all that
-// retention has left of it. The audit keeps the marks that nobody had dismissed.
+// deleteRun removes a run that has ended, frees its unique key, and returns the number of its jobs. It also succeeds if
+// retention has removed the run and only the key is left. Open marks of its flows are copied to the audit, so that they
+// are not lost unseen.
 func deleteRun(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (int64, error) {
 	marks, err := db.New(tx).OpenMarksOf(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	removed, err := removeEndedRun(ctx, tx, id)
-	if err != nil && !errors.Is(err, model.ErrNotFound) {
-		return removed, err
+	removed, removeErr := removeEndedRun(ctx, tx, id)
+	if removeErr != nil && !errors.Is(removeErr, model.ErrNotFound) {
+		return removed, removeErr
 	}
-	for _, m := range marks {
-		note := fmt.Sprintf("%s/%d, %s: %s", id, m.Node, flow.MarkText(heddlev1.Mark(m.Mark)), m.MarkReason)
+	for _, mark := range marks {
+		note := fmt.Sprintf("%s/%d, %s: %s", id, mark.Node, flow.MarkText(heddlev1.Mark(mark.Mark)), mark.MarkReason)
 		if err := db.New(tx).AddAudit(ctx, db.AddAuditParams{Action: "delete marked flow", Note: note, Author: author}); err != nil {
 			return removed, err
 		}
 	}
-	held, failed := unique.Forget(ctx, tx, []uid.Workflow{id})
-	if failed != nil || held {
-		return removed, failed
+	hadKey, err := unique.Forget(ctx, tx, []uid.Workflow{id})
+	if err != nil || hadKey {
+		return removed, err
 	}
-	return removed, err
+	return removed, removeErr
 }
 
-// removeWorkflows removes ended graphs whose rows of workflows are locked, and
-// answers with the number of their jobs.
+// removeWorkflows removes graphs that have ended, and returns the number of their jobs. The caller must have locked
+// their rows of workflows.
 func removeWorkflows(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, error) {
 	if err := removeStructure(ctx, tx, ids); err != nil {
 		return 0, err
@@ -97,7 +98,8 @@ func removeWorkflows(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64,
 	return removeHistory(ctx, tx, ids)
 }
 
-// removeStructure removes what is not partitioned.
+// removeStructure removes the rows of workflows and batches, and the other rows that only graphs have, except edges.
+// None of these tables is partitioned, so retention cannot drop them with a day.
 func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
 	batch := &create.Pipe{}
 	q := db.New(batch)
@@ -114,19 +116,28 @@ func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
 	return tx.SendBatch(ctx, &batch.Batch).Close()
 }
 
-// removeHistory removes ended jobs and what hangs on them.
+// removeHistory removes the finished jobs of runs with their payloads, attempts, edges, logs and the like.
+// It returns the number of jobs.
 func removeHistory(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, error) {
-	all := tables.SpanOf(ids)
-	removed, err := db.New(tx).RemoveFinishedJobs(ctx, db.RemoveFinishedJobsParams(all))
+	span := tables.SpanOf(ids)
+	removed, err := db.New(tx).RemoveFinishedJobs(ctx, db.RemoveFinishedJobsParams(span))
 	if err != nil {
 		return 0, err
 	}
 	batch := &create.Pipe{}
 	q := db.New(batch)
-	err = errors.Join(q.RemovePayloads(ctx, db.RemovePayloadsParams(all)), q.RemoveAttempts(ctx, db.RemoveAttemptsParams(all)),
-		q.RemoveEdges(ctx, db.RemoveEdgesParams(all)), q.RemoveAudit(ctx, ids), q.RemoveSteps(ctx, ids), q.ForgetKeyed(ctx, ids),
-		q.RemoveLogs(ctx, db.RemoveLogsParams(all)), q.RemoveProgress(ctx, db.RemoveProgressParams(all)), q.RemoveReadTokens(ctx, ids),
-		q.RemoveTags(ctx, db.RemoveTagsParams(all)))
+	err = errors.Join(
+		q.RemovePayloads(ctx, db.RemovePayloadsParams(span)),
+		q.RemoveAttempts(ctx, db.RemoveAttemptsParams(span)),
+		q.RemoveEdges(ctx, db.RemoveEdgesParams(span)),
+		q.RemoveAudit(ctx, ids),
+		q.RemoveSteps(ctx, ids),
+		q.ForgetKeyed(ctx, ids),
+		q.RemoveLogs(ctx, db.RemoveLogsParams(span)),
+		q.RemoveProgress(ctx, db.RemoveProgressParams(span)),
+		q.RemoveReadTokens(ctx, ids),
+		q.RemoveTags(ctx, db.RemoveTagsParams(span)),
+	)
 	if err != nil {
 		return 0, err
 	}

@@ -46,7 +46,7 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			}
 		}
 		done = true
-		return addGlobalAudit(ctx, q, "delete", id.String()) // its own audit is gone
+		return addGlobalAudit(ctx, q, "delete", id.String()) // the run's own audit has just been removed
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("delete workflow %s: %w", id, err)
@@ -54,9 +54,10 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 	return removed, done, nil
 }
 
-// nextRunsToDelete returns what the next transaction removes of a chain, and reports whether that is all.
+// nextRunsToDelete returns the runs of a chain that the next transaction removes, and reports whether those are all.
 func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs []uid.Workflow, isAll bool, err error) {
-	// In this order: a chain that has ended gets no further run, and one that is retried is refused when its last run is locked.
+	// The order of the two reads matters. Once a chain has ended, it gets no further run, so the second read finds its last.
+	// If somebody retries the chain meanwhile, the delete is refused when it locks that run.
 	open, err := q.InOpenChains(ctx, []uid.Workflow{id})
 	if err != nil {
 		return nil, false, err
@@ -82,7 +83,7 @@ func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs
 	return slices.Compact(append(runs, id, chain.Live)), true, err
 }
 
-// deleteExistingRuns removes runs, and returns those that were still there.
+// deleteExistingRuns deletes runs, and returns those that still existed.
 func deleteExistingRuns(ctx context.Context, tx pgx.Tx, runs []uid.Workflow) (removed []uid.Workflow, err error) {
 	for _, run := range runs {
 		_, err := deleteRun(ctx, tx, run, access.From(ctx).Name)
@@ -95,7 +96,8 @@ func deleteExistingRuns(ctx context.Context, tx pgx.Tx, runs []uid.Workflow) (re
 	return removed, nil
 }
 
-// erasedWord takes the place of a search word in the record of an operation.
+// erasedWord replaces a search word in the record of an operation. Such words may name a person, whose data a delete
+// is meant to remove.
 const erasedWord = "(erased)"
 
 // personalWords returns the conditions of a filter that may name a person. Those that are not set are nil.
@@ -106,8 +108,9 @@ func personalWords(f *heddlev1.JobFilter) []*string {
 	return []*string{f.Unique, f.Tag, f.Key, f.Tenant, f.Args}
 }
 
-// eraseWordsOfDelete erases the words by which a finished delete of whole flows has found them, if it has removed all that they
-// find. One with other conditions, such as a kind or a time, has only tidied up. One that has failed has to be repeated.
+// eraseWordsOfDelete erases the search words of a finished operation that has deleted whole flows, if it has removed
+// everything that these words find. The words stay if the filter had other conditions, such as a kind or a time,
+// because that was only tidying up. They also stay if some deletes have failed, because it has to be repeated.
 func eraseWordsOfDelete(ctx context.Context, q *db.Queries, op *model.Operation) error {
 	sel := op.Request.GetSelection()
 	f := sel.GetFilter()
@@ -125,7 +128,8 @@ func eraseWordsOfDelete(ctx context.Context, q *db.Queries, op *model.Operation)
 	return eraseSearchWords(ctx, q, words)
 }
 
-// eraseSearchWords takes the words of a filter out of the records of finished operations, with the messages that those have posted.
+// eraseSearchWords erases the words of a filter in the records of all finished operations. It also erases the messages
+// that those operations have posted.
 func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFilter) error {
 	var encoded [][]byte
 	for _, word := range personalWords(words) {
@@ -178,12 +182,15 @@ func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
 	return s.queries.SetOperationRequest(ctx, db.SetOperationRequestParams{ID: id, Request: body})
 }
 
-// eraseWordsInRequest erases words in a request, and reports whether it had any of them.
+// eraseWordsInRequest erases those words in the filter of a request that equal the given ones, and then also its message.
+// It reports whether it has found any.
 func eraseWordsInRequest(req *heddlev1.OperationServiceStartRequest, words *heddlev1.JobFilter) (found bool) {
 	erased := personalWords(words)
 	for field, word := range personalWords(req.GetSelection().GetFilter()) {
 		if word != nil && erased[field] != nil && *word == *erased[field] {
-			*word, req.ValueJson, found = erasedWord, "", true
+			*word = erasedWord
+			req.ValueJson = ""
+			found = true
 		}
 	}
 	return found

@@ -42,16 +42,17 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 	return effects, err
 }
 
-// dismissal is a Dismiss behind its locks.
+// dismissal is a call of Dismiss that has locked its workflow.
 type dismissal struct {
 	*lockedCommand
 	result []byte
-	// queueChange queues what changes beyond the rules.
+	// queueChange queues the write that the rules do not know about, such as that of the result. prepare sets it.
 	queueChange func(tx *pipelinedTx)
 	// action and note go into the audit.
 	action, note string
 }
 
+// prepare finds out which kind of dismissal is meant, and sets the events and queueChange for it.
 func (d *dismissal) prepare(name string) error {
 	if err := d.loadNodes(d.node); err != nil {
 		return err
@@ -91,6 +92,12 @@ func (d *dismissal) dismissJob() error {
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
 	}
+	return d.wakeReaderOf(job)
+}
+
+// wakeReaderOf replaces the events with one that wakes the flow which reads the result of a succeeded job. If no flow
+// reads it, the events stay, and the rules refuse to dismiss a job that has succeeded.
+func (d *dismissal) wakeReaderOf(job dag.Node) error {
 	call := job
 	if !job.Call {
 		if err := d.loadNodes(job.Batch); err != nil {
@@ -99,15 +106,18 @@ func (d *dismissal) dismissJob() error {
 		call = d.graph.rows[job.Batch].before
 	}
 	if !call.Call {
-		return nil // the rules refuse it
+		return nil
 	}
 	calls, err := d.readCalls(call.Batch)
 	if err != nil {
 		return err
 	}
 	place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return dag.ID(c.GetNode()) == call.ID })
-	if place < 0 || call.IsBatch && calls[place].GetType() != heddlev1.CallType_CALL_TYPE_MAP {
-		return nil // the flow does not read this result
+	if place < 0 {
+		return nil
+	}
+	if call.IsBatch && calls[place].GetType() != heddlev1.CallType_CALL_TYPE_MAP {
+		return nil // among the calls that are batches, only a Map returns the results of its members
 	}
 	return d.wakeToRereadAnswer(call.Batch, calls, place)
 }
@@ -119,23 +129,26 @@ func waivedFlows(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (map[uid.
 		list.add(j.Workflow, dag.ID(j.Node))
 	}
 	waived := map[uid.Job]bool{}
-	queueQuery(tx, db.WaivedFlowsQuery, list.ids, list.nodes).forEach(func(r db.WaivedFlowsView) { waived[uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}] = true })
+	queueQuery(tx, db.WaivedFlowsQuery, list.ids, list.nodes).forEach(func(row db.WaivedFlowsView) {
+		waived[uid.Job{Workflow: row.WorkflowID(), Node: row.Node()}] = true
+	})
 	return waived, tx.send(ctx)
 }
 
 // replaceMember replaces the result of a job of a Map. Its number counts from 1.
 func (d *dismissal) replaceMember(number string) error {
-	missing := fmt.Errorf("%w: nothing in it has the name or the number %q", model.ErrNotFound, number)
+	errNoSuchMember := fmt.Errorf("%w: nothing in it has the name or the number %q", model.ErrNotFound, number)
 	n, err := strconv.ParseInt(number, 10, 32)
-	if batch := d.graph.rows[d.node].before; err != nil || n < 1 || !batch.IsBatch || !batch.Call {
-		return missing
+	batch := d.graph.rows[d.node].before
+	if err != nil || n < 1 || !batch.IsBatch || !batch.Call {
+		return errNoSuchMember
 	}
 	members, err := db.New(d.tx.conn).NthMember(d.ctx, db.NthMemberParams{ID: d.graph.id, Node: int32(d.node), Others: int32(n - 1)})
 	if err != nil {
 		return err
 	}
 	if len(members) == 0 {
-		return missing
+		return errNoSuchMember
 	}
 	d.node = dag.ID(members[0])
 	return d.prepare("")
@@ -158,11 +171,11 @@ func (d *dismissal) replaceStep(name string) error {
 	if err := d.wakeToRereadAnswer(d.node, calls, place); err != nil {
 		return err
 	}
-	before := proto.Size(step)
+	oldSize := proto.Size(step)
 	step.Result = d.result
 	body, err := proto.Marshal(step)
 	d.queueChange = func(tx *pipelinedTx) {
-		tx.queue(db.ReplaceCallSQL, body, d.graph.id, int32(d.node), step.GetPlace(), int32(len(body)-before))
+		tx.queue(db.ReplaceCallSQL, body, d.graph.id, int32(d.node), step.GetPlace(), int32(len(body)-oldSize))
 	}
 	d.action = "replace answer"
 	if d.note == "" {
@@ -173,7 +186,8 @@ func (d *dismissal) replaceStep(name string) error {
 	return err
 }
 
-// wakeToRereadAnswer wakes a flow so that it reads the answer of one of its calls anew. It refuses if that answer may not change.
+// wakeToRereadAnswer wakes a flow, so that it reads the replaced answer of the call at a place. It refuses if the
+// flow has ended, is running, or has already acted on that answer.
 func (d *dismissal) wakeToRereadAnswer(node dag.ID, calls []*heddlev1.Call, place int) error {
 	if err := d.loadNodes(node); err != nil {
 		return err
@@ -188,7 +202,7 @@ func (d *dismissal) wakeToRereadAnswer(node dag.ID, calls []*heddlev1.Call, plac
 	if err := flow.CheckUnread(calls, int32(place)); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrRefused, err)
 	}
-	reader.Life++ // workers drop what they have cached
+	reader.Life++ // a new life makes workers drop the calls that they have cached
 	d.graph.region.Put(reader)
 	d.graph.events = []dag.Event{{Kind: dag.Wake, Node: node, Force: true}}
 	return nil
@@ -234,7 +248,7 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case len(rows) == 0 || rows[0].Mark == 0:
 			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
 		}
-		c.skipAudit = !rows[0].MarkOpen
+		c.skipAudit = !rows[0].MarkOpen // nothing changes
 		cmd.tx.queue(db.CloseMarksSQL, ids, nodes)
 		cmd.writer.effects.Touched = append(cmd.writer.effects.Touched, id)
 		return nil

@@ -17,7 +17,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// LeaveOut keeps jobs from ever starting again, and has the workflow remember keys. A repeat changes nothing.
+// LeaveOut keeps jobs from ever starting again. It also stores keys in the workflow, and jobs that are added later with
+// one of those keys are left out too. A repeat changes nothing.
 func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
 	var result model.LeftOut
 	c := command{name: "leave out jobs of", id: id, leases: leased, skipAudit: true}
@@ -31,7 +32,7 @@ func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow
 	return result, effects, err
 }
 
-// LeftOutKeys returns those of the keys that a workflow remembers or, without keys, any one.
+// LeftOutKeys returns those of the keys that a workflow leaves out. If keys is empty, it returns any one such key.
 func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error) {
 	if len(keys) == 0 {
 		return db.New(s.mainPool).AnyLeftOut(ctx, id)
@@ -39,7 +40,8 @@ func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string)
 	return db.New(s.mainPool).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
 }
 
-// promoteLoneJob makes a lone job a graph. Only the members of a graph can be skipped, and keys are removed with its row.
+// promoteLoneJob makes the run a graph if it is a lone job. Only the members of a graph can be skipped, and the stored
+// keys are removed only together with a row of workflows.
 func (cmd *lockedCommand) promoteLoneJob() {
 	if cmd.lone != nil {
 		cmd.lone.queuePromotion(cmd.tx, cmd.graph.id)
@@ -55,6 +57,8 @@ func (cmd *lockedCommand) queueLeftOutKeys(keys []string) {
 	cmd.tx.queue(db.AddAuditSQL, cmd.graph.id, int32(dag.Root), "leave out later", access.Note(cmd.ctx), access.From(cmd.ctx).Name)
 }
 
+// leaveOut adds the events that leave jobs out, and stores the reason with those that were not left out before.
+// The result lists the jobs for which it comes too late, because they have succeeded or are running.
 func (cmd *lockedCommand) leaveOut(jobs []dag.ID, reason string) (result model.LeftOut, err error) {
 	if err := cmd.loadNodes(jobs...); err != nil {
 		return result, err
@@ -94,7 +98,7 @@ func leaveOutKeys(n *model.NewNode) []string {
 	return leftout.Keys(decodeJobOptions(n.Job.Opts).GetHeaders())
 }
 
-// queueLeftOutRead queues the read of those keys of a chunk that the workflow remembers. A chunk without keys costs nothing.
+// queueLeftOutRead queues the read of which keys of a chunk the workflow leaves out. A chunk without keys needs no query.
 func (g *graph) queueLeftOutRead(tx *pipelinedTx, chunk *model.Chunk) {
 	var keys []string
 	for i := range chunk.Nodes {
@@ -109,7 +113,7 @@ func (g *graph) queueLeftOutRead(tx *pipelinedTx, chunk *model.Chunk) {
 	queueQuery(tx, db.LeftOutAmongQuery, g.id, keys).forEach(func(r db.LeftOutAmongView) { g.leftOut[r.Key()] = true })
 }
 
-// leavesOut reports whether a new node has a key that readLeftOut has found.
+// leavesOut reports whether a new node has one of the keys that queueLeftOutRead has found.
 func (g *graph) leavesOut(n *model.NewNode) bool {
 	return len(g.leftOut) > 0 && slices.ContainsFunc(leaveOutKeys(n), func(key string) bool { return g.leftOut[key] })
 }

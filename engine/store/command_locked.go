@@ -12,21 +12,21 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// lockedCommand is a command behind its locks, before the rules decide.
+// lockedCommand is the state of a command that has locked its workflow.
 type lockedCommand struct {
 	ctx    context.Context
 	tx     *pipelinedTx
 	graphs *graphSet
 	graph  *graph
 	writer *decisionWriter
-	node   dag.ID
-	lone   *promotedJob // nil: the run is a graph
+	node   dag.ID       // the node that the command acts on
+	lone   *promotedJob // nil if the run is a graph
 	leases Leases
-	// checkDecision, if a plan sets it, may refuse what the rules have decided.
+	// checkDecision may refuse what the rules have decided. It is nil unless command.prepare sets it.
 	checkDecision func() error
 }
 
-// loadNodes reads nodes.
+// loadNodes loads those of the nodes that the graph lacks. It also sends all statements that are queued.
 func (cmd *lockedCommand) loadNodes(nodes ...dag.ID) error {
 	var missing jobList
 	for _, id := range nodes {

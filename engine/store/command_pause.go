@@ -11,9 +11,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// SetQueuePaused stops or resumes the dispatch of a queue, which need not
-// exist yet. The leader's dispatcher is told by its caller. A later reign reads
-// what is paused behind the fence, so no older one may write it.
+// SetQueuePaused pauses or resumes a queue, which need not exist yet. The caller must tell the dispatcher.
+// The write is fenced, because a new leader reads the pauses only at its takeover, and would miss a late write.
 func (s *Store) SetQueuePaused(ctx context.Context, reign model.Reign, queue string, paused bool) error {
 	if queue == "" {
 		return tables.Invalid("queue is empty")
@@ -21,19 +20,21 @@ func (s *Store) SetQueuePaused(ctx context.Context, reign model.Reign, queue str
 	if err := tables.CheckText("queue", queue, tables.MaxNameBytes); err != nil {
 		return err
 	}
-	set, name := db.ResumeQueueSQL, "resume queue"
+	sql := db.ResumeQueueSQL
+	action := "resume queue"
 	if paused {
-		set, name = db.PauseQueueSQL, "pause queue"
+		sql = db.PauseQueueSQL
+		action = "pause queue"
 	}
 	tx, err := s.begin(ctx, &reign)
 	if err == nil {
 		defer tx.close()
-		tx.queue(set, queue)
-		tx.queue(db.AddAuditSQL, uid.Workflow{}, nil, name, queue, access.From(ctx).Name)
+		tx.queue(sql, queue)
+		tx.queue(db.AddAuditSQL, uid.Workflow{}, nil, action, queue, access.From(ctx).Name)
 		err = tx.commit(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%s %q: %w", name, queue, err)
+		return fmt.Errorf("%s %q: %w", action, queue, err)
 	}
 	return nil
 }

@@ -26,23 +26,25 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 		if why := whyArgsCannotChange(&row, fresh); why != "" {
 			return fmt.Errorf("%w: %s", model.ErrRefused, why)
 		}
-		inRow := args
+		argsInRow := args
 		row.flags = tables.WithoutArgsFlags(row.flags)
 		if len(args) > tables.PayloadThreshold {
-			inRow, row.flags = nil, row.flags|tables.ArgsFlags(len(args))
+			argsInRow = nil
+			row.flags |= tables.ArgsFlags(len(args))
 		}
 		cmd.graph.rows[cmd.node] = row
-		cmd.tx.queue(db.ChangeArgsSQL, inRow, row.flags, job.Workflow, job.Node, access.Note(ctx), access.From(ctx).Name)
+		cmd.tx.queue(db.ChangeArgsSQL, argsInRow, row.flags, job.Workflow, job.Node, access.Note(ctx), access.From(ctx).Name)
 		if len(args) > tables.PayloadThreshold {
 			cmd.tx.queue(db.PutArgsSQL, job.Workflow, job.Node, args)
 		}
-		return cmd.planRetry(false, fresh)
+		const downstream = false
+		return cmd.planRetry(downstream, fresh)
 	}
 	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
 }
 
-// whyArgsCannotChange says why a node cannot be retried with other arguments; empty: it can.
+// whyArgsCannotChange returns why a node cannot be retried with other arguments, or "" if it can.
 func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 	switch n := &row.before; {
 	case n.IsBatch:

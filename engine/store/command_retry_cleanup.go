@@ -3,37 +3,44 @@ package store
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// retryCleanup lists the jobs that begin a new life, by what they forget of the last one. Log lines
-// and attempts stay: they say which attempt they belong to. Rows of done_jobs name their life.
-type retryCleanup struct{ progress, failedSteps, steps, additions jobList }
+// retryCleanup lists the jobs that begin a new life, by what has to be removed of their last one. Log lines and attempts
+// stay, because they say which attempt they belong to. So do rows of done_jobs, which name their life.
+type retryCleanup struct {
+	progress    jobList // these lose their progress
+	failedSteps jobList // these forget only their failed steps
+	steps       jobList // these forget all their steps
+	additions   jobList // the nodes that these have added count as replaced
+}
 
-// jobList is jobs as the arguments of a statement.
+// jobList is a list of nodes in the form that statements take: the job at index i is ids[i] and nodes[i].
 type jobList struct {
 	ids   []uid.Workflow
 	nodes []int32
 }
 
 func (l *jobList) add(id uid.Workflow, node dag.ID) {
-	l.ids, l.nodes = append(l.ids, id), append(l.nodes, int32(node))
+	l.ids = append(l.ids, id)
+	l.nodes = append(l.nodes, int32(node))
 }
 
+// queue queues a statement that takes the list as its arguments, unless the list is empty.
 func (l *jobList) queue(tx *pipelinedTx, sql string) {
 	if len(l.ids) > 0 {
 		tx.queue(sql, l.ids, l.nodes)
 	}
 }
 
-// add takes a job that was reset.
+// add notes what has to be removed for a job that the rules have reset. If its parents may now give it other results,
+// nothing that it has made from the old ones may stay.
 func (cleanup *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 	n := &c.Node
-	if n.Outcome == dag.Succeeded { // dismissed
+	if n.Outcome == dag.Succeeded { // it was dismissed, and does not run again
 		return
 	}
 	cleanup.progress.add(id, n.ID)
@@ -55,40 +62,49 @@ func (cleanup *retryCleanup) queue(tx *pipelinedTx) {
 	cleanup.additions.queue(tx, db.ReplaceAdditionsSQL)
 }
 
-// dropReplacedNodes decides a retry with downstream once more, with the end of the nodes that the jobs
-// which run again had added. Otherwise those would do their work beside the new ones.
-func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leased func(uid.Workflow) (Leases, error)) error {
-	asked := map[*graph][]dag.Event{} // callers count these
+// dropReplacedNodes decides retries with downstream a second time, now with an event that drops the nodes which the
+// retried jobs had added. Those jobs will add their nodes again, and otherwise the old ones would run beside the new.
+func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) error {
+	originalEvents := map[*graph][]dag.Event{}
 	for _, g := range graphs.sorted() {
-		if !g.decided || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream }) {
+		if !g.decided || !g.retriesDownstream() {
 			continue
-		}
-		var again []int32
-		for i := range g.decision.Changes {
-			c := &g.decision.Changes[i]
-			if row := g.rows[c.Node.ID]; !c.Node.IsBatch && c.OtherInputs(&row.before) {
-				again = append(again, int32(c.Node.ID))
-			}
 		}
 		if err := tx.send(ctx); err != nil {
 			return err
 		}
-		nodes, err := db.New(tx.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: again})
+		replaced, err := db.New(tx.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: g.jobsWithOtherInputs()})
 		if err != nil {
 			return err
 		}
+		if len(replaced) == 0 {
+			continue
+		}
 		drop := dag.Event{Kind: dag.Drop}
-		for _, n := range nodes {
-			drop.Members = append(drop.Members, dag.ID(n))
+		for _, node := range replaced {
+			drop.Members = append(drop.Members, dag.ID(node))
 		}
-		if len(nodes) > 0 {
-			asked[g] = g.events
-			g.events, g.decision, g.decided = append(g.events, drop), dag.Decision{}, false
-		}
+		originalEvents[g] = g.events
+		g.events = append(g.events, drop)
+		g.decision = dag.Decision{}
+		g.decided = false
 	}
-	refused, err := graphs.decide(ctx, tx, leased)
-	for g, events := range asked {
-		g.events, err = events, cmp.Or(err, refused[g.id])
+	refused, err := graphs.decide(ctx, tx, leasesOf)
+	for g, events := range originalEvents {
+		g.events = events // callers count one changed job for each event
+		err = cmp.Or(err, refused[g.id])
 	}
 	return err
+}
+
+// jobsWithOtherInputs returns the jobs that the decision runs again with results of their parents that may differ.
+func (g *graph) jobsWithOtherInputs() []int32 {
+	var jobs []int32
+	for i := range g.decision.Changes {
+		change := &g.decision.Changes[i]
+		if row := g.rows[change.Node.ID]; !change.Node.IsBatch && change.OtherInputs(&row.before) {
+			jobs = append(jobs, int32(change.Node.ID))
+		}
+	}
+	return jobs
 }

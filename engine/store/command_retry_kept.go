@@ -5,9 +5,9 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// queueWaitCleanup queues the end of what was stored for the last life of the waits that a decision
-// gives a new one: their kept signals, and the links to a question that was asked about
-// results which are now made again.
+// queueWaitCleanup removes what was stored for the waits that the decision gives a new life. They lose the signals that
+// were kept for them. A wait that has to wait for its parents again also loses its links for approvals, because its
+// question was about results that are now replaced.
 func (g *graph) queueWaitCleanup(tx *pipelinedTx) {
 	var restarted, blockedAgain []int32
 	for i := range g.decision.Changes {

@@ -16,16 +16,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// revivesRun reports whether the decision brings a run back that had ended.
+// revivesRun reports whether the run had ended, and the decision lets it continue.
 func (g *graph) revivesRun() bool {
 	return g.decided && g.rows[dag.Root].before.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
 		return c.Node.ID == dag.Root && c.Node.State != dag.Ended
 	})
 }
 
-// rejoinSchedules counts runs that go on again among those of their schedules, so that the
-// clock starts none beside them. It returns the runs that would overlap another one, which
-// must stay as they are. Runs are locked before schedules, and schedules before unique keys.
+// rejoinSchedules counts revived runs among the open runs of their schedules again, so that a schedule starts no run
+// beside them that it should not. It returns the runs that must not be revived, because they would overlap another one.
+// The order of locks is runs, then schedules, then unique keys.
 func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
@@ -62,8 +62,9 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 	}
 	refused = map[uid.Workflow]error{}
 	for _, r := range runs {
-		other, taken := openRunOf[r.Schedule]
-		if name, is := exclusiveNames[r.Schedule]; is && taken && recur.Asked(r.Filled) != recur.Beside {
+		other, hasOpenRun := openRunOf[r.Schedule]
+		name, isExclusive := exclusiveNames[r.Schedule]
+		if isExclusive && hasOpenRun && recur.Asked(r.Filled) != recur.Beside {
 			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and its run %s is still going; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
 				model.ErrRefused, name, other)
 			continue
@@ -76,7 +77,7 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 	return refused, nil
 }
 
-// lockExclusiveSchedules locks schedules, and returns the names of those whose runs must not overlap.
+// lockExclusiveSchedules locks all the schedules, and returns the names of those whose runs must not overlap.
 func lockExclusiveSchedules(ctx context.Context, q *db.Queries, ids []int64) (map[int64]string, error) {
 	rows, err := q.LockSchedulesByID(ctx, ids)
 	names := map[int64]string{}
@@ -89,24 +90,25 @@ func lockExclusiveSchedules(ctx context.Context, q *db.Queries, ids []int64) (ma
 	return names, err
 }
 
-// DropLateRun cancels a run of a schedule unless one of its jobs has begun, and gives its time
-// the fate missed. Nothing has happened that a job would have to clean up.
-func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workflow, leased Leases) (dropped bool, effects model.Effects, err error) {
-	if len(leased) > 0 {
+// DropLateRun cancels a run of a schedule unless one of its jobs has begun, and gives its time the fate "missed".
+// The cancel is forced, because nothing has happened that a job would have to clean up.
+func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workflow, leases Leases) (dropped bool, effects model.Effects, err error) {
+	if len(leases) > 0 {
 		return false, effects, nil
 	}
 	c := command{
-		name: "cancel", id: id,
+		name: nameCancel, id: id,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
 		precheck: func(tx *pipelinedTx) error {
-			started, err := db.New(tx.conn).HasStarted(ctx, id)
-			if err == nil && started {
-				err = errRunStarted
+			q := db.New(tx.conn)
+			started, err := q.HasStarted(ctx, id)
+			if err != nil {
+				return err
 			}
-			if err == nil {
-				err = db.New(tx.conn).MissLateRun(ctx, id)
+			if started {
+				return errRunStarted
 			}
-			return err
+			return q.MissLateRun(ctx, id)
 		},
 	}
 	effects, _, err = s.runCommand(ctx, reign, &c)

@@ -18,8 +18,8 @@ import (
 // errNothingFailing is why a parked flow cannot be run now.
 var errNothingFailing = fmt.Errorf("%w: none of the flow's calls is waiting for another attempt, so it would only go on waiting; a sleep is not cut short", model.ErrRefused)
 
-// RunNow makes a scheduled or retryable job due. A job that is due stays as it
-// is. For a parked flow, it makes the jobs inside it due that are waiting for another attempt.
+// RunNow makes a job due that is scheduled for later or is waiting for another attempt. A job that is already due stays
+// as it is. For a parked flow, it makes the jobs inside it due that are waiting for another attempt.
 func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leased Leases) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("run now job %s: %w", job, err)
@@ -31,13 +31,14 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 		}
 		effects, err := s.runOneNow(ctx, tx, job, leased)
 		tx.close()
-		if model.PlanOf(ctx) != nil && tooLargeToPlan(err) {
-			*model.PlanOf(ctx), err = model.Plan{Jobs: 1}, nil
-		}
-		if errors.Is(err, errJobPromoted) && try < maxLockTries {
-			continue
+		if plan := model.PlanOf(ctx); plan != nil && tooLargeToPlan(err) {
+			*plan = model.Plan{Jobs: 1}
+			err = nil
 		}
 		if errors.Is(err, errJobPromoted) {
+			if try < maxLockTries {
+				continue
+			}
 			err = model.ErrNotFound
 		}
 		if err != nil {
@@ -47,6 +48,7 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 	}
 }
 
+// runOneNow is one try of RunNow. It commits the transaction if it has changed something.
 func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leased Leases) (effects model.Effects, err error) {
 	graphs, missing, err := s.lockJobs(ctx, tx, []uid.Job{job})
 	if err != nil {
@@ -109,14 +111,14 @@ func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationS
 	return effects, nil
 }
 
-// makeJobsDue makes scheduled and retryable jobs due, and the failing jobs inside parked flows.
+// makeJobsDue does the work of RunNow for the jobs of a step, whose workflows are locked. It does not commit.
 func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphSet, step *OperationStep, result *stepResult) (model.Effects, error) {
 	notDue, err := graphs.jobsNotYetDue(ctx, tx, step)
 	if err != nil {
 		return model.Effects{}, err
 	}
 	var params db.RunJobsNowParams
-	listed := map[uid.Job]bool{} // a job may be selected itself, and lie in a flow that is
+	listed := map[uid.Job]bool{} // a job comes up twice if both it and its flow are selected
 	for _, selected := range step.Jobs {
 		switch g := graphs.byID[selected.Workflow]; {
 		case len(notDue[selected]) > 0:
@@ -133,11 +135,13 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 			listed[j] = true
 			row := graphs.get(j.Workflow).rows[dag.ID(j.Node)]
 			options := decodeJobOptions(row.opts)
-			if row.before.Stopping {
+			if row.before.Stopping { // a flow runs its undo functions without a deadline
 				options.Deadline = nil
 			}
-			params.Ids, params.Nodes = append(params.Ids, j.Workflow), append(params.Nodes, j.Node)
-			params.Waits, params.Deadlines = append(params.Waits, waitTimeoutMicros(&row.before, options)), append(params.Deadlines, durationMicros(options.GetDeadline()))
+			params.Ids = append(params.Ids, j.Workflow)
+			params.Nodes = append(params.Nodes, j.Node)
+			params.Waits = append(params.Waits, waitTimeoutMicros(&row.before, options))
+			params.Deadlines = append(params.Deadlines, durationMicros(options.GetDeadline()))
 		}
 	}
 	if len(params.Ids) == 0 || tx.plan != nil {
@@ -146,6 +150,7 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 	effects := effectsBuilder{}
 	queueQuery(tx, db.RunJobsNowQuery, params.Ids, params.Nodes, params.Waits, params.Deadlines).forEach(func(r db.ReadyView) {
 		row := takeover.ReadyRow(r)
+		// The update has raised the turn. The dispatcher must drop the row that it has for the turn before.
 		effects.Gone = append(effects.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
 		effects.addReady(row)
 		effects.Touched = append(effects.Touched, row.Job.Workflow)
@@ -158,11 +163,11 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 	return effects.build(), nil
 }
 
-// maxFailingInsideFlows bounds the jobs inside flows that one transaction makes due, since it holds their workflows meanwhile.
+// maxFailingInsideFlows bounds the jobs inside flows that one transaction makes due, since their workflows stay locked meanwhile.
 const maxFailingInsideFlows = 20_000
 
-// jobsNotYetDue returns for each job of a step what is to become due: the job itself, or the failing jobs inside a parked flow.
-// It loads the rows of those.
+// jobsNotYetDue returns, for each job of a step, the jobs that have to be made due: the job itself, or the failing jobs
+// inside it if it is a parked flow. It loads their rows into the graphs.
 func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step *OperationStep) (map[uid.Job][]uid.Job, error) {
 	var released, parked, inside jobList
 	for _, j := range step.Jobs {

@@ -13,24 +13,27 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// FirstSignal is a signal with a value, which is probably the first one for its node.
+// FirstSignal is a signal with a value. The sender expects that it is the first one for its wait.
 type FirstSignal struct {
-	Job uid.Job
-	// Name of the signal; empty: any.
-	Name, By string
-	Value    []byte
+	Job   uid.Job // the wait
+	Name  string  // if not empty, the wait must be for a signal of this name
+	By    string  // the sender, for the audit
+	Value []byte
 }
 
-// FirstSignals ends the nodes that wait for these signals, and keeps the signals of those that have not been reached, in
-// one transaction. It answers with the state of each node. It leaves out whatever needs an explanation, such as a second
-// signal, and gives no state for it: package waits takes those one by one.
+// FirstSignals delivers many signals in one transaction. A wait that has been reached succeeds. For one that is still
+// blocked, the signal is stored. It returns the state of each wait afterwards.
+//
+// It handles only this common case. For anything else, such as a second signal, it changes nothing and returns
+// STATE_UNSPECIFIED. Package waits then handles those signals one by one.
 func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []FirstSignal) ([]heddlev1.State, model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return nil, model.Effects{}, err
 	}
 	defer tx.close()
-	graphs, states := s.newGraphSet(), make([]heddlev1.State, len(signals))
+	graphs := s.newGraphSet()
+	states := make([]heddlev1.State, len(signals))
 	graphs.queueWaitLocks(tx, signals, states)
 	if err := tx.send(ctx); err != nil {
 		return nil, model.Effects{}, err
@@ -70,21 +73,28 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 	return states, writer.effects.build(), nil
 }
 
-// queueWaitLocks queues the locks, and a read that fills in the state which each node will have after its first signal.
+// queueWaitLocks queues the locks of the signals' workflows, and a read that sets states[i] to the state that the wait
+// will have after signal i. Of several signals for one wait, only the first gets a state.
 func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
 	var p db.UnsignalledNodesParams
 	seen := make(map[uid.Job]bool, len(signals))
 	for i, sent := range signals {
 		if !seen[sent.Job] {
 			seen[sent.Job] = true
-			p.Ords, p.Ids, p.Nodes = append(p.Ords, int32(i)), append(p.Ids, sent.Job.Workflow), append(p.Nodes, sent.Job.Node)
+			p.Ords = append(p.Ords, int32(i))
+			p.Ids = append(p.Ids, sent.Job.Workflow)
+			p.Nodes = append(p.Nodes, sent.Job.Node)
 		}
 	}
 	graphs.queueLocks(tx, slices.Compact(slices.SortedFunc(slices.Values(p.Ids), uid.Compare)))
 	queueQuery(tx, db.UnsignalledNodesQuery, p.Ords, p.Ids, p.Nodes).forEach(func(r db.UnsignalledNodesView) {
-		i, name := r.Ord(), ""
+		i := r.Ord()
+		var awaitedName string // the arguments of a wait for a signal are its name
+		if json.Unmarshal(r.Args(), &awaitedName) != nil {
+			return
+		}
 		switch {
-		case json.Unmarshal(r.Args(), &name) != nil, signals[i].Name != "" && signals[i].Name != name:
+		case signals[i].Name != "" && signals[i].Name != awaitedName:
 		case r.State() == tables.StateBlocked:
 			states[i] = heddlev1.State_STATE_BLOCKED
 		default:
@@ -93,12 +103,13 @@ func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, s
 	})
 }
 
-// queueSetResult queues the result of a node that has succeeded without running.
+// queueSetResult queues the write of the result of a node that has succeeded without running.
 func (tx *pipelinedTx) queueSetResult(job uid.Job, result []byte) {
 	flags := int32(0)
 	if len(result) > tables.PayloadThreshold {
 		tx.queue(db.PutResultSQL, job.Workflow, job.Node, result)
-		result, flags = nil, tables.FlagResultInPayloads
+		result = nil
+		flags = tables.FlagResultInPayloads
 	}
 	tx.queue(db.SetResultSQL, result, flags, job.Workflow, job.Node)
 }

@@ -25,132 +25,168 @@ const InboxChannel = "heddle_submissions"
 // maxImportBytes is about how much one import holds in memory, unless a single submission has more.
 const maxImportBytes = 32 << 20
 
-// Import submits what users have written into the table submissions inside
-// transactions of their own, at most limit submissions, the oldest first, and
-// then removes it from there. A crash in between is harmless: submitting again
-// changes nothing. Several nodes may import at once. The answers carry what is
-// wrong with a single submission, which is removed all the same and kept as a
-// refusal; the error is the database's.
+// Import submits what users have written into the inbox, the table submissions, inside their own transactions. It takes
+// at most limit submissions, the oldest first, and removes them from the inbox afterwards. A crash in between is
+// harmless, because submitting again changes nothing. Several engines may import at once.
+//
+// If a submission is invalid, its result has the error. It is removed from the inbox too, and is stored as a refusal.
+// The returned error is one of the database.
 func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Submission, error), limit int) ([]model.Submitted, error) {
+	wrap := func(err error) error { return fmt.Errorf("import submissions: %w", err) }
 	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("import submissions: %w", err)
+		return nil, wrap(err)
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	q := db.New(tx)
-	err = errors.Join(q.UseIndexes(ctx), q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor)))
-	var taken []db.TakeSubmissionsRow
-	if err == nil {
-		taken, err = q.TakeSubmissions(ctx, int32(limit))
+	if err := errors.Join(q.UseIndexes(ctx), q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor))); err != nil {
+		return nil, wrap(err)
 	}
+	rows, err := q.TakeSubmissions(ctx, int32(limit))
 	if err != nil {
-		return nil, fmt.Errorf("import submissions: %w", err)
+		return nil, wrap(err)
 	}
-	if len(taken) == 0 {
+	if len(rows) == 0 {
 		return nil, nil
 	}
-	out := make([]model.Submitted, len(taken))
-	var subs []model.Submission
-	var at []int
-	written := map[uid.Workflow]time.Time{}
-	read := 0
-	counted := func(body []byte) (model.Submission, error) {
-		read += len(body)
+	batch, err := readInboxBatch(ctx, q, rows, decode)
+	if err != nil {
+		return nil, err
+	}
+
+	// The submissions are written over other connections, while this transaction keeps their rows locked.
+	stopKeepAlive := pg.Keep(ctx, tx.Conn(), senderTimeout)
+	writtenAt := func(id uid.Workflow) time.Time { return batch.writtenAt[id] }
+	for i, result := range s.submit(ctx, batch.submissions, writtenAt) {
+		if isDataException(result.Err) {
+			result.Err = create.AsInvalid(result.Err)
+		}
+		batch.results[batch.indexes[i]] = result
+	}
+	refusals, err := s.prepareRefusals(ctx, batch.results, batch.writtenAt)
+	stopKeepAlive()
+	if err != nil {
+		return batch.results, wrap(err)
+	}
+
+	if err := s.removeImported(ctx, q, batch.results, refusals); err != nil {
+		return batch.results, wrap(err)
+	}
+	if err := tx.Commit(context.WithoutCancel(ctx)); err != nil {
+		return batch.results, wrap(err)
+	}
+	return batch.results, nil
+}
+
+// inboxBatch is what one import has read from the inbox.
+type inboxBatch struct {
+	results     []model.Submitted  // one for each row that was read
+	submissions []model.Submission // those that could be decoded
+	indexes     []int              // for each of the submissions, its index in results
+	// writtenAt says when each was written. Its id is checked against that time, since it may have waited for long.
+	writtenAt map[uid.Workflow]time.Time
+}
+
+// readInboxBatch reads and decodes submissions until it has maxImportBytes. The others stay for the next import.
+func readInboxBatch(ctx context.Context, q *db.Queries, rows []db.TakeSubmissionsRow, decode func(body []byte) (model.Submission, error)) (*inboxBatch, error) {
+	batch := &inboxBatch{results: make([]model.Submitted, len(rows)), writtenAt: map[uid.Workflow]time.Time{}}
+	bytesRead := 0
+	countAndDecode := func(body []byte) (model.Submission, error) {
+		bytesRead += len(body)
 		return decode(body)
 	}
-	for i, t := range taken {
-		if read > maxImportBytes { // the others stay for the next time
-			out = out[:i]
+	for i := range rows {
+		if bytesRead > maxImportBytes {
+			batch.results = batch.results[:i]
 			break
 		}
-		out[i].ID = t.WorkflowID
-		written[t.WorkflowID] = t.CreatedAt.Time
-		sub, err := readSubmission(ctx, q, &t, counted)
+		row := &rows[i]
+		batch.results[i].ID = row.WorkflowID
+		batch.writtenAt[row.WorkflowID] = row.CreatedAt.Time
+		sub, err := readSubmission(ctx, q, row, countAndDecode)
 		if pg.Code(err) != "" || ctx.Err() != nil {
-			return nil, fmt.Errorf("import submission %s: %w", t.WorkflowID, err)
+			return nil, fmt.Errorf("import submission %s: %w", row.WorkflowID, err)
 		}
 		if err != nil {
-			out[i].Err = err
+			batch.results[i].Err = err
 			continue
 		}
 		if sub.Unique != nil {
 			sub.Unique.Imported = true
 		}
-		subs, at = append(subs, sub), append(at, i)
+		batch.submissions = append(batch.submissions, sub)
+		batch.indexes = append(batch.indexes, i)
 	}
-	// The window of ids is that of the writing: it may have waited here long.
-	stop := pg.Keep(ctx, tx.Conn(), senderTimeout)
-	for i, done := range s.submit(ctx, subs, func(id uid.Workflow) time.Time { return written[id] }) {
-		if isDataException(done.Err) {
-			done.Err = create.AsInvalid(done.Err)
-		}
-		out[at[i]] = done
-	}
-	refused, err := s.prepareRefusals(ctx, out, written)
-	stop()
-	if err != nil {
-		return out, fmt.Errorf("import submissions: %w", err)
-	}
-	var done, waited []uid.Workflow
-	for i := range out {
-		err := out[i].Err
-		if err == nil || Refused(err) {
-			done = append(done, out[i].ID)
-		} // else it stays for the next time
-		if Refused(err) {
-			waited = append(waited, out[i].ID)
-		}
-	}
-	if len(waited) > 0 { // for their unique keys, perhaps: they have them still
-		if err := s.Keys.Free(ctx, waited...); err != nil {
-			return out, fmt.Errorf("import submissions: %w", err)
-		}
-	}
-	if len(refused.Ids) > 0 {
-		if err := q.KeepRefusals(ctx, refused); err != nil {
-			return out, fmt.Errorf("import submissions: %w", err)
-		}
-	}
-	if err := q.RemoveSubmissions(ctx, done); err != nil {
-		return out, fmt.Errorf("import submissions: %w", err)
-	}
-	if err := tx.Commit(context.WithoutCancel(ctx)); err != nil {
-		return out, fmt.Errorf("import submissions: %w", err)
-	}
-	return out, nil
+	return batch, nil
 }
 
-// PublishLimits lets programs that submit in their own transactions know what this
-// engine takes. Of several engines, the last one to start counts.
-func (s *Store) PublishLimits(ctx context.Context, l bounds.Engine) error {
-	// An engine that starts takes back nothing that the leader has announced, not even in the same moment.
-	publish := func(q *db.Queries, write func(comment string) error) error {
-		said, err := q.SubmissionLimits(ctx)
-		if comment := l.With(bounds.ReadEngine(said)).String(); err == nil && comment != said {
-			return write(comment)
+// removeImported removes from the inbox what was submitted or refused, and stores the refusals.
+// A submission that has failed for another reason stays for the next import.
+func (s *Store) removeImported(ctx context.Context, q *db.Queries, results []model.Submitted, refusals db.KeepRefusalsParams) error {
+	var finished, refused []uid.Workflow
+	for i := range results {
+		err := results[i].Err
+		if err == nil || Refused(err) {
+			finished = append(finished, results[i].ID)
 		}
-		return err
+		if Refused(err) {
+			refused = append(refused, results[i].ID)
+		}
 	}
-	err := publish(s.flushQueries, func(string) error {
-		return pgx.BeginFunc(ctx, s.flushPool, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, "LOCK TABLE submissions IN SHARE UPDATE EXCLUSIVE MODE"); err != nil { // as a comment does
-				return err
-			}
-			return publish(db.New(tx), func(comment string) error {
-				// A comment takes no parameters; this one is plain words and numbers.
-				_, err := tx.Exec(ctx, "COMMENT ON TABLE submissions IS '"+comment+"'")
-				return err
-			})
-		})
-	})
+	// A submission that has waited in the inbox for its unique key holds that key now, although it will never run.
+	if len(refused) > 0 {
+		if err := s.Keys.Free(ctx, refused...); err != nil {
+			return err
+		}
+	}
+	if len(refusals.Ids) > 0 {
+		if err := q.KeepRefusals(ctx, refusals); err != nil {
+			return err
+		}
+	}
+	return q.RemoveSubmissions(ctx, finished)
+}
+
+// PublishLimits stores this engine's limits as the comment of the table submissions, where programs read them that
+// submit in their own transactions. Of several engines, the last one to start counts. Features that the comment
+// already lists stay in it, so an engine that starts takes back nothing that the leader has announced.
+func (s *Store) PublishLimits(ctx context.Context, limits bounds.Engine) error {
+	_, differs, err := limitsComment(ctx, s.flushQueries, limits)
+	if err == nil && differs {
+		err = pgx.BeginFunc(ctx, s.flushPool, func(tx pgx.Tx) error { return writeLimitsComment(ctx, tx, limits) })
+	}
 	if err != nil {
 		return fmt.Errorf("publish the limits of submissions: %w", err)
 	}
 	return nil
 }
 
-// Submitted reports whether a submission is in the table still. Who is importing
-// it is waited for.
+// limitsComment returns the comment that the table submissions should have, and whether the present one differs.
+func limitsComment(ctx context.Context, q *db.Queries, limits bounds.Engine) (comment string, differs bool, err error) {
+	present, err := q.SubmissionLimits(ctx)
+	if err != nil {
+		return "", false, err
+	}
+	comment = limits.With(bounds.ReadEngine(present)).String()
+	return comment, comment != present, nil
+}
+
+// writeLimitsComment reads the comment again under the lock that COMMENT takes, and then writes it. Otherwise it could
+// overwrite what another engine has written in the same moment.
+func writeLimitsComment(ctx context.Context, tx pgx.Tx, limits bounds.Engine) error {
+	if _, err := tx.Exec(ctx, "LOCK TABLE submissions IN SHARE UPDATE EXCLUSIVE MODE"); err != nil {
+		return err
+	}
+	comment, differs, err := limitsComment(ctx, db.New(tx), limits)
+	if err != nil || !differs {
+		return err
+	}
+	// COMMENT takes no parameters. This one has only plain words and numbers, so it needs no escaping.
+	_, err = tx.Exec(ctx, "COMMENT ON TABLE submissions IS '"+comment+"'")
+	return err
+}
+
+// Submitted reports whether a submission is still in the inbox. If an import has locked it, it waits for that import.
 func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
 	_, err := s.queries.AwaitSubmission(ctx, id)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -162,18 +198,19 @@ func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
 	return true, nil
 }
 
-// Refused tells the errors by which a submission is refused for good.
+// Refused reports whether an error refuses a submission for good, so that repeating it cannot help.
 func Refused(err error) bool {
 	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists)
 }
 
-// isDataException tells the errors of a database that cannot hold what a submission says,
-// such as letters that its encoding lacks: no other try will do better.
+// isDataException reports whether the database cannot store a value of a submission, such as letters that its encoding
+// lacks. Another try would fail too.
 func isDataException(err error) bool { return strings.HasPrefix(pg.Code(err), "22") }
 
-// readSubmission puts the parts of a submission together.
+// readSubmission decodes a submission. A large one has no body in its row, and is put together from its parts.
 func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsRow, decode func(body []byte) (model.Submission, error)) (model.Submission, error) {
-	id, body := row.WorkflowID, row.Whole
+	id := row.WorkflowID
+	body := row.Whole
 	if body == nil {
 		parts, err := q.SubmissionParts(ctx, id)
 		if err != nil {
@@ -196,22 +233,21 @@ func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsR
 	return sub, nil
 }
 
-// listenRetryDelay is the wait before a lost connection is made anew.
+// listenRetryDelay is how long Listen waits before it connects again.
 const listenRetryDelay = time.Second
 
-// Listen calls wake after each notification that submissions were written, and
-// once whenever it begins to listen, until ctx ends. It keeps a connection of
-// its own and makes it anew when it is lost.
+// Listen calls wake whenever submissions have been committed to the inbox, until ctx ends. It uses a connection of its
+// own, and connects again if that is lost. It also calls wake after each connect, since it may have missed a notification.
 func (s *Store) Listen(ctx context.Context, wake func()) error {
-	lost := false
+	warned := false
 	for {
 		err := s.listen(ctx, wake)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if !lost {
+		if !warned {
 			s.log.WarnContext(ctx, "lost the connection that listens for submissions", "error", err)
-			lost = true
+			warned = true
 		}
 		timer := time.NewTimer(listenRetryDelay)
 		select {
@@ -223,6 +259,7 @@ func (s *Store) Listen(ctx context.Context, wake func()) error {
 	}
 }
 
+// listen calls wake for the notifications of one connection, until that fails.
 func (s *Store) listen(ctx context.Context, wake func()) error {
 	conn, err := s.server.ConnectToListen(ctx)
 	if err != nil {

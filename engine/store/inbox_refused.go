@@ -15,9 +15,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Submissions of the inbox that turn out to be at fault have been committed by
-// their users, who look for them under their ids. So they are kept as lone jobs
-// that have failed, with tables.FlagRefused: people and programs find the reason there.
+// When a submission from the inbox turns out to be invalid, its user has already committed it, and will look for the
+// run by its id. So a "refusal" is stored under that id: a failed lone job with tables.FlagRefused, whose error is the reason.
 
 // refusalRoute is the queue and kind under which refusals are listed.
 var refusalRoute = create.Route{Queue: create.DefaultQueue, Kind: "heddle.submission"}
@@ -25,18 +24,21 @@ var refusalRoute = create.Route{Queue: create.DefaultQueue, Kind: "heddle.submis
 // maxRefusalBytes is how many bytes of a reason are kept.
 const maxRefusalBytes = 4 << 10
 
-// prepareRefusals collects what has to be kept, and makes sure that there is a place
-// for it. An id outside the window has no partition: its refusal is only logged.
+// prepareRefusals returns the refusals to store for the results of an import, and creates the partitions and the route
+// that they need. An id whose time is too far off has no partition, so its refusal is only logged.
 func (s *Store) prepareRefusals(ctx context.Context, out []model.Submitted, writtenAt map[uid.Workflow]time.Time) (p db.KeepRefusalsParams, err error) {
 	for i := range out {
-		id, why := out[i].ID, out[i].Err
-		if !errors.Is(why, model.ErrInvalid) && !errors.Is(why, model.ErrKeyTaken) || checkID(id, writtenAt[id]) != nil {
+		id := out[i].ID
+		why := out[i].Err
+		needsRefusal := errors.Is(why, model.ErrInvalid) || errors.Is(why, model.ErrKeyTaken)
+		if !needsRefusal || checkID(id, writtenAt[id]) != nil {
 			continue
 		}
 		if err := s.ensureDay(ctx, tables.DayOf(uid.Time(id))); err != nil {
 			return p, err
 		}
-		p.Ids, p.Errors = append(p.Ids, id), append(p.Errors, refusalText(why))
+		p.Ids = append(p.Ids, id)
+		p.Errors = append(p.Errors, refusalText(why))
 	}
 	if len(p.Ids) == 0 {
 		return p, nil
@@ -57,14 +59,13 @@ func refusalText(why error) string {
 	return textcut.ForPostgres(text)
 }
 
-// isRefusal reports whether what looks like a lone job stands for a submission
-// that was refused. Nothing can be done to it but to delete it.
+// isRefusal reports whether the run is a refusal, not a real lone job. The only command that applies to it is a delete.
 func (g *graph) isRefusal() bool { return g.rows[1].flags&tables.FlagRefused != 0 }
 
 var errNothingToChange = fmt.Errorf("%w: the submission was refused, so there is no job to change; submit the work again", model.ErrRefused)
 
-// replaceRefusals submits again what only a refusal of the same id stood in the
-// way of.
+// replaceRefusals handles the submissions that have failed because their ids are taken. Where a refusal has the id, it
+// deletes that, submits again, and replaces the result in out. So a user can correct a submission and keep its id.
 func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, out []model.Submitted, writtenAt func(uid.Workflow) time.Time) {
 	var takenIDs []uid.Workflow
 	for i := range out {
@@ -77,14 +78,15 @@ func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, ou
 	}
 	freedIDs, err := s.queries.ForgetRefusals(ctx, takenIDs)
 	if err != nil || len(freedIDs) == 0 {
-		return // they exist already, as far as anybody knows
+		return // the results keep saying that the ids are taken
 	}
 	var resubmitted []model.Submission
 	var indexes []int
 	for i := range out {
 		for _, id := range freedIDs {
 			if out[i].ID == id && errors.Is(out[i].Err, model.ErrAlreadyExists) {
-				resubmitted, indexes = append(resubmitted, subs[i]), append(indexes, i)
+				resubmitted = append(resubmitted, subs[i])
+				indexes = append(indexes, i)
 			}
 		}
 	}

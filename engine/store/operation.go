@@ -16,15 +16,14 @@ import (
 
 // Selector says which jobs a selection means.
 type Selector interface {
-	// Freeze gives a selection as it is kept. None: there is nothing to do.
-	Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, none bool, err error)
-	// CountSelected counts the jobs that an operation comes across; more: there are
-	// at least so many.
+	// Freeze returns a selection in the form in which it is stored. If empty is true, it can select no job.
+	Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, empty bool, err error)
+	// CountSelected counts the jobs that an operation will look at. If more is true, it has stopped counting early.
 	CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error)
 }
 
-// StartOperation writes an operation down. One that was written before under the
-// same id stays as it is; model.ErrAlreadyExists if it is another one.
+// StartOperation stores a new operation, which the leader then carries out. Repeating it changes nothing.
+// It returns model.ErrAlreadyExists if a different operation has the same id.
 func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServiceStartRequest, author string, selector Selector) (uid.Workflow, error) {
 	id, err := tables.ParseWorkflowID(req.GetId())
 	if err != nil {
@@ -41,12 +40,14 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	if err != nil {
 		return fail(err)
 	}
-	if known, err := s.queries.GetOperation(ctx, id); err != nil {
+	existing, err := s.queries.GetOperation(ctx, id)
+	if err != nil {
 		return fail(err)
-	} else if len(known) > 0 {
-		return id, checkSameOperation(&known[0], body)
 	}
-	// Before the count: what comes while it is made was not asked for.
+	if len(existing) > 0 {
+		return id, checkSameOperation(&existing[0], body)
+	}
+	// The moment is read before the count, so the operation does not touch jobs that arrive during the count.
 	moment, err := s.queries.Moment(ctx)
 	if err != nil {
 		return fail(err)
@@ -61,6 +62,7 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	if err := s.queries.AddOperation(ctx, row); err != nil {
 		return fail(err)
 	}
+	// A concurrent call may have stored another operation under this id first.
 	rows, err := s.queries.GetOperation(ctx, id)
 	if err != nil {
 		return fail(err)
@@ -71,7 +73,8 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 	return id, checkSameOperation(&rows[0], body)
 }
 
-// checkSameOperation reports whether an operation that is there is the one asked for. One whose words are erased passes for it.
+// checkSameOperation returns an error unless a stored operation has this encoded request. If its search words have
+// been erased, the two cannot be compared, and count as the same.
 func checkSameOperation(row *db.Operation, body []byte) error {
 	if !bytes.Equal(row.Request, body) && !bytes.Contains(row.Request, []byte(erasedWord)) {
 		return fmt.Errorf("operation %s: %w with another action or selection", row.ID, model.ErrAlreadyExists)
@@ -79,8 +82,7 @@ func checkSameOperation(row *db.Operation, body []byte) error {
 	return nil
 }
 
-// StopOperation asks for the end of an operation. One that has ended stays as
-// it is.
+// StopOperation asks the leader to stop an operation. One that has ended stays as it is.
 func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author string) error {
 	n, err := s.queries.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
 	if err == nil && n == 0 {
@@ -96,7 +98,7 @@ func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author strin
 	return nil
 }
 
-// FailTrial stops a retry whose first jobs have not succeeded.
+// FailTrial stops a retry of many jobs, because the few that it has tried first have not succeeded.
 func (s *Store) FailTrial(ctx context.Context, id uid.Workflow, why string) error {
 	if err := s.queries.FailTrial(ctx, db.FailTrialParams{ID: id, Why: why}); err != nil {
 		return fmt.Errorf("stop operation %s: %w", id, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sort"
 
@@ -18,31 +19,30 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// OperationStep is what one transaction does of an operation: to these jobs, and
-// to the operation's record.
+// OperationStep is the part of an operation that one transaction carries out.
 type OperationStep struct {
 	Jobs []uid.Job
-	// Leased are the jobs of their workflows that sessions hold.
+	// Leased has the leases on the jobs of their workflows.
 	Leased map[uid.Workflow]Leases
-	// Trying: the jobs are among those that a retry tries first.
+	// Trying is true if the jobs are among the few that a retry tries first, to see whether they succeed now.
 	Trying bool
-	// PassedOver, Failed and Fault are of jobs that the transaction does not
-	// touch, and are added to the record.
+	// PassedOver and Failed count jobs that the caller has dealt with and that are not in Jobs. Fault says why some have
+	// failed. All three are added to the operation's record.
 	PassedOver, Failed int64
 	Fault              string
 	// Posted counts the flows that have got the operation's message before this transaction.
 	Posted int64
-	// Page, if the step is the last one of a page: how far the operation has
-	// come.
+	// Page says how far the operation has come. It is nil unless the step is the last one of a page of jobs.
 	Page *model.OperationPage
 }
 
-// stepResult is what becomes of the jobs of a step.
+// stepResult collects what becomes of the jobs of an OperationStep.
 type stepResult struct {
-	changedIDs   []uid.Workflow // changed, with nodes
+	// The changed job at index i is changedIDs[i] and changedNodes[i].
+	changedIDs   []uid.Workflow
 	changedNodes []int32
 	passedOver   int64
-	// reasons say of some of the jobs that were passed over why that was.
+	// reasons has those of the jobs that were passed over for which a dry run shows a reason.
 	reasons []passedOverJob
 }
 
@@ -51,22 +51,22 @@ type passedOverJob struct {
 	why error
 }
 
-func (o *stepResult) passOver(job uid.Job, why error) {
-	o.passedOver++
-	o.reasons = append(o.reasons, passedOverJob{job, why})
+func (r *stepResult) passOver(job uid.Job, why error) {
+	r.passedOver++
+	r.reasons = append(r.reasons, passedOverJob{job, why})
 }
 
-func (o *stepResult) addChanged(id uid.Workflow, node int32) {
-	o.changedIDs, o.changedNodes = append(o.changedIDs, id), append(o.changedNodes, node)
+func (r *stepResult) addChanged(id uid.Workflow, node int32) {
+	r.changedIDs = append(r.changedIDs, id)
+	r.changedNodes = append(r.changedNodes, node)
 }
 
-// errJobPromoted: a lone job became a graph while it was waited for; the transaction
-// must begin anew.
+// errJobPromoted says that a run could not be locked, perhaps because it was a lone job that has just become a graph.
+// The caller tries again in a new transaction; beginWithLock explains why.
 var errJobPromoted = errors.New("a lone job became a graph meanwhile")
 
-// Operate carries out a step, and moves the operation's record on, in one
-// transaction. Jobs to which the action does not apply any more are passed over
-// and counted.
+// Operate carries out a step and updates the operation's record, in one transaction. Jobs to which the action no longer
+// applies are passed over and counted.
 func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
 	for try := 1; ; try++ {
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
@@ -74,10 +74,9 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 		} else {
 			effects, err = s.operate(ctx, reign, op, step, try == maxLockTries)
 		}
-		if errors.Is(err, errJobPromoted) {
-			continue
+		if !errors.Is(err, errJobPromoted) {
+			break
 		}
-		break
 	}
 	if err != nil {
 		return model.Effects{}, fmt.Errorf("operation %s: %w", op.ID, err)
@@ -88,6 +87,8 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 	return effects, nil
 }
 
+// operate is one try of Operate, for any action except a delete. On the last try, it passes over the runs that it
+// cannot find.
 func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep, lastTry bool) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) { return model.Effects{}, err }
 	tx, err := s.begin(ctx, &reign)
@@ -130,15 +131,16 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 	return effects, nil
 }
 
-// lockJobs locks the workflows of jobs, graphs before lone jobs and both by their
-// ids, and reads the jobs. lost are those of which there is neither.
+// lockJobs locks the runs of jobs, and loads the jobs. To avoid deadlocks, it locks graphs before lone jobs, and each in
+// the order of their ids. It also returns the ids of the runs that it has not found.
 func (s *Store) lockJobs(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (graphs *graphSet, missing []uid.Workflow, err error) {
 	graphs = s.newGraphSet()
 	var ids []uid.Workflow
 	var nodes db.NodesByNumberParams
 	for _, j := range jobs {
 		ids = append(ids, j.Workflow)
-		nodes.Ids, nodes.Nodes = append(nodes.Ids, j.Workflow), append(nodes.Nodes, j.Node)
+		nodes.Ids = append(nodes.Ids, j.Workflow)
+		nodes.Nodes = append(nodes.Nodes, j.Node)
 	}
 	slices.SortFunc(ids, uid.Compare)
 	ids = slices.Compact(ids)
@@ -178,80 +180,98 @@ func (s *Store) lockJobs(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (
 	return graphs, missing, nil
 }
 
-// operateByRules has the rules decide about the jobs, each workflow's together.
+// operateByRules carries out a retry, cancel or dismissal. The rules decide about all jobs of a workflow together.
 func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, result *stepResult) (model.Effects, error) {
-	futile, err := graphs.futileJobs(ctx, tx, op, step.Jobs)
-	if err != nil {
+	writer := &decisionWriter{}
+	if err := graphs.addStepEvents(ctx, tx, writer, op, step.Jobs, result); err != nil {
 		return model.Effects{}, err
 	}
-	batches, writer := db.BatchesUpParams{}, &decisionWriter{}
-	for _, j := range step.Jobs {
-		g := graphs.byID[j.Workflow]
-		if g == nil {
-			result.passedOver++
-			continue
-		}
-		row, known := g.rows[dag.ID(j.Node)]
-		if !known || !actionApplies(op.Request.GetAction(), &row) {
-			result.passedOver++
-			continue
-		}
-		if futile[j] != nil {
-			result.passOver(j, futile[j])
-			continue
-		}
-		g.events = append(g.events, eventOf(op, dag.ID(j.Node)))
-		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
-			(&lockedCommand{tx: tx, graph: g, writer: writer, node: dag.ID(j.Node)}).liftFlowPause()
-		}
-		if row.before.Batch > dag.Root {
-			batches.Ids, batches.Nodes = append(batches.Ids, j.Workflow), append(batches.Nodes, int32(row.before.Batch))
-		}
+	leasesOf := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
+	if err := graphs.decideDroppingRefused(ctx, tx, leasesOf, result); err != nil {
+		return model.Effects{}, err
 	}
-	if len(batches.Ids) > 0 {
-		queueQuery(tx, db.BatchesUpQuery, batches.Ids, batches.Nodes).forEach(graphs.putNode)
-	}
-	leased := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
-	for {
-		refused, err := graphs.decide(ctx, tx, leased)
-		if err != nil {
-			return model.Effects{}, err
-		}
-		if len(refused) == 0 {
-			break
-		}
-		for id := range refused {
-			dropped, err := dropFirstRefusedEvent(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leased, refused[id])
-			if err != nil {
-				return model.Effects{}, err
-			}
-			result.passOver(dropped.job, dropped.why)
-		}
-	}
-	refused, err := graphs.completeRetries(ctx, tx, leased)
+	refused, err := graphs.completeRetries(ctx, tx, leasesOf)
 	if err != nil {
 		return model.Effects{}, err
 	}
 	for _, g := range graphs.sorted() {
-		for _, e := range g.events {
-			if why := refused[g.id]; why != nil {
-				g.events = nil
-				result.passOver(uid.Job{Workflow: g.id, Node: int32(e.Node)}, why)
+		why := refused[g.id]
+		for _, event := range g.events {
+			if why != nil {
+				result.passOver(uid.Job{Workflow: g.id, Node: int32(event.Node)}, why)
 			} else {
-				result.addChanged(g.id, int32(e.Node))
+				result.addChanged(g.id, int32(event.Node))
 			}
+		}
+		if why != nil {
+			g.events = nil // so writeStep skips the graph
 		}
 	}
 	effects, err := graphs.writeStep(ctx, tx, writer)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
 		for i, id := range result.changedIDs {
-			tx.queue(db.SetResultSQL, []byte(nil), int32(0), id, result.changedNodes[i])
+			tx.queueSetResult(uid.Job{Workflow: id, Node: result.changedNodes[i]}, nil)
 		}
 	}
 	return effects, err
 }
 
-// futileJobs returns the jobs for which the rules would allow an operation that is of no use, with the reasons.
+// addStepEvents adds the operation's event for each job that it applies to, and passes over the other jobs.
+// It queues the read of the batches around the jobs, which the rules will need.
+func (graphs *graphSet) addStepEvents(ctx context.Context, tx *pipelinedTx, writer *decisionWriter, op *model.Operation, jobs []uid.Job, result *stepResult) error {
+	futile, err := graphs.futileJobs(ctx, tx, op, jobs)
+	if err != nil {
+		return err
+	}
+	var batches jobList
+	for _, job := range jobs {
+		g := graphs.byID[job.Workflow]
+		if g == nil {
+			result.passedOver++
+			continue
+		}
+		node := dag.ID(job.Node)
+		row, loaded := g.rows[node]
+		if !loaded || !actionApplies(op.Request.GetAction(), &row) {
+			result.passedOver++
+			continue
+		}
+		if futile[job] != nil {
+			result.passOver(job, futile[job])
+			continue
+		}
+		g.events = append(g.events, eventOf(op, node))
+		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
+			cancel := lockedCommand{tx: tx, graph: g, writer: writer, node: node}
+			cancel.liftFlowPause()
+		}
+		if row.before.Batch > dag.Root {
+			batches.add(job.Workflow, row.before.Batch)
+		}
+	}
+	graphs.queueBatchReads(tx, batches)
+	return nil
+}
+
+// decideDroppingRefused lets the rules decide, and passes over the jobs whose events they refuse. The rules refuse all
+// events of a graph if they refuse one, so it drops one event of such a graph at a time and asks again.
+func (graphs *graphSet) decideDroppingRefused(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error), result *stepResult) error {
+	for {
+		refused, err := graphs.decide(ctx, tx, leasesOf)
+		if err != nil || len(refused) == 0 {
+			return err
+		}
+		for id, refusal := range refused {
+			dropped, err := dropFirstRefusedEvent(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leasesOf, refusal)
+			if err != nil {
+				return err
+			}
+			result.passOver(dropped.job, dropped.why)
+		}
+	}
+}
+
+// futileJobs returns the jobs for which the rules would allow the operation although it is of no use, with the reasons.
 func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
 	reasons := map[uid.Job]error{}
 	var flows jobList
@@ -264,7 +284,7 @@ func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *mod
 		if n.Flow {
 			flows.add(j.Workflow, n.ID)
 		}
-		cancelled := n.Cancelled || n.Stopping && !op.Request.GetForce()
+		cancelled := n.Cancelled || (n.Stopping && !op.Request.GetForce()) // force would still skip the undo functions
 		liftsPause := g.isTopLevelFlow(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && cancelled && !liftsPause {
 			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
@@ -289,7 +309,7 @@ func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *mod
 	return reasons, nil
 }
 
-// writeStep writes the decisions of the graphs that have events. A plan describes them instead.
+// writeStep writes the decisions of the graphs that have events. A dry run describes them instead.
 func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
 	changed := withEvents(graphs.sorted())
 	for _, g := range changed {
@@ -300,34 +320,37 @@ func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *
 		return model.Effects{}, (&planDescriber{tx: tx, writer: writer}).describe(ctx, changed...)
 	}
 	writer.queue(tx)
-	if err := tx.send(ctx); err != nil { // the rows it makes ready come back with it
+	if err := tx.send(ctx); err != nil { // the statements return the ready jobs, which the effects need
 		return model.Effects{}, err
 	}
 	return writer.effects.build(), nil
 }
 
-// dropFirstRefusedEvent takes the first event that the rules refuse out of a graph's: the
-// last one of the shortest run that is refused. refusal is that of all of them.
-func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, cascadeLimit int32, leased func(uid.Workflow) (Leases, error), refusal error) (passedOverJob, error) {
+// dropFirstRefusedEvent removes the first event of a graph that the rules refuse, and returns its job with the reason.
+// It finds the event by a binary search for the shortest prefix of the events that is refused.
+// refusal is the error with which the rules have refused all the events together.
+func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, cascadeLimit int32, leasesOf func(uid.Workflow) (Leases, error), refusal error) (passedOverJob, error) {
 	onlyGraph := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: cascadeLimit}
-	all := g.events
-	var fault error
-	n := sort.Search(len(all)-1, func(i int) bool {
-		if fault != nil {
+	events := g.events
+	var decideErr error
+	first := sort.Search(len(events)-1, func(i int) bool {
+		if decideErr != nil {
 			return true
 		}
-		g.events, g.decided = all[:i+1], false
-		refused, err := onlyGraph.decide(ctx, tx, leased)
-		fault, refusal = err, cmp.Or(refused[g.id], refusal)
+		g.events = events[:i+1]
+		g.decided = false
+		var refused map[uid.Workflow]error
+		refused, decideErr = onlyGraph.decide(ctx, tx, leasesOf)
+		refusal = cmp.Or(refused[g.id], refusal)
 		return len(refused) > 0
 	})
-	g.events = slices.Delete(slices.Clone(all), n, n+1)
-	g.decision, g.decided = dag.Decision{}, false
-	return passedOverJob{uid.Job{Workflow: g.id, Node: int32(all[n].Node)}, refusal}, fault
+	g.events = slices.Delete(slices.Clone(events), first, first+1)
+	g.decision = dag.Decision{}
+	g.decided = false
+	return passedOverJob{uid.Job{Workflow: g.id, Node: int32(events[first].Node)}, refusal}, decideErr
 }
 
-// actionApplies tells whether there is something to do for an action; whether it may
-// be done, the rules say.
+// actionApplies reports whether a node is a job in a state that the action is meant for. The rules may still refuse it.
 func actionApplies(action heddlev1.Action, row *nodeRow) bool {
 	switch {
 	case row.kind == kindBatch:
@@ -348,15 +371,17 @@ func eventOf(op *model.Operation, node dag.ID) dag.Event {
 	return dag.Event{Kind: dag.Retry, Node: node, Downstream: op.Request.GetDownstream()}
 }
 
-// words of the actions, in the audit.
+// auditActions has the names under which the audit records the actions of operations.
 var auditActions = map[heddlev1.Action]string{
-	heddlev1.Action_ACTION_RETRY: "retry", heddlev1.Action_ACTION_CANCEL: "cancel",
-	heddlev1.Action_ACTION_DISMISS: "dismiss", heddlev1.Action_ACTION_RUN_NOW: "run now", heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
-	heddlev1.Action_ACTION_RETRY_FROM: "retry",
+	heddlev1.Action_ACTION_RETRY:        "retry",
+	heddlev1.Action_ACTION_RETRY_FROM:   "retry",
+	heddlev1.Action_ACTION_CANCEL:       "cancel",
+	heddlev1.Action_ACTION_DISMISS:      "dismiss",
+	heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
+	heddlev1.Action_ACTION_RUN_NOW:      "run now",
 }
 
-// queueStepRecord queues what is kept of a step: in the audit of the workflows, and in
-// the operation's record.
+// queueStepRecord queues an entry of the audit for each changed job, and the update of the operation's record.
 func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *OperationStep, result *stepResult) {
 	action := auditActions[op.Request.GetAction()]
 	if action == nameCancel && op.Request.GetForce() {
@@ -376,6 +401,7 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
 }
 
+// advanceParams returns what a step adds to the counters of its operation, and where the operation continues.
 func advanceParams(op *model.Operation, step *OperationStep, changed, passedOver int64) db.AdvanceOperationParams {
 	passedOver += step.PassedOver
 	p := db.AdvanceOperationParams{
@@ -383,13 +409,14 @@ func advanceParams(op *model.Operation, step *OperationStep, changed, passedOver
 		LookedAt: changed + passedOver + step.Failed, Cursor: op.Cursor,
 	}
 	if step.Page != nil {
-		p.Cursor, p.Finished = step.Page.Cursor, step.Page.Last
+		p.Cursor = step.Page.Cursor
+		p.Finished = step.Page.Last
 	}
 	return p
 }
 
-// operateDelete removes the workflows of jobs that have ended as a whole, and
-// counts all of their jobs.
+// operateDelete deletes the whole runs that the jobs of a step belong to, and passes over those that have not ended.
+// All jobs of a deleted run count as changed, also those that were not selected.
 func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
 	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
@@ -397,34 +424,29 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 	}
 	defer func() {
 		if err != nil {
-			_ = tx.Rollback(context.WithoutCancel(ctx)) // the error of before counts
+			_ = tx.Rollback(context.WithoutCancel(ctx)) // the first error is the one to return
 		}
 	}()
 	q := db.New(tx)
 	if err := q.Fence(ctx, db.FenceParams{Epoch: int64(reign.Epoch), Timeline: reign.Timeline}); err != nil {
 		return effects, wrapIfFenced(err)
 	}
-	if err := q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor)); err != nil { // a takeover waits for it
+	// A takeover waits for this transaction, so Postgres must end it soon if this engine dies.
+	if err := q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor)); err != nil {
 		return effects, err
 	}
-	jobs := slices.Clone(step.Jobs)
-	slices.SortFunc(jobs, func(a, b uid.Job) int {
-		return cmp.Or(uid.Compare(a.Workflow, b.Workflow), cmp.Compare(a.Node, b.Node))
-	})
+	selectedJobs := map[uid.Workflow]int64{}
+	for _, job := range step.Jobs {
+		selectedJobs[job.Workflow]++
+	}
 	var changed, passedOver int64
-	for i := 0; i < len(jobs); {
-		id := jobs[i].Workflow
-		n := 1
-		for i+n < len(jobs) && jobs[i+n].Workflow == id {
-			n++
-		}
-		i += n
+	for _, id := range slices.SortedFunc(maps.Keys(selectedJobs), uid.Compare) { // runs are locked in the order of their ids
 		switch removed, err := deleteRun(ctx, tx, id, op.Author); {
 		case err == nil:
 			changed += removed
 			effects.Touched = append(effects.Touched, id)
 		case errors.Is(err, model.ErrNotFound), errors.Is(err, model.ErrRefused):
-			passedOver += int64(n)
+			passedOver += selectedJobs[id]
 		default:
 			return effects, err
 		}
@@ -440,7 +462,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 	return effects, pg.Commit(ctx, tx)
 }
 
-// EndOperation ends an operation as it is.
+// EndOperation marks an operation as finished, without changing its counters or any job.
 func (s *Store) EndOperation(ctx context.Context, reign model.Reign, op *model.Operation) error {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {

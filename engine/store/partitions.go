@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// Partitions are kept from daysBack days ago to daysAhead days from now.
+// EnsurePartitions creates the partitions from daysBack days ago to daysAhead days from now.
 const (
 	daysBack  = 2
 	daysAhead = 3
@@ -21,7 +21,7 @@ const (
 // partitionedTables lists the tables with a partition for each UTC day.
 var partitionedTables = []string{"finished_jobs", "payloads", "attempts", "edges", "job_logs", "job_progress", "tags"}
 
-// dayCache remembers the days whose partitions are there.
+// dayCache remembers the days whose partitions exist.
 type dayCache struct {
 	mu   sync.RWMutex
 	days map[tables.Day]bool
@@ -67,6 +67,7 @@ func (s *Store) EnsurePartitions(ctx context.Context) error {
 	return s.ensureDays(ctx, today-daysBack, today+daysAhead)
 }
 
+// ensureDay creates the partitions of a day, unless they are known to exist.
 func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
 	if s.knownDays.has(d) {
 		return nil

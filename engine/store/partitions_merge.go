@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// mergeAfterDays is for how many days past retention a day keeps its partitions. Most
-	// days are dropped within that time, which holds up nobody.
+	// mergeAfterDays is for how many days past retention a day keeps its own partitions. Most days are dropped within
+	// that time, which, unlike a merge, blocks nobody.
 	mergeAfterDays = 7
-	// One merge takes so many partitions of a table, with rows of so much weight (see
-	// WeighRows).
+	// One merge takes at most maxMergeDays partitions of a table, whose rows weigh at most maxMergeWeight together.
+	// Each row counts as one, and so do each 512 bytes of its values; see the query WeighRows.
 	maxMergeDays   = 32
 	maxMergeWeight = 50_000
 
-	// A merge waits for its table for mergeWait, at most mergeTries times, and has it for
-	// at most mergeHold. Everybody else who needs the table waits meanwhile, and would
-	// give up after five seconds.
+	// A merge waits up to mergeLockTimeout for the lock of a table, and tries that maxMergeTries times. It then holds
+	// the lock for at most mergeStatementTimeout. Everybody else who needs the table waits meanwhile, and would give up
+	// after five seconds.
 	mergeLockTimeout      = 250 * time.Millisecond
 	maxMergeTries         = 4
 	mergeStatementTimeout = 3 * time.Second
@@ -35,16 +35,13 @@ const (
 // the partitions of a day that has none in the history.
 var mergeOrder = append(slices.DeleteFunc(slices.Clone(partitionedTables), func(t string) bool { return t == historyTable }), historyTable)
 
-// The errors of Postgres for lock_timeout and statement_timeout.
-const (
-	codeLockNotAvailable = "55P03"
-	codeTimedOut         = "57014"
-)
+// codeLockNotAvailable is the SQLSTATE of a statement that has run into lock_timeout.
+const codeLockNotAvailable = "55P03"
 
-// period is the days of one partition, first to last.
+// period is the range of days that one partition covers.
 type period struct {
-	first, last tables.Day
-	merged      bool
+	first, last tables.Day // both are included
+	merged      bool       // the partition is the result of a merge
 }
 
 func (p period) String() string {
@@ -61,18 +58,19 @@ func (s *Store) periodsUntil(ctx context.Context, parent string, d tables.Day) (
 	return all, err
 }
 
-// MergeOldDays bounds the number of partitions that long runs keep. It moves what Retain
-// has left of old days into one partition of each table, and drops those of the days. A day
-// with too many rows keeps its own, and the days after it are merged into another one.
-// If a table is in use for long, as by a dump, the rest is left for the next call.
+// MergeOldDays keeps the number of partitions bounded, although long runs keep old days from being dropped. It moves the
+// rows that Retain has left of old days into one partition of each table, and drops the partitions of those days. A day
+// with too many rows keeps its own, and the days after it are merged into another one. If a table is in use for long,
+// such as by a dump, the rest is left for the next call.
 //
-// Call it after Retain and never beside it.
+// Call it after Retain, and never at the same time.
 func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 	now, err := s.clock.Read(ctx)
 	if err != nil {
 		return err
 	}
-	rest, err := s.periodsUntil(ctx, historyTable, tables.DayOf(now.Add(-max(keep, MinRetention)))-mergeAfterDays-1)
+	newestToMerge := tables.DayOf(now.Add(-max(keep, MinRetention))) - mergeAfterDays - 1
+	rest, err := s.periodsUntil(ctx, historyTable, newestToMerge)
 	if err != nil {
 		return fmt.Errorf("merge partitions: %w", err)
 	}
@@ -81,17 +79,17 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 		if err != nil {
 			return fmt.Errorf("merge partitions: %w", err)
 		}
-		if n == 0 || n == 1 && rest[0].merged {
+		if n == 0 || (n == 1 && rest[0].merged) { // the first partition is too large, or nothing can be added to it
 			rest = rest[1:]
 			continue
 		}
-		whole := period{rest[0].first, rest[n-1].last, true}
+		whole := period{first: rest[0].first, last: rest[n-1].last, merged: true}
 		switch err := s.mergePeriod(ctx, whole); {
 		case err == nil:
 			s.log.InfoContext(ctx, "partitions merged", "days", whole.String())
-			rest = rest[n-1:]
+			rest = rest[n-1:] // the next merge adds further days to this partition
 			rest[0] = whole
-		case ctx.Err() == nil && slices.Contains([]string{codeLockNotAvailable, codeTimedOut}, pg.Code(err)):
+		case ctx.Err() == nil && slices.Contains([]string{codeLockNotAvailable, codeQueryCanceled}, pg.Code(err)):
 			s.log.WarnContext(ctx, "partitions not merged, retention tries again later; if this goes on for days, look for long transactions in pg_stat_activity",
 				"days", whole.String(), "error", err)
 			return nil
@@ -123,8 +121,8 @@ func (s *Store) countMergeable(ctx context.Context, all []period) (int, error) {
 	return len(all), nil
 }
 
-// withPartitionPruning runs reads that lock only the partitions of their ids. A generic plan would lock
-// every partition, and those of six tables may not fit into the lock table of Postgres.
+// withPartitionPruning runs queries in a transaction in which Postgres plans them for their actual values. They then lock
+// only the partitions of their ids. A generic plan would lock every partition, which may overflow the lock table of Postgres.
 func (s *Store) withPartitionPruning(ctx context.Context, read func(*db.Queries) error) error {
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
@@ -147,18 +145,18 @@ func (s *Store) mergePeriod(ctx context.Context, p period) error {
 }
 
 func (s *Store) mergeTable(ctx context.Context, parent string, p period) error {
-	what := db.MergeParams{Parent: parent, First: dateOf(p.first), Last: dateOf(p.last)}
+	params := db.MergeParams{Parent: parent, First: dateOf(p.first), Last: dateOf(p.last)}
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
-		if err := q.PrepareMerge(ctx, db.PrepareMergeParams(what)); err != nil {
+		if err := q.PrepareMerge(ctx, db.PrepareMergeParams(params)); err != nil {
 			return err
 		}
 		if err := q.LimitMerge(ctx, db.LimitMergeParams{Wait: pg.Millis(mergeLockTimeout), Hold: pg.Millis(mergeStatementTimeout)}); err != nil {
 			return err
 		}
 		for try := 1; ; try++ {
-			// A savepoint, so that the next try need not prepare again.
-			err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return db.New(tx).Merge(ctx, what) })
+			// The nested transaction is a savepoint, so the next try need not prepare again.
+			err := pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error { return db.New(tx).Merge(ctx, params) })
 			if pg.Code(err) != codeLockNotAvailable || try == maxMergeTries || !pace.Wait(ctx, nil, mergeLockTimeout) {
 				return err
 			}

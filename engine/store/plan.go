@@ -16,13 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Under a context with a model.Plan, a command runs its own code up to the point where it would write. Its transaction
-// is a read-only snapshot in the pool for people's reads, without the fence and without locks. So a plan cannot change
-// anything or hold anybody up, and any engine can make one.
+// A command is a dry run if its context has a model.Plan. It then runs its usual code up to the point where it would
+// write, and describes its decision in the plan. Its transaction is a read-only snapshot from the pool for people's
+// reads, without the fence and without locks. So it cannot change or block anything, and any engine can run it.
 
 const beginPlanSQL = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 
-// A plan gives up beyond so many rows, and after so much time.
+// A dry run gives up when it has read more than maxPlanRows, or has taken longer than planTimeout.
 const (
 	maxPlanRows = 10_000
 	planTimeout = 2 * time.Second
@@ -33,7 +33,7 @@ const codeQueryCanceled = "57014"
 
 var errTooLargeToPlan = fmt.Errorf("the work is too large to plan: %w", context.DeadlineExceeded)
 
-// beginPlan is begin for a plan.
+// beginPlan is like begin, for a dry run.
 func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, error) {
 	conn, err := s.server.Read.Acquire(ctx)
 	if err != nil {
@@ -51,15 +51,17 @@ func queryForPlan(sql string) string {
 	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), maxPlanRows+1)
 }
 
-// checkPlanLimits turns the outcome of a round trip into errTooLargeToPlan if a plan has passed its bounds.
+// checkPlanLimits returns errTooLargeToPlan if a dry run has passed its limits, and otherwise err, the error of its round trip.
 func (tx *pipelinedTx) checkPlanLimits(err error) error {
-	if pg.Code(err) == codeQueryCanceled || err == nil && (tx.rowsRead > maxPlanRows || time.Now().After(tx.planDeadline)) {
+	pastLimits := tx.rowsRead > maxPlanRows || time.Now().After(tx.planDeadline)
+	if pg.Code(err) == codeQueryCanceled || (err == nil && pastLimits) {
 		return errTooLargeToPlan
 	}
 	return err
 }
 
-// queries returns the queries of the transaction. In a plan they take no locks, and statements without rows are left out.
+// queries returns queries that run at once in the transaction, ahead of any queued statements.
+// In a dry run they take no locks, and those that return no rows are left out.
 func (tx *pipelinedTx) queries() *db.Queries {
 	if tx.plan != nil {
 		return db.New(planConn{tx.conn})
@@ -67,6 +69,7 @@ func (tx *pipelinedTx) queries() *db.Queries {
 	return db.New(tx.conn)
 }
 
+// planConn is the connection of a dry run. It ignores Exec, and passes queries through queryForPlan.
 type planConn struct{ db.DBTX }
 
 func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error) {
@@ -84,7 +87,8 @@ func tooLargeToPlan(err error) bool {
 // PlanStep adds to a plan what Operate would do with the jobs of a step, and returns those that would change.
 func (s *Store) PlanStep(ctx context.Context, plan *model.Plan, op *model.Operation, step *OperationStep) ([]uid.Job, error) {
 	plan.Changed = nil
-	_, err := s.operate(model.WithPlan(ctx, plan), model.Reign{}, op, step, true)
+	const lastTry = true
+	_, err := s.operate(model.WithPlan(ctx, plan), model.Reign{}, op, step, lastTry)
 	if tooLargeToPlan(err) {
 		plan.Unchecked += int64(len(step.Jobs))
 		return step.Jobs, nil

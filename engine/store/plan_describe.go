@@ -16,13 +16,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// The names of the commands that have plans of their own kind.
-const (
-	nameCancel      = "cancel"
-	nameRetry       = "retry"
-	nameDismissMark = "dismiss mark"
-)
-
 // reasonAlreadyUndone is why a retry of a flow with the mark "undone" is of no use.
 const reasonAlreadyUndone = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
 
@@ -62,14 +55,15 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 	return nil
 }
 
-// describeTooLarge fills in the plan of a command whose work could not be read. It counts the jobs that were.
+// describeTooLarge fills in the plan of a command that has too many rows to read. It counts the jobs among the rows that
+// were read, so the number is a lower bound.
 func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
 	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.isForcedCancel()}
 	for _, row := range cmd.graph.rows {
-		open := row.kind == kindOpenJob && !row.before.Cleanup
-		troubled := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
-		if c.name == nameCancel && open || c.name == nameRetry && troubled {
+		wouldCancel := row.kind == kindOpenJob && !row.before.Cleanup
+		wouldRetry := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
+		if (c.name == nameCancel && wouldCancel) || (c.name == nameRetry && wouldRetry) {
 			plan.Jobs++
 		}
 	}
@@ -80,8 +74,8 @@ func (g *graph) isForcedCancel() bool {
 	return len(g.events) > 0 && g.events[0].Kind == dag.Cancel && g.events[0].Force
 }
 
-// runsWithTakenKeys returns the runs that cannot go on again, because another one holds their unique key. A transaction that
-// commits learns this by trying to take the key.
+// runsWithTakenKeys returns the runs that cannot be revived, because another run now holds their unique key.
+// It is for dry runs. A transaction that commits learns this by trying to take the key.
 func runsWithTakenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
@@ -100,18 +94,18 @@ func runsWithTakenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (
 	return taken, err
 }
 
-// planDescriber adds to the plan of a transaction what its decisions mean for people.
+// planDescriber adds to the plan of a dry run what the decisions of the rules mean for people.
 type planDescriber struct {
 	tx     *pipelinedTx
 	writer *decisionWriter
-	// namedNode is the node that a command names. A cancel reaches it even if it cleans up.
+	// namedNode is the node that a command names. A cancel reaches it even if it is a cleanup job.
 	namedNode dag.ID
 
-	cancelledJobs int64
-	// cancelledFlows are the flows that a cancel has reached, and forced those of them that get no further round.
-	cancelledFlows jobList
-	forced         map[uid.Job]bool
-	// cascades are the batches that hand a cancel down later.
+	// describeChange collects the rest.
+	cancelledJobs  int64
+	cancelledFlows jobList          // only those that have begun
+	forced         map[uid.Job]bool // true for those of cancelledFlows that get no further round
+	// cascades are the large batches that would cancel their members later, in chunks.
 	cascades db.CountCancelledMembersParams
 }
 
@@ -130,41 +124,59 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	return nil
 }
 
-func (d *planDescriber) describeChange(g *graph, c *dag.Change) {
-	plan, n, was := d.tx.plan, &c.Node, g.rows[c.Node.ID].before
-	job := uid.Job{Workflow: g.id, Node: int32(n.ID)}
-	if plan.Reached != nil && (c.Reset || c.Ended) {
+// describeChange counts what the decision does to one node.
+func (d *planDescriber) describeChange(g *graph, change *dag.Change) {
+	plan := d.tx.plan
+	node := &change.Node
+	row := g.rows[node.ID]
+	was := &row.before
+	job := uid.Job{Workflow: g.id, Node: int32(node.ID)}
+	if plan.Reached != nil && (change.Reset || change.Ended) {
 		plan.Reached[job] = true
 	}
+	getsCancel := node.Outcome == dag.Cancelled || node.Cancelled != was.Cancelled || node.Stopping != was.Stopping
 	switch {
-	case n.IsBatch:
-		if n.Cascade != was.Cascade && (n.Cascade == dag.CascadeCancel || n.Cascade == dag.CascadeForceCancel) {
-			q := &d.cascades
-			q.Ids, q.Nodes, q.Los, q.His = append(q.Ids, g.id), append(q.Nodes, job.Node), append(q.Los, int32(n.Lo)), append(q.His, int32(n.Hi))
-			q.Forces = append(q.Forces, n.Cascade == dag.CascadeForceCancel)
-			plan.SkipsUnseen = plan.SkipsUnseen || g.isForcedCancel()
+	case node.IsBatch:
+		cancelsMembers := node.Cascade == dag.CascadeCancel || node.Cascade == dag.CascadeForceCancel
+		if cancelsMembers && node.Cascade != was.Cascade {
+			d.addCascade(g, node)
 		}
-	case n.LeftOut && c.Reset: // it never runs
-	case c.Reset:
-		if was.Outcome == dag.Cancelled && n.State != dag.Ended && decodeJobOptions(g.rows[n.ID].opts).GetHeaders()[leftout.RowHeader] != "" {
+	case node.LeftOut && change.Reset: // it never runs
+	case change.Reset:
+		runsAfterCancel := was.Outcome == dag.Cancelled && node.State != dag.Ended
+		if runsAfterCancel && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] != "" {
 			plan.CancelledRows++
 		}
-		if was.Outcome == dag.Succeeded && !n.Wait && !n.Flow { // a flow repeats only the calls that it forgets
+		if was.Outcome == dag.Succeeded && !node.Wait && !node.Flow { // a flow repeats only the calls that it forgets
 			plan.RepeatedJobs++
 		}
-	case was.State != dag.Ended && (n.Outcome == dag.Cancelled || n.Cancelled != was.Cancelled || n.Stopping != was.Stopping):
+	case was.State != dag.Ended && getsCancel:
 		d.cancelledJobs++
-		if g.isForcedCancel() && g.isInCleanup(n.ID, d.namedNode) {
+		if g.isForcedCancel() && g.isInCleanup(node.ID, d.namedNode) {
 			plan.SkippedCleanup++
 		}
-		if n.Flow && was.Begun {
-			d.cancelledFlows.add(g.id, n.ID)
-			d.forced[job] = n.Cancelled || n.State == dag.Ended
+		if node.Flow && was.Begun {
+			d.cancelledFlows.add(g.id, node.ID)
+			d.forced[job] = node.Cancelled || node.State == dag.Ended
 		}
 	}
 }
 
-// isInCleanup reports whether a node cleans up, or lies in one that does. The search ends before the node top.
+// addCascade notes a large batch that would begin to cancel its members.
+func (d *planDescriber) addCascade(g *graph, batch *dag.Node) {
+	params := &d.cascades
+	params.Ids = append(params.Ids, g.id)
+	params.Nodes = append(params.Nodes, int32(batch.ID))
+	params.Los = append(params.Los, int32(batch.Lo))
+	params.His = append(params.His, int32(batch.Hi))
+	params.Forces = append(params.Forces, batch.Cascade == dag.CascadeForceCancel)
+	if g.isForcedCancel() {
+		d.tx.plan.SkipsUnseen = true
+	}
+}
+
+// isInCleanup reports whether a node is marked as cleanup, or is inside a batch that is. It ignores top and the
+// batches around top.
 func (g *graph) isInCleanup(id, top dag.ID) bool {
 	for ; id > dag.Root && id != top; id = g.rows[id].before.Batch {
 		if g.rows[id].before.Cleanup {
@@ -174,7 +186,7 @@ func (g *graph) isInCleanup(id, top dag.ID) bool {
 	return false
 }
 
-// readCascades counts the first members of large batches.
+// readCascades counts the members that cascades would cancel, up to maxPlanRows.
 func (d *planDescriber) readCascades(ctx context.Context) error {
 	if len(d.cascades.Ids) == 0 {
 		return nil
@@ -191,7 +203,8 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 	if len(d.cancelledFlows.ids) == 0 {
 		return nil
 	}
-	plan, q := d.tx.plan, d.tx.queries()
+	plan := d.tx.plan
+	q := d.tx.queries()
 	owing, err := q.FlowsWithUndos(ctx, db.FlowsWithUndosParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
 	if err != nil {
 		return err
@@ -205,9 +218,10 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 	}
 	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
 	for i := range troubles {
-		at := troubles[i].Ord - 1
+		index := troubles[i].Ord - 1
+		job := uid.Job{Workflow: d.cancelledFlows.ids[index], Node: d.cancelledFlows.nodes[index]}
 		stuck := flows.StuckOf(&troubles[i])
-		if stuck == nil || d.forced[uid.Job{Workflow: d.cancelledFlows.ids[at], Node: d.cancelledFlows.nodes[at]}] || plan.CancelWaits != "" {
+		if stuck == nil || d.forced[job] || plan.CancelWaits != "" {
 			continue
 		}
 		stuck.Stopping = true
@@ -225,7 +239,7 @@ func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
 	marks, err := marksOf(ctx, d.tx, d.writer.flows.marks.revived)
 	for job, mark := range marks {
 		switch {
-		case forgets[job]:
+		case forgets[job]: // it does its work again
 		case mark == heddlev1.Mark_MARK_UNDONE:
 			d.tx.plan.Undone++
 		case mark == heddlev1.Mark_MARK_UNDO_FAILED:
@@ -250,7 +264,7 @@ func marksOf(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]he
 	return marks, err
 }
 
-// readForgottenCalls names the calls that flows would forget after they have done their work.
+// readForgottenCalls finds the calls that flows would forget, and so make again, although they have done their work.
 func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	forget := &d.writer.flows.forgottenCalls
 	if len(forget.Ids) == 0 {
@@ -267,12 +281,12 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {
-		case r.Body == nil: // only an answer is so large
+		case r.Body == nil: // the query omits large bodies, and only an answer makes a body large
 			d.tx.plan.RepeatCall(flow.WithoutNumber(r.Name))
 		case c.GetMessage() != 0:
 			d.tx.plan.ReceivedAgain++
 		case c.GetUndo() || !flow.IsWork(c.GetType()):
-		case r.ChildHasWorked || !flow.HasNode(c.GetType()) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED:
+		case r.ChildHasWorked || (!flow.HasNode(c.GetType()) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED):
 			d.tx.plan.RepeatCall(flow.WithoutNumber(c.GetName()))
 		}
 	}
@@ -295,9 +309,9 @@ func (tx *pipelinedTx) describeStep(result *stepResult) {
 	for i, id := range result.changedIDs {
 		tx.plan.Changed = append(tx.plan.Changed, uid.Job{Workflow: id, Node: result.changedNodes[i]})
 	}
-	for _, left := range result.reasons {
-		why := model.Reason(left.why)
-		tx.plan.PassOver(left.job, tables.ErrorGroup(why), why)
+	for _, passed := range result.reasons {
+		why := model.Reason(passed.why)
+		tx.plan.PassOver(passed.job, tables.ErrorGroup(why), why)
 	}
 }
 
@@ -306,8 +320,8 @@ func withEvents(graphs []*graph) []*graph {
 	return slices.DeleteFunc(graphs, func(g *graph) bool { return len(g.events) == 0 })
 }
 
-// describePosts finds the flows of a step that would get the message of an operation. A step that is carried out has no
-// jobs, since its messages go through Post.
+// describePosts finds the flows of a step that would get the message of an operation. It has work only in a dry run.
+// Otherwise the messages go through Post, and the step has no jobs.
 func describePosts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, result *stepResult) error {
 	if len(step.Jobs) == 0 {
 		return nil

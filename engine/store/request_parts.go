@@ -11,8 +11,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// KeepPart keeps a part of a request, numbered from 0, until DropParts or for an
-// hour. The first one of a request sweeps out what others have left.
+// KeepPart stores one part of a request that is too long for a proxy. Parts are numbered from 0, and stay until
+// DropParts, or for an hour. Storing a part 0 also removes the old parts of other requests.
 func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body []byte) error {
 	if part == 0 {
 		if err := s.queries.RemoveStaleParts(ctx); err != nil {
@@ -35,7 +35,7 @@ func (s *Store) CountParts(ctx context.Context, request [16]byte) (int, error) {
 	return int(n), nil
 }
 
-// Part reads a part of a request; nil: it is gone.
+// Part returns a part of a request, or nil if it is not stored.
 func (s *Store) Part(ctx context.Context, request [16]byte, part int) ([]byte, error) {
 	body, err := s.queries.ReadPart(ctx, db.ReadPartParams{Request: uid.Workflow(request), Part: int32(part)})
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -47,7 +47,7 @@ func (s *Store) Part(ctx context.Context, request [16]byte, part int) ([]byte, e
 	return body, nil
 }
 
-// DropParts forgets a request.
+// DropParts removes all parts of a request.
 func (s *Store) DropParts(ctx context.Context, request [16]byte) error {
 	if err := s.queries.RemoveParts(ctx, uid.Workflow(request)); err != nil {
 		return fmt.Errorf("remove the parts of a request: %w", err)

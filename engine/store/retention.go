@@ -16,24 +16,23 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// MinRetention is the shortest time for which ended workflows are kept: a
-// repeated Submit, whose id may be a day old, must find its first one.
+// MinRetention is the shortest time for which ended workflows are kept. The id of a submission may be a day old, and a
+// repeated submission must still find the run of the first.
 const MinRetention = 48 * time.Hour
 
-// Workflows, nodes of theirs and lone jobs that one transaction of retention
-// removes; of one workflow all at once.
+// These bound how much one transaction of retention removes. A workflow is always removed as a whole, so the last one
+// may take a transaction beyond retentionMaxNodes.
 const (
 	retentionMaxWorkflows = 100
 	retentionMaxNodes     = 100_000
 	retentionMaxLoneJobs  = 5000
 )
 
-// Retain removes workflows and lone jobs that have ended for longer than keep,
-// and answers with the number of jobs removed. A day of which nothing must
-// stay goes as a whole: its partitions are detached without blocking anyone,
-// and dropped. From other days, and from merged partitions, the rows are deleted
-// in chunks. One caller at a time; what an interrupted one has left, the next
-// one finishes.
+// Retain removes the workflows and lone jobs that have ended more than keep ago, and returns the number of removed jobs.
+// If nothing of a day must stay, its partitions are detached without blocking anyone, and dropped. From other days, and
+// from merged partitions, the rows are deleted in chunks.
+//
+// Only one call may run at a time. If a call is interrupted, the next one finishes its work.
 func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, err error) {
 	if keep < MinRetention {
 		return 0, tables.Invalid("retention is %s, must be at least %s", keep, MinRetention)
@@ -62,7 +61,11 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	if err != nil {
 		return removed, err
 	}
-	err = errors.Join(s.queries.RemoveOperations(ctx, tables.TimeParam(cutoff)), s.queries.RemoveOldAudit(ctx, tables.TimeParam(cutoff)), s.Keys.Retain(ctx, tables.DayOf(cutoff).First()))
+	err = errors.Join(
+		s.queries.RemoveOperations(ctx, tables.TimeParam(cutoff)),
+		s.queries.RemoveOldAudit(ctx, tables.TimeParam(cutoff)),
+		s.Keys.Retain(ctx, tables.DayOf(cutoff).First()),
+	)
 	if err != nil {
 		return removed, fmt.Errorf("retention of operations: %w", err)
 	}
@@ -72,11 +75,11 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 // codeUndefinedTable is the error of Postgres for a table that does not exist.
 const codeUndefinedTable = "42P01"
 
-// historyTable is the table whose partitions say which days there are.
+// historyTable is the table of finished jobs. A day counts as existing while this table has a partition for it.
 const historyTable = "finished_jobs"
 
-// daysOfHistory lists the days that have partitions, in order, after it has
-// finished what an interrupted retention has left.
+// daysOfHistory returns the days that have a partition of the history, in order. On the way, it finishes what an
+// interrupted call of Retain has left: it drops detached tables, and the other partitions of days that have no history.
 func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 	names, err := s.queries.PartitionTables(ctx)
 	if err != nil {
@@ -93,11 +96,11 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 		i := strings.LastIndexByte(t.Name, '_')
 		at, err := time.Parse("20060102", t.Name[i+1:])
 		if err != nil {
-			continue // not a day: not ours
+			continue // the name does not end with a day, so this is not a daily partition
 		}
 		p := partition{t.Name[:i], tables.DayOf(at)}
 		attached := t.Attached
-		if t.Leaving {
+		if t.Leaving { // a concurrent detach was interrupted
 			if err := s.execUtility(ctx, alterPartitionSQL(p.parent, "DETACH PARTITION", p.day)+" FINALIZE"); err != nil {
 				return nil, err
 			}
@@ -127,6 +130,8 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 	return days, nil
 }
 
+// expireDay removes the runs of a day that have ended before the cutoff, and returns the number of their jobs.
+// It drops the day's partitions unless the day is "pinned", which means that one of its runs must stay.
 func (s *Store) expireDay(ctx context.Context, d tables.Day, cutoff time.Time) (removed int64, err error) {
 	span := db.DayPinnedParams{First: d.First(), Last: (d + 1).First(), Cutoff: tables.TimeParam(cutoff)}
 	pinned, err := s.queries.DayPinned(ctx, span)
@@ -136,8 +141,8 @@ func (s *Store) expireDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	if pinned {
 		return s.removeExpiredRows(ctx, span)
 	}
-	// The rows of workflows go first, under their locks: afterwards no retry
-	// finds anything to bring back.
+	// The rows of workflows are removed first, under their locks, so that no retry can revive a graph afterwards.
+	// A retry may have come before that, so the day is checked again.
 	if _, err := s.removeExpiredGraphs(ctx, span, removeStructureOnly); err != nil {
 		return 0, err
 	}
@@ -149,17 +154,33 @@ func (s *Store) expireDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 	if err != nil {
 		return 0, err
 	}
-	err = errors.Join(s.queries.RemoveAuditOfDay(ctx, db.RemoveAuditOfDayParams{First: span.First, Last: span.Last}),
+	err = errors.Join(
+		s.queries.RemoveAuditOfDay(ctx, db.RemoveAuditOfDayParams{First: span.First, Last: span.Last}),
 		s.queries.RemoveStepsOfDay(ctx, db.RemoveStepsOfDayParams{First: span.First, Last: span.Last}),
 		s.queries.ForgetKeyedOfDay(ctx, db.ForgetKeyedOfDayParams{First: span.First, Last: span.Last}),
-		s.queries.RemoveReadTokensOfDay(ctx, db.RemoveReadTokensOfDayParams{First: span.First, Last: span.Last}))
+		s.queries.RemoveReadTokensOfDay(ctx, db.RemoveReadTokensOfDayParams{First: span.First, Last: span.Last}),
+	)
 	if err != nil {
 		return 0, err
 	}
-	// The history goes first: once it is gone, no retry can bring a job back
-	// whose args another table still holds.
-	if err := s.detachAndDrop(ctx, historyTable, d); err != nil {
+	if err := s.dropPartitionsOfDay(ctx, d); err != nil {
 		return 0, err
+	}
+	err = s.withPartitionPruning(ctx, func(q *db.Queries) error {
+		return q.RemoveTagsOfDay(ctx, db.RemoveTagsOfDayParams{First: span.First, Last: span.Last})
+	})
+	if err != nil {
+		return 0, err
+	}
+	s.log.InfoContext(ctx, "history dropped", "day", d.Time().Format(time.DateOnly), "jobs", removed)
+	return removed, nil
+}
+
+// dropPartitionsOfDay drops the partition of the history first. Otherwise a retry could revive a job whose arguments
+// have already been dropped with another table.
+func (s *Store) dropPartitionsOfDay(ctx context.Context, d tables.Day) error {
+	if err := s.detachAndDrop(ctx, historyTable, d); err != nil {
+		return err
 	}
 	s.knownDays.drop(d)
 	for _, parent := range partitionedTables {
@@ -168,19 +189,13 @@ func (s *Store) expireDay(ctx context.Context, d tables.Day, cutoff time.Time) (
 		}
 		// A day from before an upgrade may lack the partitions of newer tables.
 		if err := s.detachAndDrop(ctx, parent, d); err != nil && pg.Code(err) != codeUndefinedTable {
-			return 0, err
+			return err
 		}
 	}
-	if err := s.withPartitionPruning(ctx, func(q *db.Queries) error {
-		return q.RemoveTagsOfDay(ctx, db.RemoveTagsOfDayParams{First: span.First, Last: span.Last})
-	}); err != nil {
-		return 0, err
-	}
-	s.log.InfoContext(ctx, "history dropped", "day", d.Time().Format(time.DateOnly), "jobs", removed)
-	return removed, nil
+	return nil
 }
 
-// detachAndDrop takes a partition out, without blocking anyone, and drops it.
+// detachAndDrop detaches a partition without blocking anyone, and drops it.
 func (s *Store) detachAndDrop(ctx context.Context, parent string, d tables.Day) error {
 	if err := s.execUtility(ctx, alterPartitionSQL(parent, "DETACH PARTITION", d)+" CONCURRENTLY"); err != nil {
 		return err
@@ -192,9 +207,8 @@ func (s *Store) detachAndDrop(ctx context.Context, parent string, d tables.Day) 
 	return err
 }
 
-// dropDetached drops a table that is no partition any more. A lone job that
-// was retried by hand just before needs the history of its day again: that is
-// put back, and the answer is true.
+// dropDetached drops a table that has been detached. But if somebody has retried a lone job of that day just before,
+// the job needs the day's history again. The table is then attached again, and not dropped.
 func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (reattached bool, err error) {
 	if parent == historyTable {
 		open, err := s.queries.DayOpen(ctx, db.DayOpenParams{First: d.First(), Last: (d + 1).First()})
@@ -209,12 +223,13 @@ func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (
 	return false, s.execUtility(ctx, "DROP TABLE "+pgx.Identifier{parent + d.Suffix()}.Sanitize())
 }
 
+// alterPartitionSQL returns the statement that attaches or detaches the partition of a day.
 func alterPartitionSQL(parent, what string, d tables.Day) string {
 	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + what + " " + pgx.Identifier{parent + d.Suffix()}.Sanitize()
 }
 
-// removeExpiredRows removes what has ended before the cutoff from a day of which
-// something stays.
+// removeExpiredRows deletes the graphs and lone jobs in a span of ids that have ended before its cutoff. It is for
+// partitions that cannot be dropped.
 func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) (int64, error) {
 	removed, err := s.removeExpiredGraphs(ctx, span, removeWorkflows)
 	if err != nil {
@@ -230,7 +245,7 @@ func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) 
 				return err
 			}
 			n, err = removeHistory(ctx, tx, ids)
-			span.First = ids[len(ids)-1] // what stays in front is not read again
+			span.First = ids[len(ids)-1] // the next chunk need not read the jobs that stay once more
 			return err
 		})
 		removed += n
@@ -240,8 +255,8 @@ func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) 
 	}
 }
 
-// removeExpiredFromMerged removes what has ended before the cutoff from the merged
-// partitions. They are never dropped, so rows without an owner are deleted, too.
+// removeExpiredFromMerged deletes what has ended before the cutoff from the merged partitions. These are never dropped,
+// so it also has to delete rows whose run no longer exists.
 func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (removed int64, err error) {
 	// After an interrupted merge, the first table has merged the most days.
 	all, err := s.periodsUntil(ctx, mergeOrder[0], tables.DayOf(cutoff))
@@ -252,7 +267,8 @@ func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (
 		if !p.merged {
 			continue
 		}
-		first, last := p.first.First(), (p.last + 1).First()
+		first := p.first.First()
+		last := (p.last + 1).First()
 		n, err := s.removeExpiredRows(ctx, db.DayPinnedParams{First: first, Last: last, Cutoff: tables.TimeParam(cutoff)})
 		removed += n
 		if err == nil {
@@ -265,6 +281,8 @@ func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (
 	return removed, nil
 }
 
+// removeLeftovers deletes the rows in a span of ids that belong to no run, such as log lines that arrived after their
+// workflow was removed.
 func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) error {
 	var all []uid.Workflow
 	err := s.withPartitionPruning(ctx, func(q *db.Queries) (err error) {
@@ -286,13 +304,15 @@ func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) e
 	return nil
 }
 
+// removeStructureOnly is removeStructure in the form that removeExpiredGraphs takes. It removes no jobs.
 func removeStructureOnly(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, error) {
 	return 0, removeStructure(ctx, tx, ids)
 }
 
-// removeExpiredGraphs locks ended graphs a few at a time and removes them.
+// removeExpiredGraphs locks the graphs in a span of ids that have ended before its cutoff, and calls remove for them,
+// in one transaction for each chunk. It returns the sum of what remove returns.
 func (s *Store) removeExpiredGraphs(ctx context.Context, span db.DayPinnedParams, remove func(context.Context, pgx.Tx, []uid.Workflow) (int64, error)) (removed int64, err error) {
-	begin := span.First
+	spanStart := span.First
 	for {
 		more := false
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
@@ -303,19 +323,21 @@ func (s *Store) removeExpiredGraphs(ctx context.Context, span db.DayPinnedParams
 				return err
 			}
 			if len(taken) == 0 {
-				// Once more from the start, for what somebody had locked; each pass
-				// reads what it has removed only once.
-				more, span.First = span.First != begin, begin
+				// This pass is over. If it has removed anything, another one begins, for the rows that others had locked.
+				// Within a pass, span.First advances, so that no chunk has to read past the rows that earlier ones have deleted.
+				more = span.First != spanStart
+				span.First = spanStart
 				return nil
 			}
 			more = true
 			var ids []uid.Workflow
 			nodes := int32(0)
-			for _, tx := range taken {
+			for _, workflow := range taken {
 				if nodes >= retentionMaxNodes {
 					break
 				}
-				ids, nodes = append(ids, tx.ID), nodes+tx.NextNode
+				ids = append(ids, workflow.ID)
+				nodes += workflow.NextNode
 			}
 			span.First = ids[len(ids)-1]
 			n, err := remove(ctx, tx, ids)

@@ -10,22 +10,21 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// MinuteSum sums up the attempts of one route that ended within a minute.
-// RunUs and WaitUs are microseconds that they ran, and that they had waited
-// when they started.
+// MinuteSum sums up the attempts of one route that ended within one minute.
 type MinuteSum struct {
 	Minute                                time.Time
 	Route                                 int32
 	Succeeded, Failed, Cancelled, Retried int64
-	RunUs, WaitUs                         int64
+	RunUs                                 int64 // how long they ran, in microseconds
+	WaitUs                                int64 // how long they had waited when they started, in microseconds
 	Times                                 tables.Times
 }
 
 // toPostgresArray turns a printed slice into an array of Postgres.
 var toPostgresArray = strings.NewReplacer("[", "{", " ", ",", "]", "}")
 
-// AddMinutes adds sums to those that are there. Repeated after an error that
-// leaves it open whether it was done, they may count twice.
+// AddMinutes adds sums to the stored statistics. It is not idempotent: if a call is repeated after an error, although it
+// had committed, its sums count twice.
 func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 	if len(sums) == 0 {
 		return nil
@@ -52,7 +51,8 @@ func (s *Store) AddMinutes(ctx context.Context, sums []MinuteSum) error {
 // statsRetention is how long statistics are kept.
 const statsRetention = 400 * 24 * time.Hour
 
-// RetainMinutes sums older statistics up by the hour, and removes old ones.
+// RetainMinutes combines the statistics that are older than tables.StatsByMinuteFor into one row per hour, and removes
+// those that are older than statsRetention.
 func (s *Store) RetainMinutes(ctx context.Context) error {
 	now, err := s.clock.Read(ctx)
 	if err != nil {
@@ -71,7 +71,7 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 			return nil
 		}
 		from := oldest[0].Time.Truncate(time.Hour)
-		to := from.Add(24 * time.Hour) // at once
+		to := from.Add(24 * time.Hour) // one statement combines at most a day
 		if to.After(before) {
 			to = before
 		}

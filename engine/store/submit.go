@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxGroupRows is the number of rows at which a group of submissions is full.
+// maxGroupRows is the number of rows at which a group of submissions is full. A larger submission is a group of its own.
 const maxGroupRows = 4000
 
 var errClosed = errors.New("the store is closed")
@@ -28,7 +28,7 @@ type submitQueue struct {
 
 func (q *submitQueue) init() { q.notEmpty.L = &q.mu }
 
-// put answers false when the store is closed.
+// put adds plans to the queue. It returns false if the queue is closed.
 func (q *submitQueue) put(plans []*create.Plan) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -42,9 +42,8 @@ func (q *submitQueue) put(plans []*create.Plan) bool {
 	return true
 }
 
-// nextGroup waits for submissions and takes a group of them, no id twice: a second
-// one of the same id waits for the next group. It answers nil when the queue
-// is closed and empty.
+// nextGroup waits for submissions, and removes a group of them from the queue. A group has no id twice: a second
+// submission with the same id stays for the next group. It returns nil when the queue is closed and empty.
 func (q *submitQueue) nextGroup() []*create.Plan {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -55,11 +54,12 @@ func (q *submitQueue) nextGroup() []*create.Plan {
 		q.notEmpty.Wait()
 	}
 	var group, duplicates []*create.Plan
-	weight, next := 0, 0 // what is behind next waits on
+	rows := 0
+	scanned := 0
 	seen := make(map[[16]byte]bool, min(len(q.plans), maxGroupRows))
-	for ; next < len(q.plans); next++ {
-		p := q.plans[next]
-		if weight > 0 && weight+p.RowCount > maxGroupRows {
+	for ; scanned < len(q.plans); scanned++ {
+		p := q.plans[scanned]
+		if rows > 0 && rows+p.RowCount > maxGroupRows {
 			break
 		}
 		if seen[p.ID] {
@@ -68,12 +68,13 @@ func (q *submitQueue) nextGroup() []*create.Plan {
 		}
 		seen[p.ID] = true
 		group = append(group, p)
-		weight += p.RowCount
+		rows += p.RowCount
 	}
-	copy(q.plans[next-len(duplicates):next], duplicates)
-	clear(q.plans[:next-len(duplicates)])
-	q.plans = q.plans[next-len(duplicates):]
-	if len(q.plans) > 0 {
+	// The duplicates become the head of the queue, in front of the plans that were not scanned.
+	copy(q.plans[len(group):scanned], duplicates)
+	clear(q.plans[:len(group)])
+	q.plans = q.plans[len(group):]
+	if len(q.plans) > 0 { // another committer can take those
 		q.notEmpty.Signal()
 	}
 	return group
@@ -86,18 +87,17 @@ func (q *submitQueue) close() {
 	q.notEmpty.Broadcast()
 }
 
-// Submit writes workflows, each entirely or not at all, and answers in their
-// order. What concurrent callers submit travels together: while one group
-// commits, the next one gathers. A submission that is at fault gets an error
-// of its own and fails no other; repeating one changes nothing (I8). When ctx
-// ends first, the submissions under way are answered with its error: they may
-// be written or not.
+// Submit writes workflows and lone jobs, and returns their results in the same order. Each is written entirely or not at
+// all, and repeating one changes nothing (I8). An invalid submission gets an error of its own, and fails no other.
+//
+// The submissions of concurrent callers share transactions: while one group commits, the next one gathers. If ctx ends
+// first, the submissions that are under way get its error, and may or may not be written.
 func (s *Store) Submit(ctx context.Context, subs []model.Submission) []model.Submitted {
 	return s.submit(ctx, subs, nil)
 }
 
-// submit is Submit. written, if given, tells when a submission was made, where
-// that is not now: its id must lie in the window around that.
+// submit is Submit for submissions that may have been made earlier. The time in each id must be close to what writtenAt
+// returns for it. If writtenAt is nil, it must be close to now.
 func (s *Store) submit(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
 	out := s.submitOnce(ctx, subs, writtenAt)
 	s.replaceRefusals(ctx, subs, out, writtenAt)
@@ -105,6 +105,8 @@ func (s *Store) submit(ctx context.Context, subs []model.Submission, writtenAt f
 	return out
 }
 
+// submitOnce plans submissions, queues them for the committers, and waits for their results. It does nothing about
+// conflicts with refusals or with the holders of unique keys.
 func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
 	out := make([]model.Submitted, len(subs))
 	for i := range subs {
@@ -134,7 +136,8 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 			continue
 		}
 		p.Done = done
-		plans, indexes = append(plans, p), append(indexes, i)
+		plans = append(plans, p)
+		indexes = append(indexes, i)
 	}
 	if len(plans) == 0 {
 		return out
@@ -161,7 +164,7 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 	return out
 }
 
-// failAll gives every submission that has none yet the error.
+// failAll sets err in all results that have no error yet.
 func failAll(out []model.Submitted, err error) []model.Submitted {
 	for i := range out {
 		if out[i].Err == nil {

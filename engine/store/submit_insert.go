@@ -19,13 +19,13 @@ func (s *Store) insertWorkflows(ctx context.Context, tx pgx.Tx, graphs []*create
 	return db.New(tx).InsertWorkflows(ctx, workflows)
 }
 
-// settleEffects is what settling one plan has set free.
+// settleEffects is what the empty batches of one plan have caused by ending at once, such as jobs that are now ready.
 type settleEffects struct {
 	plan    *create.Plan
 	effects model.Effects
 }
 
-// addSettleEffects puts what was set free into the answers.
+// addSettleEffects adds the effects to the results of their plans. Call it after Plan.MarkCreated, which sets the results.
 func addSettleEffects(all []settleEffects) {
 	for _, e := range all {
 		out := &e.plan.Out
@@ -42,17 +42,18 @@ func addSettleEffects(all []settleEffects) {
 	}
 }
 
-// insertContents writes everything but the rows of workflows: all of new graphs
-// and lone jobs, then settles the graphs that need it.
+// insertContents inserts lone jobs, and everything of graphs except their rows of workflows. It then settles the empty
+// batches of the graphs.
 func (s *Store) insertContents(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) ([]settleEffects, error) {
-	if err := create.RowsOf(graphs, lone).Write(ctx, tx, func(q *db.Queries) error { return create.QueueCards(ctx, q, graphs) }); err != nil {
+	queueCards := func(q *db.Queries) error { return create.QueueCards(ctx, q, graphs) }
+	if err := create.RowsOf(graphs, lone).Write(ctx, tx, queueCards); err != nil {
 		return nil, err
 	}
 	return s.settleEmptyBatches(ctx, tx, graphs)
 }
 
-// settleEmptyBatches lets the rules look at batches that were released without members: in
-// the transaction that writes them, they end and set free what waits for them.
+// settleEmptyBatches lets the rules end the batches that were released without members, and release what waits for them.
+// That has to happen in the transaction that inserts them, since no job will ever end in such a batch.
 func (s *Store) settleEmptyBatches(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([]settleEffects, error) {
 	var all []settleEffects
 	for _, p := range graphs {

@@ -16,13 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// writeKeyed writes those of a group whose unique keys are free.
+// writeKeyed writes those submissions of a group whose unique keys are free.
 func (s *Store) writeKeyed(ctx context.Context, group []*create.Plan) error {
 	return s.writeInTx(ctx, group, s.createKeyed)
 }
 
-// createKeyed creates, in a transaction, the runs of submissions that get their keys,
-// and answers all others. What it has made is complete once that has committed.
+// createKeyed takes the unique keys of a group, and inserts the runs of the submissions that get theirs. It returns those
+// plans, which the caller must mark as created after the commit. All other plans get their results here.
 func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan) (created []*create.Plan, effects []settleEffects, err error) {
 	won, repeated, err := unique.Take(ctx, tx, group)
 	if err != nil || len(won)+len(repeated) == 0 {
@@ -45,7 +45,7 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 			p.Out.How, p.Out.Run = model.HowCreated, p.ID
 		}
 	}
-	var conflicting []uid.Workflow // ids of work that was submitted without a key
+	var conflicting []uid.Workflow // these ids belong to runs that were submitted without a key
 	for _, p := range won {
 		if !isNew[p.ID] {
 			p.Out = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
@@ -60,9 +60,9 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 	return created, effects, unique.Created(ctx, tx, createdOnRepeat)
 }
 
-// takeKeyOfStream takes the key of a streamed submission, last in its transaction, so that
-// nobody waits for its sender. If another run holds it, the transaction is undone, and
-// the answer names that run.
+// takeKeyOfStream takes the unique key of a streamed submission. That is the last step of its transaction, so that nobody
+// waits for the key while the sender is slow. If it gets the key, the Run of the result is the submission's own id.
+// If another run holds the key, it rolls the transaction back, and the submission joins that run or fails.
 func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, header *model.Submission) (done model.Submitted, err error) {
 	won, repeated, err := unique.Take(ctx, tx, []*create.Plan{plan})
 	if err == nil && len(won)+len(repeated) > 0 {
@@ -79,6 +79,7 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 		return done, err
 	}
 	out := []model.Submitted{plan.Out}
+	// A stream cannot be submitted a second time from here. If the key has become free, the sender has to repeat it.
 	s.Keys.Settle(ctx, []model.Submission{*header}, out, func([]model.Submission) []model.Submitted {
 		return []model.Submitted{{ID: plan.ID, Err: model.ErrKeyBusy}}
 	})
@@ -96,30 +97,32 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 	return done, err
 }
 
-// errRunStarted: it is too late to replace a run.
+// errRunStarted says that it is too late to replace or drop a run.
 var errRunStarted = errors.New("the run has started")
 
-// Replace cancels a run that has not started, and lets a submission follow it that
-// wants its unique key. It answers with the run that does the work: the holder itself
-// if that has started.
-func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workflow, sub *model.Submission, leased Leases) (run uid.Workflow, effects model.Effects, err error) {
-	if len(leased) > 0 {
+// Replace cancels the holder of a unique key if it has not started, and lets a submission with that key follow it.
+// It returns the run that does the work, which is the holder itself if that has started.
+func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workflow, sub *model.Submission, leases Leases) (run uid.Workflow, effects model.Effects, err error) {
+	if len(leases) > 0 {
 		return holder, effects, nil
 	}
 	c := command{
-		name: "cancel", id: holder,
+		name: nameCancel, id: holder,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
 		precheck: func(tx *pipelinedTx) error {
-			started, err := db.New(tx.conn).HasStarted(ctx, holder)
-			if err == nil && !started { // their senders were told that the flow has them
-				started, err = db.New(tx.conn).HasMessages(ctx, holder)
+			q := db.New(tx.conn)
+			started, err := q.HasStarted(ctx, holder)
+			if err == nil && !started {
+				// A flow with messages counts as started, because their senders were told that it has them.
+				started, err = q.HasMessages(ctx, holder)
 			}
-			if err == nil && started {
-				err = errRunStarted
+			if err != nil {
+				return err
 			}
-			if err == nil {
-				run, err = unique.Succeed(ctx, tx.conn, sub, holder)
+			if started {
+				return errRunStarted
 			}
+			run, err = unique.Succeed(ctx, tx.conn, sub, holder)
 			return err
 		},
 	}
@@ -127,7 +130,7 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	switch {
 	case errors.Is(err, errRunStarted):
 		return holder, effects, nil
-	case pg.Code(err) == pg.CodeUnique: // the submission was counted before, and is only repeated
+	case pg.Code(err) == pg.CodeUnique: // the submission is a repeat, and is already recorded under the key
 		return run, effects, unique.ErrMoved
 	}
 	return run, effects, err

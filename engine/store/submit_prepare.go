@@ -13,13 +13,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// graphLimits are the limits of a workflow, also of one that grows.
+// graphLimits returns how many nodes and edges a workflow may have, including those that are added later.
 func (s *Store) graphLimits() dag.Limits {
 	return dag.Limits{Nodes: s.config.MaxNodes, Edges: max(dag.DefaultLimits.Edges, 5*s.config.MaxNodes)}
 }
 
-// planSubmission checks a submission, made at made, and turns it into rows. Errors of the submission
-// wrap model.ErrInvalid; others are the database's.
+// planSubmission checks a submission, and turns it into rows. It also creates the routes and partitions that the rows
+// need. If the submission is at fault, the error wraps model.ErrInvalid.
 func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, submittedAt time.Time) (*create.Plan, error) {
 	if err := checkID(sub.ID, submittedAt); err != nil {
 		return nil, err
@@ -40,18 +40,25 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 		makePlan = s.planLone
 	}
 	p, err := makePlan(sub, now)
-	if err == nil {
-		p.Edition, p.Unique = edition, sub.Unique
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	p.Edition = edition
+	p.Unique = sub.Unique
+	return p, nil
 }
 
 func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, error) {
 	if len(sub.Nodes) != 1 || sub.Nodes[0].Job == nil || len(sub.Edges) != 0 {
 		return nil, tables.Invalid("a lone job is one job without edges: got %d nodes and %d edges", len(sub.Nodes), len(sub.Edges))
 	}
-	p := &create.Planner{Config: s.plannerConfig(), ID: sub.ID, Now: now}
-	row, err := p.PlanJob(1, &sub.Nodes[0], -1, 0, true)
+	planner := &create.Planner{Config: s.plannerConfig(), ID: sub.ID, Now: now}
+	const (
+		noBatch             = -1
+		noInheritedPriority = 0
+		released            = true
+	)
+	row, err := planner.PlanJob(1, &sub.Nodes[0], noBatch, noInheritedPriority, released)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +68,7 @@ func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, er
 	return plan, nil
 }
 
-// planGraph plans a submission whose edges are at hand: it counts them itself.
+// planGraph plans a graph that is not streamed. It has all edges, so it counts the parents and children of each node itself.
 func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, error) {
 	g, err := create.NewGraphPlanner(s.plannerConfig(), sub, now)
 	if err != nil {
@@ -72,12 +79,13 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 	p.Jobs = make([]create.JobRow, 0, len(sub.Nodes))
 	for i := range sub.Nodes {
 		n := sub.Nodes[i]
-		n.Parents, n.Children = parents[i], children[i]
+		n.Parents = parents[i]
+		n.Children = children[i]
 		row, err := g.AddNode(&n)
 		if err != nil {
 			return nil, err
 		}
-		if row == nil {
+		if row == nil { // the node is a batch
 			continue
 		}
 		p.Jobs = append(p.Jobs, *row)
@@ -97,11 +105,12 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 	return p, nil
 }
 
-// checkID refuses ids that lie outside the window of a day around the
-// database's clock: a repeat of one older could follow its own retention, and
-// the partitions are only kept ahead for a while.
+// checkID refuses an id that is not a UUIDv7, or whose time is more than a day from now. With an older id, a repeated
+// submission could come after retention has removed the first. For a later one, there may be no partition.
 func checkID(id uid.Workflow, now time.Time) error {
-	if id[6]>>4 != 7 || id[8]>>6 != 2 {
+	version := id[6] >> 4
+	variant := id[8] >> 6
+	if version != 7 || variant != 2 {
 		return tables.Invalid("id %s is not a UUIDv7", id)
 	}
 	if off := uid.Time(id).Sub(now); off.Abs() > bounds.IDWindow {
@@ -111,8 +120,8 @@ func checkID(id uid.Workflow, now time.Time) error {
 	return nil
 }
 
-// submitError says which submission failed. What is the submitter's own fault is
-// answered to him under its id, and begins with the word for it.
+// submitError adds the id of a submission to an error. A refusal stays as it is, because the submitter gets it beside
+// the id, and its text has to begin with the kind of the error.
 func submitError(id uid.Workflow, err error) error {
 	if Refused(err) {
 		return err

@@ -16,8 +16,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Within runs one transaction of the leader behind the fence. model.ErrDoubt leaves
-// open whether it is durable; after any other error nothing has happened.
+// Within calls do in a transaction that begins with the fence, and commits. After model.ErrDoubt, the transaction may be
+// durable or not. After any other error, nothing has been written.
 func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
 	tx, err := s.flushPool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
@@ -33,8 +33,7 @@ func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx
 	return pg.Commit(ctx, tx)
 }
 
-// Pipeline is Within for statements that do not depend on each other's answers: all of it
-// takes one round trip.
+// Pipeline is like Within, for statements that do not depend on each other's results. It takes one round trip.
 func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
@@ -47,16 +46,15 @@ func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *p
 
 // Creation is what CreateWithin has written.
 type Creation struct {
-	plans   []*create.Plan
-	created []*create.Plan // the others joined, or are at fault
+	plans   []*create.Plan    // of the submissions that are valid
+	indexes []int             // for each of the plans, its index in results
+	results []model.Submitted // for each submission, its id and the error of planning it
+	created []*create.Plan    // the plans that were inserted; the others have joined a run, or have failed
 	effects []settleEffects
-	results []model.Submitted
-	indexes []int // of each plan, its place in out
 }
 
-// CreateWithin writes new workflows in a transaction of the leader. Their ids must
-// be new. What is at fault in one of them is told in its answer, and keeps no other
-// from being written.
+// CreateWithin writes workflows in a transaction of the leader. Their ids must be new. An invalid submission gets an
+// error in Creation.Each, and does not keep the others from being written.
 func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submission) (*Creation, error) {
 	now, err := s.clock.Now(ctx)
 	if err != nil {
@@ -70,7 +68,8 @@ func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submis
 		}
 		c.results[i] = model.Submitted{ID: subs[i].ID, Err: err}
 		if err == nil {
-			c.plans, c.indexes = append(c.plans, p), append(c.indexes, i)
+			c.plans = append(c.plans, p)
+			c.indexes = append(c.indexes, i)
 		}
 	}
 	if err := s.routes.Current(c.plans); err != nil {
@@ -90,74 +89,83 @@ func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submis
 		}
 	}
 	c.created = plain
-	for try := 1; len(keyed) > 0 && try <= 2; try++ { // keys come last: others may wait for them
-		made, effects, err := s.createKeyed(ctx, tx, keyed)
-		if err != nil {
-			return nil, fmt.Errorf("create workflows with unique keys: %w", err)
-		}
-		c.created, c.effects = append(slices.Clip(c.created), made...), append(c.effects, effects...)
-		var holders []uid.Workflow // holders that have ended
-		keyed = slices.DeleteFunc(keyed, func(p *create.Plan) bool {
-			held := keyTakenError(p)
-			if held != nil {
-				holders = append(holders, held.Holder)
-			}
-			return held == nil
-		})
-		if err := unique.Free(ctx, tx, holders...); err != nil {
-			return nil, fmt.Errorf("free unique keys: %w", err)
-		}
+	// Unique keys are taken last, because others may wait for their locks until the commit.
+	if err := s.createKeyedWithin(ctx, tx, c, keyed); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
 
-// keyTakenError tells who holds the key of a plan, and may end at any time; nil: the plan is
-// answered.
+// createKeyedWithin adds the runs with unique keys to a creation. If a key is taken, its holder may have ended without
+// freeing it. So it frees such keys, and tries those submissions a second time.
+func (s *Store) createKeyedWithin(ctx context.Context, tx pgx.Tx, c *Creation, keyed []*create.Plan) error {
+	for try := 1; len(keyed) > 0 && try <= 2; try++ {
+		created, effects, err := s.createKeyed(ctx, tx, keyed)
+		if err != nil {
+			return fmt.Errorf("create workflows with unique keys: %w", err)
+		}
+		c.created = append(slices.Clip(c.created), created...)
+		c.effects = append(c.effects, effects...)
+		var blocked []*create.Plan
+		var holders []uid.Workflow
+		for _, p := range keyed {
+			if taken := keyTakenError(p); taken != nil {
+				blocked = append(blocked, p)
+				holders = append(holders, taken.Holder)
+			}
+		}
+		if err := unique.Free(ctx, tx, holders...); err != nil {
+			return fmt.Errorf("free unique keys: %w", err)
+		}
+		keyed = blocked
+	}
+	return nil
+}
+
+// keyTakenError returns the error of a plan whose key is held by a run that may end at any time. It returns nil if the
+// result of the plan is final.
 func keyTakenError(p *create.Plan) *unique.KeyTakenError {
-	var held *unique.KeyTakenError
-	errors.As(p.Out.Err, &held)
-	return held
+	var taken *unique.KeyTakenError
+	errors.As(p.Out.Err, &taken)
+	return taken
 }
 
-// Became is what became of a submission, before the commit: the run that does its
-// work, or why there is none. joined says that this is an earlier run, and moving that
-// the unique key is changing hands and the same may succeed in a moment.
+// Became says what becomes of a submission if the transaction of CreateWithin commits.
 type Became struct {
-	Run            uid.Workflow
-	Joined, Moving bool
-	Err            error
+	Run    uid.Workflow // the run that does its work
+	Joined bool         // Run is an earlier run, which holds the unique key
+	Moving bool         // the unique key is changing hands, so the submission may succeed in a moment
+	Err    error        // why there is no run
 }
 
-// Each answers for all submissions, in their order.
+// Each returns what becomes of each submission, in their order.
 func (c *Creation) Each() []Became {
 	all := make([]Became, len(c.results))
-	for i, o := range c.results {
-		all[i] = Became{Run: o.ID, Err: o.Err}
+	for i, result := range c.results {
+		all[i] = Became{Run: result.ID, Err: result.Err}
 	}
-	made := make(map[*create.Plan]bool, len(c.created))
+	isCreated := make(map[*create.Plan]bool, len(c.created))
 	for _, p := range c.created {
-		made[p] = true
+		isCreated[p] = true
 	}
-	for j, p := range c.plans {
-		if made[p] {
-			continue
+	for i, p := range c.plans {
+		if !isCreated[p] {
+			all[c.indexes[i]] = Became{Run: p.Out.Run, Joined: p.Out.Err == nil, Moving: keyTakenError(p) != nil, Err: p.Out.Err}
 		}
-		b := &all[c.indexes[j]]
-		b.Run, b.Joined, b.Moving, b.Err = p.Out.Run, p.Out.Err == nil, keyTakenError(p) != nil, p.Out.Err
 	}
 	return all
 }
 
-// Committed gives the answers of what was made, for the dispatcher. The transaction
-// has committed.
+// Committed returns the results of the runs that were created, with their ready jobs for the dispatcher.
+// Call it after the transaction has committed.
 func (c *Creation) Committed() []model.Submitted {
 	for _, p := range c.created {
 		p.MarkCreated()
 	}
 	addSettleEffects(c.effects)
-	done := make([]model.Submitted, len(c.created))
+	results := make([]model.Submitted, len(c.created))
 	for i, p := range c.created {
-		done[i] = p.Out
+		results[i] = p.Out
 	}
-	return done
+	return results
 }

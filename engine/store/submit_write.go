@@ -16,13 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// errRepeated tells writeNew's caller to write again, more carefully.
+// errRepeated says that an id of a group exists already. It looks like a unique violation, so that commitGroup handles
+// both in the same way.
 var errRepeated = &pgconn.PgError{Code: pg.CodeUnique, Message: "submitted before"}
 
-// writeNew writes a group in the form that is right when every id is new. A
-// repeat fails it with 23505. One that a unique index does not find, because
-// the job has ended and moved, is found by the probes, which are later
-// statements than the inserts (C7).
+// writeNew is the fast way to write a group, which assumes that every id is new. If one is not, it fails with a unique
+// violation. No index notices the id of a job that has ended and moved to the history, so a statement after the inserts
+// looks for those (C7).
 func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	graphs, lone := splitGraphsAndLone(group)
 	if len(graphs) == 0 && len(lone) < create.MinRowsForCopy {
@@ -88,8 +88,8 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 	all := tables.SpanOf(planIDs(lone))
 	batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
 	batch.Queue(db.TextDeleteMisplacedJobs, all.Ids).Query(collect)
-	s.clock.Take(&batch.Batch)
-	pg.TakeWarning(conn.Conn().PgConn())
+	s.clock.Take(&batch.Batch)           // the database's clock is read on the way, if that is due
+	pg.TakeWarning(conn.Conn().PgConn()) // drops an earlier warning, which would make this commit look doubtful
 	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &batch.Batch).Close()); err != nil {
 		return err
 	}
@@ -101,17 +101,16 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 			p.MarkCreated()
 		}
 	}
-	conn.Release() // the next question has a connection of its own
+	conn.Release() // the comparison takes a connection from the same pool
 	return s.setResultsOfRepeats(ctx, s.flushQueries, repeats)
 }
 
-// writeIdempotently writes what of a group is not there yet, and compares the rest
-// with what is.
+// writeIdempotently writes those submissions of a group that are not stored yet, and compares the others with what is.
 func (s *Store) writeIdempotently(ctx context.Context, group []*create.Plan) error {
 	return s.writeInTx(ctx, group, s.writeMissing)
 }
 
-// writeInTx writes a group in a transaction. write answers with the plans that are new.
+// writeInTx calls write in a transaction, commits, and marks the plans that write has returned as created.
 func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(context.Context, pgx.Tx, []*create.Plan) ([]*create.Plan, []settleEffects, error)) error {
 	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
@@ -126,8 +125,8 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 		return err
 	}
 	if len(created) == 0 {
-		// Nothing new: a COMMIT without WAL would not wait for the standby that
-		// the first one's may still wait for.
+		// This may repeat a COMMIT that no standby has confirmed yet. A transaction that writes nothing would not wait for
+		// the standby, and the caller would take the submission for durable too early (C11).
 		if err := db.New(tx).WriteCommitRecord(ctx); err != nil {
 			return err
 		}
@@ -142,7 +141,7 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 	return nil
 }
 
-// writeMissing is writeAgain within a transaction.
+// writeMissing does the work of writeIdempotently in a transaction. It returns the plans that it has inserted.
 func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Plan) (created []*create.Plan, effects []settleEffects, err error) {
 	graphs, lone := splitGraphsAndLone(group)
 	isNew, err := s.claimIDs(ctx, tx, graphs, lone)
@@ -162,7 +161,7 @@ func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Pla
 	if err != nil {
 		return nil, nil, err
 	}
-	rest := create.RowsOf(newLone)
+	rest := create.RowsOf(newLone) // claimIDs has inserted their rows of jobs
 	if err := rest.CopyPayloads(ctx, tx); err != nil {
 		return nil, nil, err
 	}
@@ -172,8 +171,8 @@ func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Pla
 	return created, effects, s.setResultsOfRepeats(ctx, db.New(tx), repeats)
 }
 
-// claimIDs takes the ids that are not taken yet, and tells which these are: by the
-// rows of workflows, and by those of lone jobs.
+// claimIDs inserts the rows of workflows for graphs and the rows of jobs for lone jobs, except where the id is taken.
+// It returns the ids that were free.
 func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) (map[uid.Workflow]bool, error) {
 	q := db.New(tx)
 	isNew := map[uid.Workflow]bool{}
@@ -203,7 +202,7 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 	if err != nil {
 		return nil, err
 	}
-	var mistaken []uid.Workflow // graphs under the id of a lone job
+	var mistaken []uid.Workflow // these were inserted, although another table has the id
 	for _, id := range found {
 		if isNew[id] {
 			delete(isNew, id)
@@ -218,7 +217,7 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 	return isNew, nil
 }
 
-// idsAmongPlans gives the ids that are those of plans.
+// idsAmongPlans returns those of the ids that belong to one of the plans.
 func idsAmongPlans(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 	var some []uid.Workflow
 	for _, p := range plans {
@@ -231,8 +230,8 @@ func idsAmongPlans(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 	return some
 }
 
-// findDuplicateIDs tells which of the ids just inserted were there before in another
-// table, and deletes the rows of lone jobs among them.
+// findDuplicateIDs returns those of the ids just inserted that another table already has: a lone job's in the history or
+// in workflows, and a graph's as a lone job. It deletes the new rows of such lone jobs, but not those of graphs.
 func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
 	batch := &pgx.Batch{}
 	var found []uid.Workflow
@@ -255,7 +254,8 @@ func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []
 	return found, err
 }
 
-// setResultsOfRepeats compares submissions whose ids are taken with what is there.
+// setResultsOfRepeats sets the results of submissions whose ids are taken. One that equals the stored run succeeds, and
+// any other gets model.ErrAlreadyExists.
 func (s *Store) setResultsOfRepeats(ctx context.Context, q *db.Queries, repeats []*create.Plan) error {
 	if len(repeats) == 0 {
 		return nil
@@ -283,7 +283,8 @@ func (s *Store) setResultsOfRepeats(ctx context.Context, q *db.Queries, repeats 
 	for _, p := range repeats {
 		p.Out = model.Submitted{ID: p.ID, Created: p.Doubt, Nodes: p.Nodes}
 		if p.Doubt {
-			// Its rows may have gone on since: they are read again.
+			// The doubtful COMMIT has probably created the run, and its jobs may have started since. So the dispatcher
+			// gets only their streams, and reads the rows from the table.
 			for i := range p.Ready {
 				p.Lanes.Add(&p.Ready[i])
 			}
@@ -300,7 +301,7 @@ func alreadyExists(id uid.Workflow) error {
 	return fmt.Errorf("workflow %s %w with other content", id, model.ErrAlreadyExists)
 }
 
-// compareLone compares kind, queue and args.
+// compareLone sets same[id] for each lone job: whether the stored job has the same queue, kind and arguments.
 func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.Plan, same map[uid.Workflow]bool) error {
 	rows, err := q.FindFirstJobs(ctx, db.FindFirstJobsParams(tables.SpanOf(planIDs(lone))))
 	if err != nil {
@@ -328,7 +329,8 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 	}
 	for _, p := range lone {
 		row, ok := storedRows[p.ID]
-		args, submittedArgs := row.Args, p.Jobs[0].Args
+		args := row.Args
+		submittedArgs := p.Jobs[0].Args
 		if row.Flags&tables.FlagArgsInPayloads != 0 {
 			args = bodies[p.ID]
 		}

@@ -17,28 +17,18 @@ const tagIndexBatchSize = 5000
 // index is complete. Call it only while no engine of an earlier release is running.
 func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
 	err = s.withPartitionPruning(ctx, func(q *db.Queries) error {
-		at, err := q.TagIndex(ctx)
-		if err != nil || len(at) == 0 {
+		cursor, err := q.TagIndex(ctx)
+		if err != nil || len(cursor) == 0 {
 			return err
 		}
-		from := paging.Key{ID: at[0].WorkflowID, Node: at[0].Node}
+		from := paging.Key{ID: cursor[0].WorkflowID, Node: cursor[0].Node}
 		complete = from == (paging.Key{})
 		if complete {
 			return nil
 		}
-		open, err1 := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
-		ended, err2 := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
-		if err := errors.Join(err1, err2); err != nil {
+		low, err := tagBatchLowerBound(ctx, q, from)
+		if err != nil {
 			return err
-		}
-		var low paging.Key
-		if len(open) > 0 {
-			low = paging.Key{ID: open[0].WorkflowID, Node: open[0].Node}
-		}
-		if len(ended) > 0 {
-			if k := (paging.Key{ID: ended[0].WorkflowID, Node: ended[0].Node}); k.Compare(low) > 0 {
-				low = k
-			}
 		}
 		rows, err := q.OptionsBetween(ctx, db.OptionsBetweenParams{WorkflowID: from.ID, Node: from.Node, LowWorkflowID: low.ID, LowNode: low.Node})
 		if err != nil {
@@ -57,6 +47,26 @@ func (s *Store) IndexTags(ctx context.Context) (complete bool, err error) {
 		return false, fmt.Errorf("index tags: %w", err)
 	}
 	return complete, nil
+}
+
+// tagBatchLowerBound returns how far down from a job the next batch of IndexTags reaches, so that it reads at most
+// tagIndexBatchSize jobs of either table. It returns the zero key if all remaining jobs fit.
+func tagBatchLowerBound(ctx context.Context, q *db.Queries, from paging.Key) (paging.Key, error) {
+	open, openErr := q.OpenJobsBound(ctx, db.OpenJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
+	finished, finishedErr := q.FinishedJobsBound(ctx, db.FinishedJobsBoundParams{WorkflowID: from.ID, Node: from.Node, Rows: tagIndexBatchSize})
+	if err := errors.Join(openErr, finishedErr); err != nil {
+		return paging.Key{}, err
+	}
+	var low paging.Key
+	if len(open) > 0 {
+		low = paging.Key{ID: open[0].WorkflowID, Node: open[0].Node}
+	}
+	if len(finished) > 0 {
+		if key := (paging.Key{ID: finished[0].WorkflowID, Node: finished[0].Node}); key.Compare(low) > 0 {
+			low = key
+		}
+	}
+	return low, nil
 }
 
 // DistrustTags notes that any job may be missing from the index of tags. Searches then read the jobs themselves, until

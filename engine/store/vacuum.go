@@ -7,12 +7,11 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 )
 
-// vacuumJobsSQL is a utility statement: no pipeline, no transaction.
+// vacuumJobsSQL cannot run in a pipeline or a transaction.
 const vacuumJobsSQL = "VACUUM (INDEX_CLEANUP ON, TRUNCATE OFF) jobs"
 
-// VacuumJobs takes the dead rows of finished jobs out of the hot table. The
-// leader calls it every few hundred thousand jobs: at that rate autovacuum,
-// which looks once a minute, comes too late.
+// VacuumJobs removes the dead rows that finished jobs leave in the table jobs. The leader calls it every few hundred
+// thousand jobs. At that rate autovacuum, which checks only once a minute, would come too late.
 func (s *Store) VacuumJobs(ctx context.Context) error {
 	if err := s.execUtility(ctx, vacuumJobsSQL); err != nil {
 		return fmt.Errorf("vacuum jobs: %w", err)
@@ -30,7 +29,7 @@ func (s *Store) execUtility(ctx context.Context, sql string) error {
 	server := conn.Conn().PgConn()
 	pg.TakeWarning(server)
 	_, err = server.Exec(ctx, sql).ReadAll()
-	if message, warned := pg.TakeWarning(server); warned { // it may have been skipped
+	if message, warned := pg.TakeWarning(server); warned { // Postgres only warns if it skips a VACUUM
 		s.log.WarnContext(ctx, "postgres warns", "statement", sql, "warning", message)
 	}
 	return err
