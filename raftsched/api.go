@@ -11,90 +11,93 @@ import (
 
 // The errors on which callers branch.
 var (
-	// ErrNotLeader: this node cannot answer; another, or a later try, can.
+	// ErrNotLeader means that this node cannot serve the call. Try another node, or try again later.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUnknownSession: the session is gone for good; open a new one.
+	// ErrUnknownSession means that the session is gone for good. Open a new one.
 	ErrUnknownSession = errors.New("unknown session")
-	// ErrStaleLease: the lease is gone for good; drop the result.
+	// ErrStaleLease means that the lease is gone for good. Drop the result.
 	ErrStaleLease = errors.New("stale lease")
 )
 
-// Queue names a queue a worker serves. Weights of zero: strictly in order.
+// Queue is a queue that a worker serves. If all weights are zero, the queues are served strictly in order.
 type Queue struct {
 	Name   string
 	Weight int
 }
 
-// Worker is how a worker introduces itself.
+// Worker describes a worker that opens a session.
 type Worker struct {
 	Name    string
-	Process string // random id of its process
+	Process string // a random id of its process
 	Version string
-	Slots   int   // jobs it takes at once; 0: not told
-	At      int64 // now, in microseconds of the database clock; 0: not known
+	Slots   int   // how many jobs it runs at once, or 0 if it does not say
+	At      int64 // the current time in microseconds of the database's clock, or 0 if it is not known
 }
 
-// PollRequest is one poll of a session.
+// PollRequest is a worker's request for jobs.
 type PollRequest struct {
 	Session uint64
 	Poll    uint64 // numbered from 1 within the session
-	Max     int
+	Max     int    // the largest number of jobs to grant
 	Queues  []Queue
 	Kinds   []string
-	Wait    time.Duration
+	Wait    time.Duration // how long to wait if no job is ready
 }
 
 // Grant is a job handed to a poll, after its grant was committed.
 type Grant = dispatch.Grant
 
-// Heartbeat is one atomic snapshot of what a session's worker holds.
+// Heartbeat says which leases a worker has and which of its polls are closed. Both must describe the same
+// moment (C1).
 type Heartbeat struct {
 	Session      uint64
-	PollsClosed  uint64
-	Held         []HeldLease
-	CommandsSeen uint64
-	Wait         time.Duration
+	PollsClosed  uint64        // the worker accepts no more grants for polls up to this number
+	Held         []HeldLease   // all leases that the worker has
+	CommandsSeen uint64        // the Number of the last Commands that it has carried out
+	Wait         time.Duration // how long to wait for commands
 }
 
-// HeldLease names a lease as its holder knows it.
+// HeldLease identifies a lease that a worker has.
 type HeldLease struct {
 	Job uid.Job
-	ID  uint64
+	ID  uint64 // the index of the log entry that granted it
 }
 
-// Commands answer a Heartbeat.
+// Commands is the response to a Heartbeat.
 type Commands struct {
 	Epoch  uint64
-	Number uint64
-	Cancel []HeldLease
-	Lost   []HeldLease
-	Drain  bool
+	Number uint64      // to send as CommandsSeen once these are carried out
+	Cancel []HeldLease // cancel these jobs, and report their ends
+	Lost   []HeldLease // these leases are gone: stop their jobs, and drop the results
+	Drain  bool        // take no more jobs, and stop when the running ones have ended
 }
 
 // Admission says what may be done with a report under a lease.
 type Admission uint8
 
 const (
-	// Admitted: the lease is in the FSM.
+	// Admitted means that the lease is in the log, and the report may be written.
 	Admitted Admission = iota + 1
-	// Stale: the lease is gone for good.
+	// Stale means that the lease is gone for good.
 	Stale
-	// Unknown: this node may be behind; the report must be sent again.
+	// Unknown means that this node cannot tell. The report must be sent again.
 	Unknown
 )
 
-// Mark is the start of a read or a transaction whose rows are handed in later.
+// Mark is the moment before a read or a transaction began. When its rows are handed in, the scheduler drops
+// those of jobs that have been granted or have ended since (C3).
 type Mark uint64
 
-// Done tells the scheduler what a committed transaction of the leader changed.
+// Done describes what a committed transaction of the leader has changed.
 type Done struct {
-	// Ended leases: their facts are in Postgres. They are released with the
-	// next entry; their jobs' rows of a turn up to the lease's are history.
+	// Ended are the leases whose outcomes are now in Postgres. The next entry releases them. From now on, the
+	// scheduler ignores rows of their jobs whose turn is not above that of the lease.
 	Ended []fsm.Lease
-	// Ready rows that the transaction wrote, as a read begun at Mark.
+	// Ready are the ready jobs that the transaction has written. They are treated like the result of a read
+	// that began at Mark.
 	Ready []dispatch.Row
 	Mark  Mark
-	// Gone: unleased jobs that the transaction removed or blocked (cancelled,
-	// skipped, expired), with their turn before.
+	// Gone are jobs without a lease that the transaction has removed or blocked, such as cancelled, skipped or
+	// expired ones. Each has the turn that it had before.
 	Gone []dispatch.JobTurn
 }

@@ -7,25 +7,28 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// clock tells the database's time from this node's monotonic one. Every read
-// brings the database's clock at its start, so the truth at its end lies between
-// that and that plus the read's duration. The estimate is kept inside: it is
-// late by a round trip at most, and never early but for the drift since the
-// last read, or for a read's duration after the database's clock was set back.
+// clock estimates the database's time from this node's monotonic clock. All its numbers are microseconds.
+//
+// A read returns the time that the database had when the read began there. So when the result arrives, the true
+// time is between that reading and the reading plus the duration of the read. The estimate is kept within this
+// range, and is at most a round trip late. It is early only by the drift since the last read, or for the
+// duration of a read after the database's clock was set back.
 type clock struct {
-	base        time.Time
-	offset      int64 // microseconds: database clock - time since base
-	known       bool
-	sampledAt   time.Time
-	firstOffset int64 // offset as the first read had it
-	uncertainty int64 // how much later it may have been than that
-	logLead     int64 // by which the log was ahead of it
+	base      time.Time // this node's time is measured from here
+	offset    int64     // the database's time minus the time since base
+	known     bool      // there has been a reading
+	sampledAt time.Time // when the last one arrived
+
+	// These are for rateTime.
+	firstOffset int64 // offset after the first reading
+	uncertainty int64 // how much higher the true offset may have been then
+	logLead     int64 // added because the times in the log are far ahead; see catchUpWithLog
 }
 
-// unknownTime stands before all times: nothing is due.
+// unknownTime is the time before the first reading. It is so early that nothing is due.
 const unknownTime = math.MinInt64 / 4
 
-// sampleFromRead from the answers of one read that was asked at asked.
+// sampleFromRead takes the database's time from the results of a read that was sent at asked.
 func (c *clock) sampleFromRead(asked time.Time, loaded []dispatch.Loaded) {
 	for i := range loaded {
 		if loaded[i].Now != 0 {
@@ -35,6 +38,7 @@ func (c *clock) sampleFromRead(asked time.Time, loaded []dispatch.Loaded) {
 	}
 }
 
+// sample corrects the estimate by a reading, now, that the database took between asked and received.
 func (c *clock) sample(asked, received time.Time, now int64) {
 	low := now - received.Sub(c.base).Microseconds()
 	high := now - asked.Sub(c.base).Microseconds()
@@ -42,17 +46,20 @@ func (c *clock) sample(asked, received time.Time, now int64) {
 		c.offset = min(max(c.offset, low), high)
 	} else {
 		c.offset = low
-		c.firstOffset, c.uncertainty = low, high-low
+		c.firstOffset = low
+		c.uncertainty = high - low
 	}
-	c.known, c.sampledAt = true, received
+	c.known = true
+	c.sampledAt = received
 }
 
-// setBackTo sets the estimate back to a reading. If that was only slow, the next read corrects it.
+// setBackTo lowers the estimate to a reading that arrived at the given time. If the reading was merely slow to
+// arrive, the next read corrects that.
 func (c *clock) setBackTo(at time.Time, now int64) {
 	c.offset = min(c.offset, now-at.Sub(c.base).Microseconds())
 }
 
-// now in microseconds of the database's clock; unknown before the first read.
+// now returns the estimate of the database's time, or unknownTime before the first reading.
 func (c *clock) now() int64 {
 	if !c.known {
 		return unknownTime
@@ -60,18 +67,18 @@ func (c *clock) now() int64 {
 	return time.Since(c.base).Microseconds() + c.offset
 }
 
-// maxLogLeadMicros is how far the log may be ahead of the database's clock, in microseconds. If it
-// is further ahead, that clock was set back, and the time of rates goes on from the log.
+// maxLogLeadMicros is how far the times in the log may be ahead of the database's clock. If they are further
+// ahead, that clock must have been set back.
 const maxLogLeadMicros = 10_000_000
 
-// rateTime is the time that rates go by. It is the database's, as the first read had it, and
-// from there this node's, which is never set: now is the earliest it can be, and doubt later
-// at most.
+// rateTime returns the time by which rates are counted. It starts from the first reading and then follows only
+// this node's monotonic clock, so it never goes back. The true time is between now and now+uncertainty.
 func (c *clock) rateTime() (now, uncertainty int64) {
 	return time.Since(c.base).Microseconds() + c.firstOffset + c.logLead, c.uncertainty
 }
 
-// catchUpWithLog the log, whose last start was at an instant.
+// catchUpWithLog moves rateTime forward if the last start in the log is far ahead of it. Limited jobs would
+// otherwise wait for as long as the database's clock was set back.
 func (c *clock) catchUpWithLog(lastStart int64) {
 	c.logLead = 0
 	if now, _ := c.rateTime(); lastStart-now > maxLogLeadMicros {

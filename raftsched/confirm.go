@@ -13,10 +13,11 @@ import (
 // failover or began anew (C16). Numbers cannot tell the two apart. A commit can: only the
 // true leader gets an entry committed, and the true leader knows all numbers of its history.
 
-// confirmTimeout bounds how long a report waits for such a commit.
+// confirmTimeout is how long a report waits for such a commit.
 const confirmTimeout = 2 * time.Second
 
-// confirmLeadership reports whether this node was still the leader at some moment of the call.
+// confirmLeadership commits an empty entry. It reports whether that has succeeded, which proves that this node
+// was the leader at some moment during the call.
 func (n *Node) confirmLeadership() bool {
 	r, err := n.activeReign()
 	if err != nil {
@@ -28,8 +29,8 @@ func (n *Node) confirmLeadership() bool {
 	return err == nil && !res.Refused
 }
 
-// afterLeadershipConfirmed runs then on the loop if this node was still the leader at some moment after the
-// call. A session has one confirmation under way at most; its next heartbeat asks again.
+// afterLeadershipConfirmed proposes an empty entry, and calls then on the loop if it is committed. It does
+// nothing if the session already waits for such an entry; the next heartbeat asks again.
 func (l *loop) afterLeadershipConfirmed(s *session, then func()) {
 	if s.confirming {
 		return
@@ -47,20 +48,20 @@ func (l *loop) afterLeadershipConfirmed(s *session, then func()) {
 	})
 }
 
-// declareLeasesLost tells a worker that leases of another history are lost.
+// declareLeasesLost tells a worker that its leases of another history are lost.
 func (l *loop) declareLeasesLost(s *session, leases []HeldLease) {
 	l.cfg.Logger.Warn("a worker holds jobs that the log does not know: the database was restored, or has lost its last moments", "worker", s.worker, "jobs", len(leases))
 	for _, h := range leases {
-		s.lastCommand++
-		s.lostLeases[h] = s.lastCommand
+		s.lostLeases[h] = s.nextCommand()
 	}
 	l.respondToHeartbeat(s)
 }
 
-// renumberCommands lets the commands of a session continue above a number of another history. The
-// worker would take them for ones that it has carried out.
+// renumberCommands moves the commands of a session above seen, a number that its worker has from another
+// history. The worker would otherwise ignore them as commands that it has already carried out.
 func (l *loop) renumberCommands(s *session, seen uint64) {
-	s.lastCommand, s.needsRenumbering = max(s.lastCommand, seen)+1, false
+	s.lastCommand = max(s.lastCommand, seen) + 1
+	s.needsRenumbering = false
 	s.maxSentCommand = max(s.maxSentCommand, seen)
 	for h := range s.cancels {
 		s.cancels[h] = s.lastCommand

@@ -10,19 +10,20 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// A Mark names its reign in the upper bits: one of an older reign means nothing
-// to this one.
+// markBits is how many low bits of a Mark hold the dispatcher's mark. The bits above hold the number of the
+// reign, because a mark of an older reign means nothing to this dispatcher.
 const markBits = 40
 
+// exportMark turns a mark of the dispatcher into one for callers.
 func (r *reign) exportMark(m dispatch.Mark) Mark { return Mark(r.number<<markBits | uint64(m)) }
 
+// importMark is the reverse of exportMark. It reports false for 0, and for a mark of another reign.
 func (r *reign) importMark(m Mark) (dispatch.Mark, bool) {
 	return dispatch.Mark(m & (1<<markBits - 1)), m != 0 && uint64(m)>>markBits == r.number
 }
 
-// Begin marks the start of a transaction of the leader whose outcome is handed
-// in by Done, or given up by End. Call it before the transaction begins. It is
-// 0 when this node does not dispatch.
+// Begin returns a mark for a transaction of the leader. Call it before the transaction begins, and pass the
+// mark to Done or End afterwards. It returns 0 if this node does not lead.
 func (n *Node) Begin() (m Mark) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -32,7 +33,7 @@ func (n *Node) Begin() (m Mark) {
 	return m
 }
 
-// End gives up a mark under which nothing is handed in.
+// End gives up a mark without handing in any rows.
 func (n *Node) End(m Mark) {
 	if r := n.reign.Load(); r != nil {
 		if k, ok := r.importMark(m); ok {
@@ -41,10 +42,11 @@ func (n *Node) End(m Mark) {
 	}
 }
 
-// Done tells what a committed transaction changed. Call it before the reports
-// in it are acknowledged, so that no heartbeat sent after the acknowledgement
-// overtakes it. Ended leases of an older reign's transactions are facts too;
-// its rows are only wake-ups.
+// Done informs the scheduler of what a committed transaction has changed. Call it before the reports in the
+// transaction are acknowledged. Otherwise a heartbeat that no longer names those leases could arrive first.
+//
+// The transaction may be one of an older reign. Its ended leases are released all the same, but its ready rows
+// count only as hints.
 func (n *Node) Done(d Done) {
 	r := n.reign.Load()
 	if r == nil {
@@ -53,8 +55,8 @@ func (n *Node) Done(d Done) {
 	r.post(func(l *loop) {
 		ended := make([]fsm.Lease, 0, len(d.Ended))
 		for _, lease := range d.Ended {
-			// Its session may have given it back meanwhile, and the job been
-			// granted anew: then that lease keeps the job until it ends itself.
+			// The lease may have been given back meanwhile, and the job granted again. The dispatcher must
+			// then go on counting the job as leased.
 			a := l.running.Find(lease.Job)
 			if a == nil || a.leaseID == lease.ID {
 				ended = append(ended, lease)
@@ -74,7 +76,7 @@ func (n *Node) Done(d Done) {
 	})
 }
 
-// streamsOf of rows, each once where they stand together.
+// streamsOf returns the streams of rows. Adjacent rows of the same stream give only one.
 func streamsOf(rows []dispatch.Row) []dispatch.LanePriority {
 	var out []dispatch.LanePriority
 	for i := range rows {
@@ -86,16 +88,16 @@ func streamsOf(rows []dispatch.Row) []dispatch.LanePriority {
 	return out
 }
 
-// Hint says that these streams got rows: a wake-up, never a row (C4). On a node
-// that does not lead it does nothing.
+// Hint says that the given streams have new rows. It only makes the dispatcher read them, and never carries
+// rows itself (C4). It does nothing on a node that does not lead.
 func (n *Node) Hint(lanes []dispatch.LanePriority) {
 	if r := n.reign.Load(); r != nil && len(lanes) > 0 {
 		r.post(func(l *loop) { l.dispatcher.Hint(lanes) })
 	}
 }
 
-// ClockBack tells of a reading of the database's clock, in microseconds, that is behind earlier
-// ones. Rows that are dated by it would else seem due until the dispatcher's next read.
+// ClockBack passes on a reading of the database's clock, in microseconds, that is earlier than previous ones.
+// Without it, jobs that were scheduled by the new time would seem due until the dispatcher's next read.
 func (n *Node) ClockBack(micros int64) {
 	if r := n.reign.Load(); r != nil {
 		at := time.Now()
@@ -103,16 +105,15 @@ func (n *Node) ClockBack(micros int64) {
 	}
 }
 
-// Tell has the holders of these jobs told to cancel them. Jobs that are not
-// leased are passed over.
+// Tell asks the workers that run these jobs to cancel them. Jobs that are not leased are ignored.
 func (n *Node) Tell(jobs []uid.Job) {
 	if r := n.reign.Load(); r != nil && len(jobs) > 0 {
 		r.post(func(l *loop) { l.requestCancels(jobs) })
 	}
 }
 
-// Drain has a session's worker told to take no more jobs and to stop when its
-// running ones have ended. False: this leader does not know the session.
+// Drain asks the worker of a session to take no more jobs, and to stop when its running ones have ended. It
+// returns false if this node does not lead or does not know the session.
 func (n *Node) Drain(session uint64) (ok bool) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -124,8 +125,7 @@ func (n *Node) Drain(session uint64) (ok bool) {
 			return false
 		}
 		if s.drainCommand == 0 {
-			s.lastCommand++
-			s.drainCommand = s.lastCommand
+			s.drainCommand = s.nextCommand()
 			l.respondToHeartbeat(s)
 		}
 		return true
@@ -133,24 +133,27 @@ func (n *Node) Drain(session uint64) (ok bool) {
 	return ok && err == nil
 }
 
-// SetQueuePaused follows a queue's pause, after it was written.
+// SetQueuePaused pauses or resumes a queue in the dispatcher. Call it after the change is committed in the
+// database.
 func (n *Node) SetQueuePaused(queue string, paused bool) {
 	if r := n.reign.Load(); r != nil {
 		r.post(func(l *loop) { l.dispatcher.PauseQueue(queue, paused) })
 	}
 }
 
-// SetWorkflowPaused follows a workflow's pause, after it was written.
+// SetWorkflowPaused pauses or resumes a workflow in the dispatcher. Call it after the change is committed in
+// the database.
 func (n *Node) SetWorkflowPaused(id uid.Workflow, paused bool) {
 	if r := n.reign.Load(); r != nil {
 		r.post(func(l *loop) { l.dispatcher.PauseWorkflow(id, paused) })
 	}
 }
 
-// HoldJob keeps a job from being granted while a command changes it, and tells
-// its lease, if it has one: a leased job is the business of its holder. A job
-// whose end is written is not leased any more. release must be called once,
-// after the command's commit or failure; calls after that do nothing.
+// HoldJob keeps a job from being granted while a command changes its row (C14). It has nothing to do with jobs
+// that are held after a failure. If the job is running, HoldJob returns its lease, and the command must go to
+// the worker. A job whose end is already written does not count as running.
+//
+// Call release after the command has committed or failed. Further calls of release do nothing.
 func (n *Node) HoldJob(ctx context.Context, id uid.Job) (release func(), leased []fsm.Lease, err error) {
 	return n.excludeFromGrants(ctx, func(l *loop) dispatch.HoldID { return l.dispatcher.HoldJob(id) }, func(l *loop) []fsm.Lease {
 		return l.runningLeases(func(yield func(fsm.Lease) bool) {
@@ -163,7 +166,7 @@ func (n *Node) HoldJob(ctx context.Context, id uid.Job) (release func(), leased 
 	})
 }
 
-// HoldWorkflow holds all jobs of a workflow, as HoldJob does one.
+// HoldWorkflow is like HoldJob, for all jobs of a workflow.
 func (n *Node) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(), leased []fsm.Lease, err error) {
 	return n.excludeFromGrants(ctx, func(l *loop) dispatch.HoldID { return l.dispatcher.HoldWorkflow(id) }, func(l *loop) []fsm.Lease {
 		return l.runningLeases(func(yield func(fsm.Lease) bool) {
@@ -178,40 +181,42 @@ func (n *Node) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(
 	})
 }
 
-// runningLeases are the leases whose end is neither written nor under way back.
+// runningLeases returns those of the leases whose release is not yet queued.
 func (l *loop) runningLeases(leases func(func(fsm.Lease) bool)) (out []fsm.Lease) {
 	for lease := range leases {
-		if a := l.running.Find(lease.Job); a != nil && a.leaseID == lease.ID {
+		if l.runningAttempt(lease.Job, lease.ID) != nil {
 			out = append(out, lease)
 		}
 	}
 	return out
 }
 
-// excludeFromGrants puts a hold, waits for the entry in flight, for it may grant what is
-// held, and tells what is leased.
+// excludeFromGrants does the work of HoldJob and HoldWorkflow. On the loop, begin stops the dispatcher from
+// matching the jobs. The entry in flight may still grant some of them, so leased is asked for their leases
+// only after that entry.
 func (n *Node) excludeFromGrants(ctx context.Context, begin func(*loop) dispatch.HoldID, leased func(*loop) []fsm.Lease) (func(), []fsm.Lease, error) {
 	r, err := n.activeReign()
 	if err != nil || !r.ready.Load() {
 		return func() {}, nil, ErrNotLeader
 	}
-	type answer struct {
+	type result struct {
 		id     dispatch.HoldID
 		leased []fsm.Lease
 	}
-	got := make(chan answer, 1)
-	abandoned := make(chan struct{})
-	if !r.post(func(l *loop) {
+	got := make(chan result, 1)
+	abandoned := make(chan struct{}) // closed when the caller stops waiting
+	posted := r.post(func(l *loop) {
 		id := begin(l)
 		l.afterEntryInFlight(func() {
 			select {
-			case <-abandoned: // nobody waits any more
+			case <-abandoned:
 				l.dispatcher.ReleaseHold(id)
 			default:
-				got <- answer{id, leased(l)}
+				got <- result{id, leased(l)}
 			}
 		})
-	}) {
+	})
+	if !posted {
 		return func() {}, nil, ErrNotLeader
 	}
 	release := func(id dispatch.HoldID) func() {
@@ -219,7 +224,7 @@ func (n *Node) excludeFromGrants(ctx context.Context, begin func(*loop) dispatch
 	}
 	giveUp := func(err error) (func(), []fsm.Lease, error) {
 		close(abandoned)
-		// The answer may have crossed; then the hold is ended here.
+		// The loop may have sent the result just before. Nobody else would end the hold then.
 		r.post(func(l *loop) {
 			select {
 			case a := <-got:

@@ -5,8 +5,9 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
+// waitingHeartbeat is a call of Node.Heartbeat that waits for commands.
 type waitingHeartbeat struct {
-	response chan heartbeatResponse
+	response chan heartbeatResponse // has room for one; the loop sends exactly one
 }
 
 type heartbeatResponse struct {
@@ -14,34 +15,22 @@ type heartbeatResponse struct {
 	err      error
 }
 
-// handleHeartbeat takes in what a worker holds and tells it what it should know.
+// handleHeartbeat renews a session, and compares what its worker holds with the log. The call gets its
+// response at once if there is something new for the worker. Otherwise it waits for the next command.
 func (l *loop) handleHeartbeat(hb *Heartbeat, w *waitingHeartbeat) {
 	s, err := l.findSession(hb.Session)
 	if err != nil {
 		w.response <- heartbeatResponse{err: err}
 		return
 	}
-	s.expiresAt, s.lastHeartbeat = l.now.Add(l.cfg.SessionTTL), l.now
-	if s.waitingHeartbeat != nil {
-		l.respondToHeartbeat(s)
-	}
+	s.lastHeartbeat = l.now
+	s.expiresAt = l.now.Add(l.cfg.SessionTTL)
+	l.respondToHeartbeat(s) // an older one may still be waiting
 	s.needsRenumbering = s.needsRenumbering || hb.CommandsSeen > s.maxSentCommand
 	if !s.needsRenumbering {
 		s.seenCommand = max(s.seenCommand, hb.CommandsSeen)
 	}
-	for n := range s.polls {
-		if n <= hb.PollsClosed {
-			p := s.polls[n]
-			if !l.hasPendingGrants(s.id, n) {
-				delete(s.polls, n)
-				p.response <- pollResponse{epoch: l.reign.epoch.Load()}
-			}
-		}
-	}
-	if hb.PollsClosed > s.pollsClosed {
-		s.pollsClosed = hb.PollsClosed
-		l.dispatcher.ClosePolls(s.id, hb.PollsClosed)
-	}
+	l.closePollsUpTo(s, hb.PollsClosed)
 	if l.dispatching {
 		l.compareLeases(s, hb)
 	} else {
@@ -53,17 +42,18 @@ func (l *loop) handleHeartbeat(hb *Heartbeat, w *waitingHeartbeat) {
 	}
 }
 
-// compareLeases compares a snapshot with the state. A lease whose poll is closed and
-// which is not named never reached the worker (C1). The snapshot is one moment
-// of the worker's, so it may come late or twice: a poll once closed stays so.
-// What the worker names and the state does not have is lost.
+// compareLeases compares the leases that a heartbeat names with those in the log.
+//
+// If a lease is in the log, its poll is closed, and the heartbeat does not name it, then it has never reached
+// the worker (C1). This also holds for a heartbeat that comes late or twice, because a closed poll stays
+// closed. If the heartbeat names a lease that is no longer in the log, the worker is told that it is lost.
 func (l *loop) compareLeases(s *session, hb *Heartbeat) {
 	named := make(map[HeldLease]bool, len(hb.Held))
 	for _, h := range hb.Held {
 		named[h] = true
 	}
 	var undelivered, beyondLog []HeldLease
-	lost := map[HeldLease]uint64{}
+	lost := map[HeldLease]uint64{} // with the number of the command that says so, or 0 if there is none yet
 	l.node.state.read(func(st *fsm.State) {
 		for lease := range st.SessionLeases(s.id) {
 			h := HeldLease{Job: lease.Job, ID: lease.ID}
@@ -73,7 +63,7 @@ func (l *loop) compareLeases(s *session, hb *Heartbeat) {
 		}
 		for _, h := range hb.Held {
 			if h.ID > st.Index() && s.lostLeases[h] == 0 {
-				beyondLog = append(beyondLog, h) // another leader granted it (C2)
+				beyondLog = append(beyondLog, h) // a later leader has granted it (C2), or it is of another history (C16)
 				continue
 			}
 			if lease, ok := st.Lease(h.Job); !ok || lease.ID != h.ID || lease.Session != s.id {
@@ -94,19 +84,17 @@ func (l *loop) compareLeases(s *session, hb *Heartbeat) {
 	}
 	for h, number := range lost {
 		if number == 0 {
-			s.lastCommand++
-			lost[h] = s.lastCommand
+			lost[h] = s.nextCommand()
 		}
 	}
 	s.lostLeases = lost
 	for h := range s.cancels {
-		if a := l.running.Find(h.Job); a == nil || a.leaseID != h.ID {
+		if l.runningAttempt(h.Job, h.ID) == nil {
 			delete(s.cancels, h)
 		}
 	}
 }
 
-// hasUnseenCommands: there are commands that the worker has not carried out.
 func (s *session) hasUnseenCommands() bool {
 	if s.drainCommand > s.seenCommand {
 		return true
@@ -124,7 +112,7 @@ func (s *session) hasUnseenCommands() bool {
 	return false
 }
 
-// respondToHeartbeat answers the waiting heartbeat, if any.
+// respondToHeartbeat sends the unseen commands of a session to its waiting heartbeat, if there is one.
 func (l *loop) respondToHeartbeat(s *session) {
 	if s.waitingHeartbeat == nil {
 		return
@@ -141,20 +129,24 @@ func (l *loop) respondToHeartbeat(s *session) {
 		}
 	}
 	s.waitingHeartbeat.response <- heartbeatResponse{commands: c}
-	s.waitingHeartbeat, s.knowsEpoch, s.maxSentCommand = nil, true, max(s.maxSentCommand, s.lastCommand)
+	s.waitingHeartbeat = nil
+	s.knowsEpoch = true
+	s.maxSentCommand = max(s.maxSentCommand, s.lastCommand)
 }
 
-// announceEpoch has the next heartbeat of each session answered at once.
+// announceEpoch lets all workers know that the takeover has raised the epoch. The waiting heartbeat of each
+// gets its response now. If none is waiting, the next one gets it at once.
 func (l *loop) announceEpoch() {
+	base := commandBase(l.reign.epoch.Load())
 	for _, s := range l.sessions {
 		s.knowsEpoch = false
-		s.lastCommand = max(s.lastCommand, l.reign.epoch.Load()<<24)
-		s.maxSentCommand = max(s.maxSentCommand, l.reign.epoch.Load()<<24)
+		s.lastCommand = max(s.lastCommand, base)
+		s.maxSentCommand = max(s.maxSentCommand, base)
 		l.respondToHeartbeat(s)
 	}
 }
 
-// requestCancels the holders of jobs to cancel them.
+// requestCancels sends a cancel command to the worker of each of the jobs that is running.
 func (l *loop) requestCancels(jobs []uid.Job) {
 	for _, job := range jobs {
 		a := l.running.Find(job)
@@ -163,16 +155,16 @@ func (l *loop) requestCancels(jobs []uid.Job) {
 		}
 		s := l.sessions[a.session]
 		if s == nil {
-			var se fsm.Session
-			open := false
-			l.node.state.read(func(st *fsm.State) { se, open = st.Session(a.session) })
-			if !open {
+			// During the takeover, the leader knows only the sessions that have called.
+			var logged fsm.Session
+			inLog := false
+			l.node.state.read(func(st *fsm.State) { logged, inLog = st.Session(a.session) })
+			if !inLog {
 				continue
 			}
-			s = l.ensureSession(se)
+			s = l.ensureSession(logged)
 		}
-		s.lastCommand++
-		s.cancels[HeldLease{Job: job, ID: a.leaseID}] = s.lastCommand
+		s.cancels[HeldLease{Job: job, ID: a.leaseID}] = s.nextCommand()
 		l.respondToHeartbeat(s)
 	}
 }

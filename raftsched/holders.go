@@ -6,15 +6,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Holder is a job that runs.
+// Holder describes a running job.
 type Holder struct {
 	Job    uid.Job
 	Worker string
-	// Overdue: its time limit is long over, and its handler has not returned.
+	// Overdue is set if its time limit is long over, and its handler has not returned.
 	Overdue bool
 }
 
-// Holders lists running jobs that have a place at a limited resource, at most most.
+// Holders returns up to limit running jobs that count towards the limit of a resource.
 func (n *Node) Holders(resource string, limit int) ([]Holder, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -36,8 +36,8 @@ func (n *Node) Holders(resource string, limit int) ([]Holder, error) {
 	return all, err
 }
 
-// Holding describes a running job, and names the resources at which it has one of a limited
-// number of places. The Holder is zero if the job does not run.
+// Holding describes a running job. places are the resources whose limits on running jobs it counts towards.
+// The Holder is zero if the job is not running.
 func (n *Node) Holding(job uid.Job) (h Holder, places []string, err error) {
 	r, err := n.activeReign()
 	if err != nil {

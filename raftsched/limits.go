@@ -9,26 +9,26 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// LimitStore is a Store that has limits.
+// LimitStore is an optional part of a Store. A new leader reads the limits from it.
 type LimitStore interface {
-	// Limits reads all rules.
+	// Limits reads all limits.
 	Limits(ctx context.Context) ([]dispatch.Limit, error)
 	// Closed reads which resources are closed.
 	Closed(ctx context.Context) ([]dispatch.Closed, error)
-	// Lost reads what is left of the starts that a lost log knew.
+	// Lost reads the starts that were saved outside a log which has since been lost.
 	Lost(ctx context.Context) (dispatch.Lost, error)
 }
 
-// SetLimits follows the rules, all of them, after a change was written.
+// SetLimits replaces all limits in the dispatcher. Call it after a change is committed in the database.
 func (n *Node) SetLimits(limits []dispatch.Limit) {
 	if r := n.reign.Load(); r != nil {
 		r.post(func(l *loop) { l.dispatcher.SetLimits(limits) })
 	}
 }
 
-// CloseResource lets no job start that uses a resource, for as long as d. job is the one that
-// it turned away; the zero job: a person closes it. False: that job started before the
-// resource opened last.
+// CloseResource lets no job start that uses a resource, for the duration d. job is the job that the resource
+// has turned away, or zero if a person closes it. If that job started before the resource last opened, its
+// refusal is out of date: nothing is closed, and the result is false.
 func (n *Node) CloseResource(resource string, d time.Duration, job uid.Job) (bool, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -43,20 +43,21 @@ func (n *Node) CloseResource(resource string, d time.Duration, job uid.Job) (boo
 	})
 }
 
-// OpenResource opens it at once.
+// OpenResource opens a closed resource at once.
 func (n *Node) OpenResource(resource string) {
 	if r := n.reign.Load(); r != nil {
 		r.post(func(l *loop) { l.dispatcher.Open(resource) })
 	}
 }
 
-// Resources gives those in use whose names begin with prefix, at most limit: the full ones
-// first, then by how many jobs run.
+// Resources returns up to limit resources that are in use and whose names begin with prefix. The full ones
+// come first, and the others by their numbers of running jobs.
 func (n *Node) Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error) {
 	r, err := n.activeReign()
 	if err != nil {
 		return nil, err
 	}
+	// The loop copies a few lanes at a time, and the sums are made here, so that it is never held up for long.
 	s := dispatch.NewSurvey(prefix)
 	for done := false; !done; s.Sum() {
 		done, err = queryLoop(ctx, r, func(l *loop) bool { return l.dispatcher.Look(s) })
@@ -68,7 +69,7 @@ func (n *Node) Resources(ctx context.Context, prefix string, limit int) ([]dispa
 	return queryLoop(ctx, r, func(l *loop) []dispatch.Resource { return describe(l.dispatcher) })
 }
 
-// Describe returns what the rules say about resources, and how full they are. It does not count streams.
+// Describe returns the limits of the named resources, and how full they are. It does not count streams.
 func (n *Node) Describe(ctx context.Context, names []string) (all []dispatch.Resource, err error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -84,11 +85,11 @@ func (n *Node) Describe(ctx context.Context, names []string) (all []dispatch.Res
 	return all, nil
 }
 
-// describeBatchSize keeps a question short, since the loop has to go on.
+// describeBatchSize is how many resources the loop describes at once. It grants nothing meanwhile.
 const describeBatchSize = 500
 
-// Unkept gives the windows of rates that have changed since the last call, to be kept
-// outside the log.
+// Unkept returns the starts that rates count, for the resources that have changed since the last call. The
+// caller saves them in the database, in case the log is lost.
 func (n *Node) Unkept() ([]dispatch.Kept, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -97,7 +98,7 @@ func (n *Node) Unkept() ([]dispatch.Kept, error) {
 	return queryLoop(r.ctx, r, func(l *loop) []dispatch.Kept { return l.dispatcher.Unkept() })
 }
 
-// Limited sums up what jobs do under each limit, by match.
+// Limited returns how much each limit is in use.
 func (n *Node) Limited() ([]dispatch.LimitUse, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -115,7 +116,7 @@ func (n *Node) Isolation(job uid.Job, route int32) (dispatch.Isolation, error) {
 	return queryLoop(r.ctx, r, func(l *loop) dispatch.Isolation { return l.dispatcher.Isolation(job, route) })
 }
 
-// KeptBackBy gives the full resources that keep a stream's first job from starting.
+// KeptBackBy returns the full resources that keep the first job of a stream from starting.
 func (n *Node) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, error) {
 	r, err := n.activeReign()
 	if err != nil {

@@ -9,10 +9,9 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// loop is the one goroutine of a reign that decides. It owns the dispatcher and
-// all that is volatile: sessions' polls and heartbeats, running attempts,
-// releases to come, reads under way. It never waits for I/O: reads, entries and
-// the engine's transactions come back as messages.
+// loop is the goroutine that makes all decisions of a reign. It owns the dispatcher and everything else that
+// is only in the leader's memory. Other goroutines reach it through reign.post. It never waits for I/O: reads
+// and log entries run elsewhere, and post their results.
 type loop struct {
 	reign      *reign
 	node       *Node
@@ -20,26 +19,25 @@ type loop struct {
 	dispatcher *dispatch.Dispatcher
 	clock      clock
 
-	dispatching      bool
-	now              time.Time // of this turn
-	rateClockStarted bool      // the time of rates is known
-	latestRateTime   int64     // what that may be by now
+	dispatching      bool      // the takeover is complete, and the reign is not ending
+	now              time.Time // when the current tick began
+	rateClockStarted bool      // clock.rateTime has been compared with the log
+	latestRateTime   int64     // the latest that clock.rateTime may be at this tick
 
 	routes   map[int32]dispatch.Route
 	sessions map[uint64]*session
-	// running has the leases of the state, as this leader knows them, until their
-	// release is piled up.
+	// running has an attempt for each lease in the log, until the release of that lease is queued.
 	running             fsm.JobMap[attempt]
-	runningByRoute      map[int32]int // running attempts by route
-	runningWithDeadline int           // running attempts with a deadline
+	runningByRoute      map[int32]int // counts the attempts in running
+	runningWithDeadline int           // counts those that have a deadline
 
 	unreported map[uid.Job]unreportedCount
 
 	entries entryQueue
 	reads   readState
 
-	nextSessionCheck time.Time // when the sessions are looked through again
-	nextOverdueCheck time.Time // when the attempts are
+	nextSessionCheck time.Time // see checkSessionExpiry
+	nextOverdueCheck time.Time // see endOverdueAttempts
 }
 
 func newLoop(r *reign) *loop {
@@ -56,12 +54,12 @@ func newLoop(r *reign) *loop {
 	return l
 }
 
-// run until the reign is over.
+// run ticks whenever something is posted or a timer is due, until the reign is over.
 func (l *loop) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var items []func()
-	var due time.Time // when this turn had to begin at the latest; zero: any time
+	var due time.Time // when the timer is set to fire; zero if it is stopped
 	for {
 		select {
 		case <-l.reign.queue.wake:
@@ -71,7 +69,8 @@ func (l *loop) run() {
 		}
 		items = l.reign.queue.drain(items)
 		l.now = time.Now()
-		if !due.IsZero() && l.now.Sub(due) > l.cfg.SessionTTL/minTicksPerTTL {
+		stalled := !due.IsZero() && l.now.Sub(due) > l.cfg.SessionTTL/minTicksPerTTL
+		if stalled {
 			l.extendSessionsAfterStall()
 		}
 		for _, f := range items {
@@ -87,8 +86,8 @@ func (l *loop) run() {
 	}
 }
 
-// tick does what the time and the news ask for, and tells when it must run
-// again without any.
+// tick does all that is due: it expires sessions, starts reads and proposes grants. It returns when the next
+// tick is due if nothing is posted until then. ok is false if none is.
 func (l *loop) tick() (wake time.Time, ok bool) {
 	wakeBy := func(t time.Time) {
 		if !t.IsZero() && (!ok || t.Before(wake)) {
@@ -107,20 +106,28 @@ func (l *loop) tick() (wake time.Time, ok bool) {
 	if l.entries.inFlight == nil {
 		wakeBy(l.matchAndPropose())
 	}
-	if t, later := l.dispatcher.Next(l.clock.now()); later && l.clock.known {
-		// At or before now: it waits for the entry in flight or a database that
-		// does not answer, which wake the loop themselves, or for the pace.
-		d := time.Duration(t-l.clock.now()) * time.Microsecond
-		if d > 0 {
-			wakeBy(l.now.Add(d))
-		} else if l.entries.inFlight == nil && !l.now.Before(l.reads.retryAt) {
-			wakeBy(l.now.Add(max(l.entries.nextEntry.Sub(l.now), minTickInterval)))
-		}
-	}
+	wakeBy(l.dispatcherWakeTime())
 	return wake, ok
 }
 
-// advanceRateClock tells the dispatcher the time that rates go by.
+// dispatcherWakeTime returns when the dispatcher needs the next tick, or zero if it needs no timer.
+func (l *loop) dispatcherWakeTime() time.Time {
+	dueMicros, ok := l.dispatcher.Next(l.clock.now())
+	if !ok || !l.clock.known {
+		return time.Time{}
+	}
+	if wait := time.Duration(dueMicros-l.clock.now()) * time.Microsecond; wait > 0 {
+		return l.now.Add(wait)
+	}
+	// Something is due already, and could not be done in this tick. If it waits for the entry in flight
+	// or for the pause after a failed read, their end wakes the loop.
+	if l.entries.inFlight != nil || l.now.Before(l.reads.retryAt) {
+		return time.Time{}
+	}
+	return l.now.Add(max(l.entries.nextEntry.Sub(l.now), minTickInterval))
+}
+
+// advanceRateClock gives the dispatcher the time by which it counts rates.
 func (l *loop) advanceRateClock() {
 	if !l.clock.known {
 		return
@@ -134,7 +141,7 @@ func (l *loop) advanceRateClock() {
 	l.latestRateTime = now + uncertainty
 }
 
-// setPauses the pauses.
+// setPauses gives the dispatcher the paused queues and workflows that the takeover has read.
 func (l *loop) setPauses(queues []string, workflows []uid.Workflow) {
 	for _, q := range queues {
 		l.dispatcher.PauseQueue(q, true)
@@ -151,7 +158,8 @@ func (l *loop) setRoutes(routes []dispatch.Route) {
 	l.dispatcher.SetRoutes(routes)
 }
 
-// adoptLeases takes over leases that stand, with the ordinals of their grants.
+// adoptLeases tracks the leases of earlier reigns whose jobs are still running. ordinals has the position of
+// each grant in its log entry.
 func (l *loop) adoptLeases(facts []LeaseFact, ordinals []uint32) {
 	stands := make([]bool, len(facts))
 	l.node.state.read(func(s *fsm.State) {
@@ -162,7 +170,7 @@ func (l *loop) adoptLeases(facts []LeaseFact, ordinals []uint32) {
 	})
 	for i := range facts {
 		if !stands[i] {
-			continue // its session was closed since it was looked up
+			continue // its session has been closed since the row was read
 		}
 		f := &facts[i]
 		a := attempt{leaseID: f.Lease.ID, session: f.Lease.Session, turn: f.Lease.Turn, ordinal: ordinals[i]}
@@ -178,7 +186,8 @@ func (l *loop) adoptLeases(facts []LeaseFact, ordinals []uint32) {
 	}
 }
 
-// beginDispatching dispatching: the state, the rows and the streams are known.
+// beginDispatching is the last step of the takeover. Every session gets a whole TTL, so that the takeover
+// costs it no time, and the heartbeats that have arrived meanwhile take effect.
 func (l *loop) beginDispatching() {
 	var sessions []fsm.Session
 	l.node.state.read(func(s *fsm.State) { sessions = s.Sessions() })
@@ -198,7 +207,8 @@ func (l *loop) beginDispatching() {
 	}
 }
 
-// commitFailed ends the reign: an entry was not committed.
+// commitFailed ends the reign, because an entry was not committed. ErrNotLeader means that it is ending
+// already.
 func (l *loop) commitFailed(err error) {
 	if !errors.Is(err, ErrNotLeader) {
 		l.reign.end(errors.Join(errCommit, err))
@@ -206,7 +216,10 @@ func (l *loop) commitFailed(err error) {
 }
 
 const (
-	minTickInterval      = 2 * time.Millisecond
+	// minTickInterval keeps the loop from spinning over work that is due but cannot be done yet.
+	minTickInterval = 2 * time.Millisecond
+	// overdueCheckInterval is the shortest time between two searches for overdue attempts.
 	overdueCheckInterval = time.Second
-	endRetryInterval     = 30 * time.Second // an end that was not written is asked for again
+	// endRetryInterval is the time after which the sink is asked again for an end that it has not written.
+	endRetryInterval = 30 * time.Second
 )

@@ -1,19 +1,23 @@
 package raftsched
 
-import "sync"
+import (
+	"sync"
 
-// loopQueue holds what the loop is to do next. Putting never blocks, so nobody who
-// talks to the loop can hold it up, nor it them.
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+// loopQueue has the functions that the loop is to run next. It has no bound, so a sender never waits for the
+// loop.
 type loopQueue struct {
 	mu     sync.Mutex
 	items  []func()
 	closed bool
-	wake   chan struct{} // holds one token while items wait
+	wake   chan struct{} // put signals it, and the loop receives
 }
 
 func newLoopQueue() *loopQueue { return &loopQueue{wake: make(chan struct{}, 1)} }
 
-// put tells whether the loop will still see f.
+// put queues f. It returns false if the queue is closed.
 func (b *loopQueue) put(f func()) bool {
 	b.mu.Lock()
 	if b.closed {
@@ -22,14 +26,12 @@ func (b *loopQueue) put(f func()) bool {
 	}
 	b.items = append(b.items, f)
 	b.mu.Unlock()
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	pace.Wake(b.wake)
 	return true
 }
 
-// drain empties the box into the slice it gets back for reuse.
+// drain removes and returns all queued functions. spare is the result of the previous call, whose memory the
+// queue uses again.
 func (b *loopQueue) drain(spare []func()) []func() {
 	clear(spare)
 	b.mu.Lock()
@@ -39,9 +41,10 @@ func (b *loopQueue) drain(spare []func()) []func() {
 	return out
 }
 
-// close refuses everything from now on and drops what waits.
+// close drops the queued functions, and refuses further ones.
 func (b *loopQueue) close() {
 	b.mu.Lock()
-	b.closed, b.items = true, nil
+	b.closed = true
+	b.items = nil
 	b.mu.Unlock()
 }

@@ -2,10 +2,11 @@ package raftsched
 
 import "github.com/heddle-io/heddle/raftsched/dispatch"
 
+// waitingPoll is a call of Node.Poll that has no response yet.
 type waitingPoll struct {
 	req        PollRequest
-	callerLeft bool // its caller has left
-	response   chan pollResponse
+	callerLeft bool              // nobody reads the response, so its grants must be taken back
+	response   chan pollResponse // has room for one; the loop sends exactly one
 }
 
 type pollResponse struct {
@@ -14,7 +15,8 @@ type pollResponse struct {
 	err    error
 }
 
-// addPoll takes a poll in.
+// addPoll hands a poll to the dispatcher. If the worker has already closed its number, the poll gets an empty
+// response at once.
 func (l *loop) addPoll(w *waitingPoll) {
 	s, err := l.findSession(w.req.Session)
 	if err != nil {
@@ -22,7 +24,7 @@ func (l *loop) addPoll(w *waitingPoll) {
 		return
 	}
 	if w.req.Poll <= s.pollsClosed {
-		w.response <- pollResponse{epoch: l.reign.epoch.Load()}
+		l.respondWithoutGrants(w)
 		return
 	}
 	queues := make([]dispatch.Queue, len(w.req.Queues))
@@ -33,9 +35,9 @@ func (l *loop) addPoll(w *waitingPoll) {
 	}
 	s.kinds = w.req.Kinds
 	if old := s.polls[w.req.Poll]; old != nil {
-		// Sent again: the newer call takes the older one's place, and what is
-		// being granted to it.
-		old.response <- pollResponse{epoch: l.reign.epoch.Load()}
+		// The worker has sent this poll again. The new call replaces the old one, and gets
+		// the grants that are on their way to it.
+		l.respondWithoutGrants(old)
 		if l.hasPendingGrants(s.id, w.req.Poll) {
 			s.polls[w.req.Poll] = w
 			return
@@ -46,12 +48,12 @@ func (l *loop) addPoll(w *waitingPoll) {
 	l.dispatcher.Poll(dispatch.Poll{Session: s.id, Poll: w.req.Poll, Max: w.req.Max, Queues: queues, Kinds: w.req.Kinds})
 }
 
-// withdrawPoll takes a poll back whose time is over or whose caller has gone. One that
-// is being granted something is answered when that is committed.
+// withdrawPoll ends a poll whose time is over or whose caller has left. If grants are on their way to it, it
+// stays until deliverGrants responds.
 func (l *loop) withdrawPoll(w *waitingPoll, callerLeft bool) {
 	s := l.sessions[w.req.Session]
 	if s == nil || s.polls[w.req.Poll] != w {
-		return // answered
+		return // it already has its response
 	}
 	w.callerLeft = callerLeft
 	if l.hasPendingGrants(w.req.Session, w.req.Poll) {
@@ -59,10 +61,29 @@ func (l *loop) withdrawPoll(w *waitingPoll, callerLeft bool) {
 	}
 	l.dispatcher.ClosePoll(s.id, w.req.Poll)
 	delete(s.polls, w.req.Poll)
+	l.respondWithoutGrants(w)
+}
+
+// closePollsUpTo ends the polls that a worker has closed. Those with grants on their way stay until
+// deliverGrants takes the grants back.
+func (l *loop) closePollsUpTo(s *session, lastClosed uint64) {
+	for number, w := range s.polls {
+		if number <= lastClosed && !l.hasPendingGrants(s.id, number) {
+			delete(s.polls, number)
+			l.respondWithoutGrants(w)
+		}
+	}
+	if lastClosed > s.pollsClosed {
+		s.pollsClosed = lastClosed
+		l.dispatcher.ClosePolls(s.id, lastClosed)
+	}
+}
+
+func (l *loop) respondWithoutGrants(w *waitingPoll) {
 	w.response <- pollResponse{epoch: l.reign.epoch.Load()}
 }
 
-// hasPendingGrants tells whether a poll has grants in flight, or arguments under way.
+// hasPendingGrants reports whether grants to a poll wait for their commit or for their arguments.
 func (l *loop) hasPendingGrants(session, poll uint64) bool {
 	if f := l.entries.inFlight; f != nil {
 		for i := range f.matches {

@@ -7,19 +7,19 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// proposer appends entries to the Raft log and tells their outcomes, both in
-// the order proposed. One goroutine proposes, one waits. It belongs to a reign
-// and ends when told, after its last entry has its outcome.
+// proposer appends entries to the Raft log, and delivers their results in the same order. It has three
+// goroutines: one proposes, one waits for the results, and one watches for a stall. It belongs to a reign.
 type proposer struct {
 	raft         *raft.Raft
-	indexAtStart uint64 // the last entry when the reign began
-	// onOutcome is told the error of every entry, nil for a commit.
+	indexAtStart uint64 // the last index of the log when the reign began
+	// onOutcome is called for every entry, with nil if it was committed.
 	onOutcome func(error)
-	// raftFailed is closed when Raft was stopped beneath us: it may then owe outcomes
-	// that it will never tell.
+	// raftFailed is closed when the node has stopped Raft after a failure. Raft may then never deliver the
+	// outstanding results.
 	raftFailed <-chan struct{}
 
 	mu     sync.Mutex
@@ -27,15 +27,16 @@ type proposer struct {
 	closed bool
 	wake   chan struct{}
 
-	proposed, completed atomic.Uint64 // counted
-	ended               chan struct{} // closed when the last one has its outcome
+	proposed, completed atomic.Uint64 // numbers of entries
+	ended               chan struct{} // closed after close, when the last entry has its result
 
 	wg sync.WaitGroup
 }
 
+// proposal is an encoded entry on its way through the proposer.
 type proposal struct {
 	data []byte
-	// done runs on the waiting goroutine and must not block.
+	// done gets the result. It runs on the goroutine that waits for all results, so it must not block.
 	done func(*fsm.Result, error)
 	raft.ApplyFuture
 }
@@ -57,7 +58,8 @@ func newProposer(n *Node) *proposer {
 	return p
 }
 
-// propose never blocks, and keeps nothing of c. After close, done gets ErrNotLeader at once.
+// propose queues an entry. It never blocks, and encodes c at once, so the caller may use its memory again.
+// After close, done gets ErrNotLeader at once.
 func (p *proposer) propose(c fsm.Command, done func(*fsm.Result, error)) {
 	p.mu.Lock()
 	if p.closed {
@@ -67,24 +69,19 @@ func (p *proposer) propose(c fsm.Command, done func(*fsm.Result, error)) {
 	}
 	p.queue = append(p.queue, proposal{data: c.Append(nil), done: done})
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	pace.Wake(p.wake)
 }
 
-// close waits until all that was proposed has its outcome.
+// close refuses further entries, and waits until the queued ones have their results.
 func (p *proposer) close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	pace.Wake(p.wake)
 	p.wg.Wait()
 }
 
+// run hands the queued entries to Raft, and passes them on to the goroutine that waits for their results.
 func (p *proposer) run(waiting chan<- proposal) {
 	for range p.wake {
 		p.mu.Lock()
@@ -102,6 +99,7 @@ func (p *proposer) run(waiting chan<- proposal) {
 	}
 }
 
+// await waits for the result of one entry, and calls its done.
 func (p *proposer) await(w proposal) {
 	outcome := make(chan error, 1)
 	go func() { outcome <- w.Error() }()

@@ -6,43 +6,46 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 const (
-	maxStreamsPerLoad  = 256 // streams of one read
-	maxConcurrentLoads = 2   // reads of windows side by side
-	walkPause          = 30 * time.Second
-	maxClockAge        = 30 * time.Second
-	minReadBackoff     = 50 * time.Millisecond
-	maxReadBackoff     = 2 * time.Second
+	maxStreamsPerLoad  = 256
+	maxConcurrentLoads = 2
+	// walkPause is how long sweeps do not try to walk the index of ready jobs after it has proved too long.
+	walkPause = 30 * time.Second
+	// maxClockAge is the age at which the estimate of the database's clock needs a new reading.
+	maxClockAge = 30 * time.Second
+	// The pause after a failed read grows from minReadBackoff to maxReadBackoff.
+	minReadBackoff = 50 * time.Millisecond
+	maxReadBackoff = 2 * time.Second
 )
 
 var errCannotRead = errors.New("the leader cannot read jobs from postgres; its log says why")
 
-// readState are the dispatcher's reads of the database: what it wants, what is
-// under way, and how long to leave a database alone that does not answer.
+// readState tracks the reads that the dispatcher has asked for. A load reads the next rows of a stream.
+// A sweep searches a stream for rows whose hint was lost, and a scan searches for new streams.
 type readState struct {
-	loads         []dispatch.Load // wanted, not yet begun
+	loads         []dispatch.Load // not yet started
 	loadsInFlight int
-	sweeps        []dispatch.Load
-	scan          *dispatch.Scan
+	sweeps        []dispatch.Load // not yet started
+	scan          *dispatch.Scan  // not yet started; it goes with the next sweeps
 	sweeping      bool
-	// A sweep looks for rows that nobody told of. They are gathered so that an
-	// idle engine asks the database for all of them in one statement, less than
-	// once a second.
+	// nextSweep is when the sweeps may start. They are gathered until then, so that an idle engine
+	// does all of them in one statement, less than once a second.
 	nextSweep time.Time
-	// noWalkUntil: until then there is too much to see in one statement.
+	// noWalkUntil is set when the index of ready jobs was too long for one statement.
 	noWalkUntil   time.Time
 	readingRoutes bool
 
-	failures     int
-	failingSince time.Time // since when every read fails; zero: they do not
-	retryAt      time.Time // nothing is read before
+	failures     int       // failed reads in a row
+	failingSince time.Time // when the first of them failed; zero if there is none
+	retryAt      time.Time // no read starts before this
 }
 
-// startReads starts what the dispatcher wants and tells when to look again.
+// startReads starts the reads that the dispatcher asks for. It returns when to call it again, or zero if no timer is needed.
 func (l *loop) startReads() (wake time.Time) {
 	r := &l.reads
 	if l.now.Before(r.retryAt) {
@@ -67,17 +70,19 @@ func (l *loop) startReads() (wake time.Time) {
 		r.loads = r.loads[n:]
 		l.startLoad(loads)
 	}
-	if r.sweeping || len(r.sweeps) == 0 && r.scan == nil || l.dispatcher.Stats().Polls == 0 {
-		return time.Time{} // nobody waits: the next poll looks again
+	sweepWanted := len(r.sweeps) > 0 || r.scan != nil
+	if r.sweeping || !sweepWanted || l.dispatcher.Stats().Polls == 0 {
+		return time.Time{} // the end of the sweep, or the next poll, wakes the loop
 	}
-	if l.now.Before(r.nextSweep) && !(r.scan != nil && r.scan.Soon) {
+	urgent := r.scan != nil && r.scan.Soon
+	if l.now.Before(r.nextSweep) && !urgent {
 		return r.nextSweep
 	}
 	l.startSweep()
 	return time.Time{}
 }
 
-// startLoad reads the next rows of several streams.
+// startLoad reads the next rows of several streams in another goroutine, and posts them to the dispatcher.
 func (l *loop) startLoad(loads []dispatch.Load) {
 	r := &l.reads
 	r.loadsInFlight++
@@ -95,7 +100,7 @@ func (l *loop) startLoad(loads []dispatch.Load) {
 	})
 }
 
-// loadedOrNil to loads, in their order; nil if the read failed.
+// loadedOrNil returns the results of loads. It returns nil if the read has failed or is incomplete.
 func loadedOrNil(loads []dispatch.Load, loaded []dispatch.Loaded, err error) []dispatch.Loaded {
 	if err != nil || len(loaded) != len(loads) {
 		return nil
@@ -103,7 +108,8 @@ func loadedOrNil(loads []dispatch.Load, loaded []dispatch.Loaded, err error) []d
 	return loaded
 }
 
-// recordReadResult follows whether the database answers.
+// recordReadResult reports whether a read has succeeded. A failure delays the next reads. If the failures last
+// for Timings.Silence, the leader checks whether another node should lead.
 func (l *loop) recordReadResult(err error) bool {
 	r := &l.reads
 	if err == nil {
@@ -111,7 +117,8 @@ func (l *loop) recordReadResult(err error) bool {
 			l.cfg.Logger.Info("database answers again", "epoch", l.reign.epoch.Load())
 			l.node.setReadTrouble(nil)
 		}
-		r.failures, r.failingSince = 0, time.Time{}
+		r.failures = 0
+		r.failingSince = time.Time{}
 		return true
 	}
 	if l.reign.ctx.Err() == nil {
@@ -131,8 +138,8 @@ func (l *loop) recordReadResult(err error) bool {
 	return false
 }
 
-// startSweep looks for rows and streams that no hint told of. While the ready index
-// is short enough, one walk over it answers for all streams at once.
+// startSweep searches for rows and streams whose hints were lost, in another goroutine. While the index of
+// ready jobs is short, one walk over it covers all streams.
 func (l *loop) startSweep() {
 	r := &l.reads
 	sweeps, scan := r.sweeps, r.scan
@@ -142,7 +149,9 @@ func (l *loop) startSweep() {
 	mark := l.dispatcher.Begin()
 	asked := l.now
 	clockIsStale := !l.clock.known || l.now.Sub(l.clock.sampledAt) > maxClockAge
-	walk := l.now.After(r.noWalkUntil) && !(clockIsStale && len(sweeps) > 0)
+	// A walk that finds no rows does not bring the database's time, but a read of a stream does.
+	needsClock := clockIsStale && len(sweeps) > 0
+	walk := l.now.After(r.noWalkUntil) && !needsClock
 	l.reign.spawn(func() {
 		s := l.readForSweep(walk, sweeps, scan)
 		l.reign.post(func(l *loop) {
@@ -165,19 +174,21 @@ func (l *loop) startSweep() {
 	})
 }
 
-// sweepResult is what a sweep saw.
+// sweepResult is what readForSweep has found.
 type sweepResult struct {
-	loaded   []dispatch.Loaded       // answers to the sweeps
+	loaded   []dispatch.Loaded       // one for each sweep
 	lanes    []dispatch.LanePriority // streams that have rows
-	overflow bool                    // one statement cannot see all
+	overflow bool                    // the index was too long for one walk
 	err      error
 }
 
-// readForSweep reads for a sweep: by one walk if walk, else stream by stream.
+// readForSweep does the reads of a sweep, outside the loop. If walk is set, it first tries to read the whole
+// index in one statement. Otherwise, or if the index is too long, it reads the streams by name.
 func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Scan) (s sweepResult) {
 	ctx, store := l.reign.ctx, l.node.store
 	if walk {
-		loaded, more, err := store.Walk(ctx, dispatch.LanePriority{}, true, l.cfg.Window, walkPageRows)
+		const fromStart = true
+		loaded, more, err := store.Walk(ctx, dispatch.LanePriority{}, fromStart, l.cfg.Window, walkPageRows)
 		if err != nil {
 			return sweepResult{err: err}
 		}
@@ -187,16 +198,12 @@ func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Sc
 		}
 		s.overflow = true
 	}
-	if len(sweeps) > 0 {
-		for rest := sweeps; len(rest) > 0; {
-			part := rest[:min(maxStreamsPerLoad, len(rest))]
-			rest = rest[len(part):]
-			loaded, err := store.Load(ctx, part)
-			if err != nil {
-				return sweepResult{err: err, overflow: s.overflow}
-			}
-			s.loaded = append(s.loaded, loaded...)
+	for batch := range slices.Chunk(sweeps, maxStreamsPerLoad) {
+		loaded, err := store.Load(ctx, batch)
+		if err != nil {
+			return sweepResult{err: err, overflow: s.overflow}
 		}
+		s.loaded = append(s.loaded, loaded...)
 	}
 	if scan != nil {
 		s.lanes, s.err = store.Lanes(ctx, scan.After, scan.First, scan.Limit)
@@ -204,7 +211,8 @@ func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Sc
 	return s
 }
 
-// sweepResultsFromWalk makes the answers to sweeps from a walk that saw everything.
+// sweepResultsFromWalk cuts, from a walk over the whole index, the rows that each sweep has asked for. It also
+// returns all streams that have rows.
 func sweepResultsFromWalk(walked []dispatch.Loaded, sweeps []dispatch.Load) (loaded []dispatch.Loaded, lanes []dispatch.LanePriority) {
 	indexOf := make(map[dispatch.LanePriority]int, len(walked))
 	for i := range walked {
@@ -233,7 +241,7 @@ func sweepResultsFromWalk(walked []dispatch.Loaded, sweeps []dispatch.Load) (loa
 	return loaded, lanes
 }
 
-// readRoutes reads the dictionary again: a row named a route it did not have.
+// readRoutes reads the routes again, because the dispatcher has met a row with an unknown one.
 func (l *loop) readRoutes() {
 	r := &l.reads
 	r.readingRoutes = true
@@ -248,8 +256,8 @@ func (l *loop) readRoutes() {
 	})
 }
 
-// rereadJobs reads the rows of leases that were released uncounted: they are never
-// taken from memory, for another outcome may have been written.
+// rereadJobs reads the rows of jobs whose leases were released without an outcome, and gives them back to the
+// dispatcher. The rows cannot come from memory, because a command may have changed them meanwhile.
 func (l *loop) rereadJobs(leases []fsm.Lease) {
 	if len(leases) == 0 {
 		return
@@ -275,19 +283,15 @@ func (l *loop) rereadJobs(leases []fsm.Lease) {
 	})
 }
 
-// retryRead asks until there is an answer or ctx ends.
+// retryRead calls read, with growing pauses, until it succeeds or ctx ends.
 func retryRead[T any](ctx context.Context, read func(context.Context) (T, error)) (T, error) {
 	for failures := 1; ; failures++ {
 		v, err := read(ctx)
 		if err == nil || ctx.Err() != nil {
 			return v, err
 		}
-		wait := time.NewTimer(backoff(failures, minReadBackoff, maxReadBackoff))
-		select {
-		case <-wait.C:
-		case <-ctx.Done():
-			wait.Stop()
-			return v, ctx.Err()
+		if err := pace.Sleep(ctx, backoff(failures, minReadBackoff, maxReadBackoff)); err != nil {
+			return v, err
 		}
 	}
 }

@@ -8,44 +8,45 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// errCommit: an entry could not be committed although this node led.
+// errCommit ends a reign in which an entry could not be committed.
 var errCommit = errors.New("log entry not committed")
 
-// reign is one leadership of this node, from the proposal of Lead to the end.
-// Everything volatile belongs to it and is dropped with it.
+// reign is one leadership of this node. Everything that the leader keeps only in memory belongs to it,
+// and is dropped with it.
 type reign struct {
 	node   *Node
-	number uint64 // of the reigns of this process
+	number uint64 // from reignCounter
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
 	epoch atomic.Uint64
-	ready atomic.Bool
-	// delayAfterFailure: a takeover that failed is followed by so much time in which
-	// heartbeats are heard; then the reign ends.
+	ready atomic.Bool // the takeover is complete, and the reign is not ending
+	// delayAfterFailure is how long the reign lasts after a failed takeover. The leader still hears
+	// heartbeats in that time, so workers do not lose contact between the tries.
 	delayAfterFailure time.Duration
-	// dispatched: it came to dispatching; read after run has returned.
+	// dispatched is set if the takeover has succeeded. Read it only after run has returned.
 	dispatched bool
 
-	probeNow chan struct{} // holds one: the database may answer others only
+	probeNow chan struct{} // requestDatabaseProbe signals it, and watchDatabase receives
 
 	queue    *loopQueue
 	proposer *proposer
 	loop     *loop
-	// loopEnded is closed when the loop has ended: nothing is answered any more.
+	// loopEnded is closed to end the loop. Nothing that was posted gets a response after that.
 	loopEnded chan struct{}
 
-	// work: reads, sink calls, the engine's own work. None begins once ending.
+	// work counts the goroutines of spawn: reads, calls of the sink, and Config.Lead.
 	work   sync.WaitGroup
 	workMu sync.Mutex
-	ending bool
+	ending bool // spawn starts nothing any more; guarded by workMu
 }
 
-// spawn runs f beside the loop, unless the reign is ending: whoever would wait
-// for it ends too.
+// spawn runs f in a goroutine that the reign waits for. It does nothing if the reign is ending; those who
+// would wait for the result of f also watch for that end.
 func (r *reign) spawn(f func()) {
 	r.workMu.Lock()
 	defer r.workMu.Unlock()
@@ -54,9 +55,8 @@ func (r *reign) spawn(f func()) {
 	}
 }
 
-// waitForWork waits for all work. The next leader does not wait for what a database
-// leaves unanswered: that is broken off, and the fence ends what of it is still
-// on its way.
+// waitForWork waits for the goroutines of spawn. If the database is silent meanwhile, it breaks off their
+// statements, so that the next leader is not held up. The fence stops those that are still on their way.
 func (r *reign) waitForWork() {
 	r.workMu.Lock()
 	r.ending = true
@@ -87,10 +87,10 @@ func (n *Node) newReign(ctx context.Context) *reign {
 	return r
 }
 
-// end asks the reign to end, for a reason.
+// end asks the reign to end. run returns why.
 func (r *reign) end(why error) { r.cancel(why) }
 
-// run reigns until the reign ends, and tells why it did.
+// run takes over, dispatches until the reign is ended, and then winds it up. It returns the cause of the end.
 func (r *reign) run() error {
 	n := r.node
 	r.proposer = newProposer(n)
@@ -131,20 +131,15 @@ func (r *reign) run() error {
 	return context.Cause(r.ctx)
 }
 
-func (r *reign) sleep(d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-r.ctx.Done():
-	}
-}
+// sleep waits for d, or until the reign ends.
+func (r *reign) sleep(d time.Duration) { pace.Wait(r.ctx, nil, d) }
 
-// commit proposes an entry and waits for its outcome.
+// commit proposes an entry, and waits until it is applied on this node.
 func (r *reign) commit(c fsm.Command) (*fsm.Result, error) {
 	return r.commitContext(r.ctx, c)
 }
 
+// commitContext is like commit, but also stops waiting when ctx ends.
 func (r *reign) commitContext(ctx context.Context, c fsm.Command) (*fsm.Result, error) {
 	type outcome struct {
 		res *fsm.Result
@@ -170,6 +165,7 @@ func (r *reign) call(f func(*loop)) error {
 	return r.callContext(r.ctx, f)
 }
 
+// callContext is like call, but waits until ctx ends instead of the reign.
 func (r *reign) callContext(ctx context.Context, f func(*loop)) error {
 	done := make(chan struct{})
 	if !r.queue.put(func() { f(r.loop); close(done) }) {
@@ -188,7 +184,7 @@ func (r *reign) callContext(ctx context.Context, f func(*loop)) error {
 	}
 }
 
-// queryLoop runs f on the loop and hands back what it answers.
+// queryLoop runs f on the loop, and returns its result.
 func queryLoop[T any](ctx context.Context, r *reign, f func(*loop) T) (T, error) {
 	got := make(chan T, 1)
 	var zero T
@@ -205,12 +201,13 @@ func queryLoop[T any](ctx context.Context, r *reign, f func(*loop) T) (T, error)
 	}
 }
 
-// post hands f to the loop and does not wait.
+// post queues f for the loop, and does not wait. It returns false if the loop takes nothing any more.
 func (r *reign) post(f func(*loop)) bool {
 	return r.queue.put(func() { f(r.loop) })
 }
 
-// activeReign is the reign that answers calls, if there is one.
+// activeReign returns the current reign, or ErrNotLeader if there is none or it is ending. The reign may still
+// be taking over.
 func (n *Node) activeReign() (*reign, error) {
 	if r := n.reign.Load(); r != nil && r.ctx.Err() == nil {
 		return r, nil
@@ -218,8 +215,8 @@ func (n *Node) activeReign() (*reign, error) {
 	return nil, ErrNotLeader
 }
 
-// commitOnLoop proposes an entry in the order of the loop's own entries, has done run
-// on the loop with its outcome, and waits for that.
+// commitOnLoop proposes an entry, and waits until it is committed and done has run on the loop. The loop sees
+// the result in the order of the log, like those of its own entries.
 func (r *reign) commitOnLoop(ctx context.Context, c fsm.Command, done func(*loop, *fsm.Result)) (*fsm.Result, error) {
 	got := make(chan *fsm.Result, 1)
 	r.proposer.propose(c, func(res *fsm.Result, err error) {

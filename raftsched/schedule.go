@@ -10,43 +10,43 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// entryQueue is what becomes of matches and releases: entries of the log, one in
-// flight at a time. While one is in flight the next one fills; that is the
-// batching.
+// entryQueue turns matches and releases into entries of the log. Only one entry is in flight at a time.
+// What comes up meanwhile goes into the next one, so entries grow with the load.
 type entryQueue struct {
-	inFlight  *proposedEntry
+	inFlight  *proposedEntry // nil if there is none
 	pacer     entryPacer
-	nextEntry time.Time // not before this
+	nextEntry time.Time // no grants are proposed before this
 
-	releases      []fsm.Release
-	released      []fsm.Lease // of the same leases, in the same order
-	oldestRelease time.Time   // the oldest of them
-	urgent        bool        // they free jobs to be granted again
+	releases      []fsm.Release // for the next entry
+	released      []fsm.Lease   // the leases of releases, in the same order
+	oldestRelease time.Time     // when the first of them was queued
+	urgent        bool          // one of them frees a job for another worker, so they do not wait
 
-	afterInFlight []func() // run when the entry in flight has landed
-	// Room of entries past.
+	afterInFlight []func() // to run when the entry in flight is committed
+
+	// The slices of earlier entries are used again, to save allocations.
 	spareMatches  []dispatch.Match
 	spareGrants   []fsm.Grant
 	spareReleased []fsm.Lease
-	// awaitingArgs counts, by poll, answers that wait for arguments.
+
+	// awaitingArgs counts, for each poll, the responses that are committed but still lack arguments.
 	awaitingArgs map[pollKey]int
 }
 
-// entryPacer spreads entries, for the disk's endurance and not for its speed: over
-// time there is at most one per interval. Entries with many grants keep to it
-// strictly, since waiting fills the next one; those with few are somebody's
-// latency, and go out at once as long as entries have been saved up.
+// entryPacer is a token bucket that allows one entry per interval on average, because each entry wears the disk.
+// After an entry with many grants, the next one always waits, and is fuller for it. After a small one,
+// waiting would only add latency, so the next one goes out at once as long as there are tokens.
 type entryPacer struct {
 	tokens    float64
 	lastEntry time.Time
 }
 
 const (
-	maxEntryBurst    = 500 // entries that may be saved up
-	smallEntryGrants = 64  // grants of an entry that does not wait
+	maxEntryBurst    = 500 // the size of the bucket
+	smallEntryGrants = 64  // an entry with at most this many grants is small
 )
 
-// next tells when the entry after this one may be proposed.
+// next counts an entry with the given number of grants, and returns when the following one may be proposed.
 func (p *entryPacer) next(now time.Time, interval time.Duration, grants int) time.Time {
 	if p.lastEntry.IsZero() {
 		p.tokens = maxEntryBurst
@@ -61,31 +61,36 @@ func (p *entryPacer) next(now time.Time, interval time.Duration, grants int) tim
 	return now.Add(interval)
 }
 
-// pollKey names a poll.
+// pollKey identifies a poll by its session and its number.
 type pollKey struct{ session, poll uint64 }
 
-// proposedEntry is an entry that has been proposed.
+// proposedEntry is what the loop needs to act on an entry once it is committed.
 type proposedEntry struct {
 	matches []dispatch.Match
-	// order of the grants in the entry, poll by poll: indexes of matches.
+	// order has, for each grant of the entry, its index in matches. Grants to the same poll are adjacent.
 	order     []int32
 	released  []fsm.Lease
 	grantedAt int64
-	// missingArgs grants, by their place in the entry: their rows do not carry their
-	// arguments, which are under way.
+	// missingArgs has the positions in the entry of the grants whose arguments are not in their rows, in ascending order.
 	missingArgs []int
-	args        *argsFetch
+	args        *argsFetch // nil if missingArgs is empty
 }
 
-// argsFetch are arguments under way.
+// argsFetch is the read of the missing arguments of one entry.
 type argsFetch struct {
 	arrived   bool
-	bodies    map[int][]byte
-	onArrival []func() // answers
+	bodies    map[int][]byte // by the position of the grant in the entry
+	onArrival []func()       // each responds to one poll
 }
 
-// matchAndPropose matches polls with jobs and proposes their grants, at most one entry
-// at a time and at the pace. It tells when to try again.
+// argsGap is a grant in a response that still lacks its arguments.
+type argsGap struct {
+	inResponse int // the position of the grant among those of its poll
+	inEntry    int // its position in the log entry
+}
+
+// matchAndPropose matches polls with ready jobs and proposes the grants, unless it is too early for another
+// entry. It returns when to try again, or zero if no timer is needed.
 func (l *loop) matchAndPropose() time.Time {
 	s := &l.entries
 	if l.now.Before(s.nextEntry) {
@@ -99,18 +104,20 @@ func (l *loop) matchAndPropose() time.Time {
 	return l.proposeIfDue(matches)
 }
 
-// proposeIfDue proposes grants with the releases that have piled up; releases alone
-// only when they are many, old or urgent.
+// proposeIfDue proposes an entry if there are matches or starts for rates. Releases alone wait for such an
+// entry until they are many, old or urgent. The result is the end of that wait, or zero.
 func (l *loop) proposeIfDue(matches []dispatch.Match) time.Time {
 	s := &l.entries
 	if s.inFlight != nil {
 		return time.Time{}
 	}
-	if len(matches) == 0 {
-		if len(s.releases) == 0 && !l.dispatcher.HasStarts() {
+	if len(matches) == 0 && !l.dispatcher.HasStarts() {
+		if len(s.releases) == 0 {
 			return time.Time{}
 		}
-		if due := s.oldestRelease.Add(l.cfg.ReleaseDelay); !l.dispatcher.HasStarts() && len(s.releases) < l.cfg.ReleaseLimit && !s.urgent && l.now.Before(due) {
+		due := s.oldestRelease.Add(l.cfg.ReleaseDelay)
+		canWait := len(s.releases) < l.cfg.ReleaseLimit && !s.urgent && l.now.Before(due)
+		if canWait {
 			return due
 		}
 	}
@@ -118,13 +125,13 @@ func (l *loop) proposeIfDue(matches []dispatch.Match) time.Time {
 	return time.Time{}
 }
 
-// proposeEntry proposes an entry.
+// proposeEntry proposes one entry with the grants for matches and all queued releases.
 func (l *loop) proposeEntry(matches []dispatch.Match) {
 	s := &l.entries
 	f := &proposedEntry{matches: matches, released: s.released, grantedAt: l.clock.now()}
 	entry := &fsm.Schedule{Epoch: l.reign.epoch.Load(), Releases: s.releases, Starts: l.dispatcher.Starts()}
 	if len(entry.Starts) > 0 {
-		f.grantedAt = l.latestRateTime // by which a lease finds its start again
+		f.grantedAt = l.latestRateTime // the time of the starts; a lease that is taken back finds its start by it
 	}
 	entry.At = f.grantedAt
 	if len(matches) > 0 {
@@ -139,18 +146,20 @@ func (l *loop) proposeEntry(matches []dispatch.Match) {
 			}
 		}
 	}
-	s.released, s.spareReleased, s.urgent = s.spareReleased, nil, false
+	s.released = s.spareReleased
+	s.spareReleased = nil
+	s.urgent = false
 	s.inFlight = f
 	s.nextEntry = s.pacer.next(l.now, l.cfg.EntryInterval, len(matches))
-	l.fetchArgs(f) // beside the commit
+	l.fetchArgs(f)
 	l.reign.proposer.propose(entry, func(res *fsm.Result, err error) {
 		l.reign.post(func(l *loop) { l.finishEntry(f, res, err) })
 	})
-	s.releases = s.releases[:0] // they have become bytes, like the grants
+	s.releases = s.releases[:0] // propose has encoded the entry, so its slices can be used again
 }
 
-// orderByPoll orders matches so that those of one poll stand together: the entry
-// then names it once.
+// orderByPoll returns the indexes of matches, grouped by poll with a counting sort. The encoded entry then
+// names each poll only once.
 func orderByPoll(matches []dispatch.Match) []int32 {
 	groups := map[pollKey]int32{}
 	group := make([]int32, len(matches))
@@ -178,7 +187,8 @@ func orderByPoll(matches []dispatch.Match) []int32 {
 	return order
 }
 
-// finishEntry takes the outcome of the entry in flight.
+// finishEntry acts on the result of the entry in flight: it responds to the polls, or ends the reign if the
+// entry was not committed.
 func (l *loop) finishEntry(f *proposedEntry, res *fsm.Result, err error) {
 	s := &l.entries
 	s.inFlight = nil
@@ -203,21 +213,23 @@ func (l *loop) finishEntry(f *proposedEntry, res *fsm.Result, err error) {
 	s.spareReleased = f.released[:0]
 }
 
-// deliverEntry the polls with what was accepted.
+// deliverEntry starts the attempts that a committed entry has granted, and responds to their polls.
+// The grants that the replicated state has rejected go back to the dispatcher.
 func (l *loop) deliverEntry(f *proposedEntry, res *fsm.Result) {
-	rejected, now := res.Rejected, l.clock.now()
-	at := func(i int) *dispatch.Match { return &f.matches[f.order[i]] }
+	rejected := res.Rejected // positions in the entry, in ascending order
+	now := l.clock.now()
+	matchAt := func(i int) *dispatch.Match { return &f.matches[f.order[i]] }
 	for i := 0; i < len(f.order); {
-		session, poll := at(i).Session, at(i).Poll
-		j := i + 1
-		for j < len(f.order) && at(j).Session == session && at(j).Poll == poll {
-			j++
+		// The grants from i up to end are those of one poll.
+		session, poll := matchAt(i).Session, matchAt(i).Poll
+		end := i + 1
+		for end < len(f.order) && matchAt(end).Session == session && matchAt(end).Poll == poll {
+			end++
 		}
-		grants := make([]Grant, 0, j-i)
-		var late []int // positions in grants whose arguments are under way
-		var from []int
-		for ; i < j; i++ {
-			m := at(i)
+		grants := make([]Grant, 0, end-i)
+		var gaps []argsGap
+		for ; i < end; i++ {
+			m := matchAt(i)
 			if len(rejected) > 0 && rejected[0] == int32(i) {
 				rejected = rejected[1:]
 				l.dispatcher.Rejected(m.Row.Job)
@@ -229,8 +241,8 @@ func (l *loop) deliverEntry(f *proposedEntry, res *fsm.Result) {
 				deadline: l.attemptDeadline(&m.Row, now),
 			})
 			if len(f.missingArgs) > 0 {
-				if _, ok := slices.BinarySearch(f.missingArgs, i); ok {
-					late, from = append(late, len(grants)), append(from, i)
+				if _, missing := slices.BinarySearch(f.missingArgs, i); missing {
+					gaps = append(gaps, argsGap{inResponse: len(grants), inEntry: i})
 				}
 			}
 			grants = append(grants, Grant{
@@ -238,35 +250,38 @@ func (l *loop) deliverEntry(f *proposedEntry, res *fsm.Result) {
 				Row:   m.Row, Route: l.routes[m.Row.Lane.Route],
 			})
 		}
-		if len(late) > 0 && !f.args.arrived {
-			l.entries.awaitingArgs[pollKey{session, poll}]++
-			l.setTimeoutsRunning(grants, false)
-			f.args.onArrival = append(f.args.onArrival, func() {
-				fillArgs(grants, late, from, f.args)
-				key := pollKey{session, poll}
-				l.entries.awaitingArgs[key]--
-				if l.entries.awaitingArgs[key] == 0 {
-					delete(l.entries.awaitingArgs, key)
-				}
-				l.setTimeoutsRunning(grants, true)
-				l.deliverGrants(session, poll, grants)
-			})
+		if len(gaps) > 0 && !f.args.arrived {
+			l.deliverWhenArgsArrive(pollKey{session, poll}, grants, gaps, f.args)
 			continue
 		}
-		if len(late) > 0 {
-			fillArgs(grants, late, from, f.args)
-		}
+		fillArgs(grants, gaps, f.args)
 		l.deliverGrants(session, poll, grants)
 	}
 }
 
-// setTimeoutsRunning lets the timeouts of granted attempts run from now on, or not run until
-// their arguments have come and the poll is answered.
+// deliverWhenArgsArrive postpones the response to a poll until the arguments of its jobs have been read.
+// The timeouts of the attempts do not run meanwhile, since the worker cannot have started them.
+func (l *loop) deliverWhenArgsArrive(key pollKey, grants []Grant, gaps []argsGap, args *argsFetch) {
+	const stopped, running = false, true
+	l.entries.awaitingArgs[key]++
+	l.setTimeoutsRunning(grants, stopped)
+	args.onArrival = append(args.onArrival, func() {
+		fillArgs(grants, gaps, args)
+		l.entries.awaitingArgs[key]--
+		if l.entries.awaitingArgs[key] == 0 {
+			delete(l.entries.awaitingArgs, key)
+		}
+		l.setTimeoutsRunning(grants, running)
+		l.deliverGrants(key.session, key.poll, grants)
+	})
+}
+
+// setTimeoutsRunning starts the timeouts of granted attempts now, or removes their deadlines.
 func (l *loop) setTimeoutsRunning(grants []Grant, running bool) {
 	for i := range grants {
 		g := &grants[i]
-		a := l.running.Find(g.Lease.Job)
-		if a == nil || a.leaseID != g.Lease.ID {
+		a := l.runningAttempt(g.Lease.Job, g.Lease.ID)
+		if a == nil {
 			continue
 		}
 		updated := *a
@@ -278,15 +293,14 @@ func (l *loop) setTimeoutsRunning(grants []Grant, running bool) {
 	}
 }
 
-func fillArgs(grants []Grant, late, from []int, args *argsFetch) {
-	for k, g := range late {
-		grants[g].Row.Args = args.bodies[from[k]]
+func fillArgs(grants []Grant, gaps []argsGap, args *argsFetch) {
+	for _, gap := range gaps {
+		grants[gap.inResponse].Row.Args = args.bodies[gap.inEntry]
 	}
 }
 
-// deliverGrants hands grants to the poll that waits for them. A poll that nobody
-// waits for any more, or that its worker has closed, gets nothing: its grants
-// are taken back, uncounted.
+// deliverGrants responds to a poll with its grants. If the caller has left, or the worker has closed the poll,
+// the grants are taken back without counting an attempt.
 func (l *loop) deliverGrants(session, poll uint64, grants []Grant) {
 	s := l.sessions[session]
 	if s == nil || s.closing {
@@ -299,14 +313,15 @@ func (l *loop) deliverGrants(session, poll uint64, grants []Grant) {
 		return
 	}
 	if w != nil {
-		w.response <- pollResponse{epoch: l.reign.epoch.Load()}
+		l.respondWithoutGrants(w)
 	}
 	for i := range grants {
 		l.takeBackLease(grants[i].Lease.Job, grants[i].Lease.ID)
 	}
 }
 
-// fetchArgs reads the arguments that rows do not carry, beside the commit.
+// fetchArgs starts to read the arguments that are not in the rows. The read runs while the entry is being
+// committed.
 func (l *loop) fetchArgs(f *proposedEntry) {
 	if len(f.missingArgs) == 0 {
 		return
@@ -337,28 +352,27 @@ func (l *loop) fetchArgs(f *proposedEntry) {
 	})
 }
 
-// releaseEnded piles up the release of a lease whose fact is written; a is what runs of
-// the job, nil for nothing. It goes out with the next entry; nothing hangs on
-// when.
+// releaseEnded queues the release of lease id, whose outcome is in Postgres. a is the running attempt of the
+// job, or nil. The release is not urgent, because the row's turn already prevents a second outcome.
 func (l *loop) releaseEnded(job uid.Job, a *attempt, id uint64) {
 	if a != nil && a.leaseID == id {
 		l.queueRelease(a, fsm.Lease{Job: job, ID: id, Turn: a.turn})
 	}
 }
 
-// takeBackLease releases a lease that never reached its worker, uncounted. Its
-// row is read again when the release has been applied.
+// takeBackLease releases a lease that has never reached its worker, without counting an attempt. The job's row
+// is read again once the release is committed.
 func (l *loop) takeBackLease(job uid.Job, id uint64) {
-	a := l.running.Find(job)
-	if a == nil || a.leaseID != id {
+	a := l.runningAttempt(job, id)
+	if a == nil {
 		return
 	}
-	// Its session marks it as no end: see uncounted.
+	// Unlike releaseEnded, this sets Session. takenBackLeases tells the two apart by that.
 	l.queueRelease(a, fsm.Lease{Job: job, ID: id, Turn: a.turn, Session: a.session})
 	l.entries.urgent = true
 }
 
-// queueRelease piles up the release of what runs, which is no more from here on.
+// queueRelease adds the release of a lease to the next entry. From now on, its job does not count as running.
 func (l *loop) queueRelease(a *attempt, lease fsm.Lease) {
 	s := &l.entries
 	if len(s.releases) == 0 {
@@ -369,7 +383,8 @@ func (l *loop) queueRelease(a *attempt, lease fsm.Lease) {
 	l.untrackAttempt(lease.Job)
 }
 
-// takenBackLeases picks those of the releases that were no end.
+// takenBackLeases returns those of the released leases that takeBackLease has queued. Their jobs have not
+// ended.
 func (l *loop) takenBackLeases(released []fsm.Lease) []fsm.Lease {
 	var out []fsm.Lease
 	for i := range released {
@@ -380,15 +395,15 @@ func (l *loop) takenBackLeases(released []fsm.Lease) []fsm.Lease {
 	return out
 }
 
-// flushReleases proposes what has piled up: the reign ends, and the next one need
-// not look these leases up.
+// flushReleases proposes the queued releases at the end of a reign. That saves the next leader from comparing
+// those leases with their rows.
 func (l *loop) flushReleases() {
 	if s := &l.entries; s.inFlight == nil && (len(s.releases) > 0 || l.dispatcher.HasStarts()) {
 		l.proposeEntry(nil)
 	}
 }
 
-// afterEntryInFlight runs f when no entry is in flight that was matched before now.
+// afterEntryInFlight calls f once the entry in flight is committed, or at once if there is none.
 func (l *loop) afterEntryInFlight(f func()) {
 	if l.entries.inFlight == nil {
 		f()

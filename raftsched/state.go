@@ -10,22 +10,23 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// replicatedState is the replicated state under a lock, as hashicorp/raft drives it.
-// Raft's own goroutine is its only writer.
+// replicatedState guards the fsm.State with a lock, and implements raft.FSM for it. Only Raft's goroutine
+// writes to it.
 type replicatedState struct {
 	mu  sync.RWMutex
 	fsm *fsm.State
-	// onHalt is told once that this node cannot follow the log any further.
+	// onHalt is called when this node cannot follow the log any further.
 	onHalt func(error)
-	// running: Raft has started; before, Restore's error is the start's.
+	// running is set once Raft has started. Until then, an error of Restore makes the start fail, and onHalt
+	// is not called.
 	running atomic.Bool
-	// onMembersChanged is told when members or the cluster's id may have changed.
+	// onMembersChanged is called when the members or the id of the cluster may have changed.
 	onMembersChanged func()
-	// onApplied, if set, is told of every entry, with the state locked: for tests.
+	// onApplied is for tests. If it is set, it is called for every entry while the state is locked.
 	onApplied func(index uint64, s *fsm.State)
 }
 
-// Apply answers with an *fsm.Result, or the error that halted the state.
+// Apply implements raft.FSM. It returns an *fsm.Result, or the error that has halted the state.
 func (r *replicatedState) Apply(l *raft.Log) any {
 	r.mu.Lock()
 	res, err := r.fsm.Apply(l.Index, l.Data)
@@ -43,6 +44,7 @@ func (r *replicatedState) Apply(l *raft.Log) any {
 	return res
 }
 
+// Snapshot implements raft.FSM.
 func (r *replicatedState) Snapshot() (raft.FSMSnapshot, error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -53,6 +55,7 @@ func (r *replicatedState) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{s}, nil
 }
 
+// Restore implements raft.FSM.
 func (r *replicatedState) Restore(from io.ReadCloser) error {
 	defer from.Close()
 	r.mu.Lock()
@@ -68,13 +71,14 @@ func (r *replicatedState) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// read runs f with the state locked for reading; f must be short.
+// read calls f with the state locked for reading. f must be quick, because no entry is applied meanwhile.
 func (r *replicatedState) read(f func(*fsm.State)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	f(r.fsm)
 }
 
+// snapshot implements raft.FSMSnapshot.
 type snapshot struct{ *fsm.Snapshot }
 
 func (s snapshot) Persist(sink raft.SnapshotSink) error {

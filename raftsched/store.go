@@ -17,57 +17,57 @@ var ErrFenced = errors.New("fenced by a newer reign")
 // LeaseFact is what Postgres says of a leased job.
 type LeaseFact struct {
 	Lease fsm.Lease
-	// Held: the row is there and its turn is the lease's: the lease stands.
+	// Held is set if the row exists and has the turn of the lease. No outcome has been written then, and the
+	// lease is still valid.
 	Held bool
-	// Row of the job, when it is still among the open jobs and available.
+	// Row is the row of the job. It is nil if the job has ended or is blocked.
 	Row *dispatch.Row
 }
 
 // Store is what the scheduler needs of the database. Every method may be called
 // from several goroutines.
 type Store interface {
-	// Takeover fences out every older reign: it takes the fence's lock
-	// exclusively, checks the cluster id (adopting the database if it has none
-	// yet) and that the stored epoch is below epoch, writes it, commits. It
-	// answers with the stored epoch as the next floor when that is not below.
+	// Takeover shuts out every older reign. In one transaction, it takes the fence's lock exclusively, checks
+	// the cluster id and writes epoch. A database without a cluster id gets this one. If the stored epoch is
+	// not below epoch, it writes nothing and returns the stored one as floor.
 	Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error)
 	// Leases reads the rows of leased jobs, in the order given.
 	Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, error)
-	// Routes reads the whole dictionary.
+	// Routes reads all routes.
 	Routes(ctx context.Context) ([]dispatch.Route, error)
 	// Paused reads which queues and workflows are paused.
 	Paused(ctx context.Context) (queues []string, workflows []uid.Workflow, err error)
-	// Walk reads the ready index in order from behind after: the first perLane
-	// rows of each stream, until about limit rows are read. more says that
-	// streams lie behind the last one.
+	// Walk reads the index of ready jobs in order: from its start if first is set, and otherwise from the
+	// stream that follows after. It returns the first perLane rows of each stream, until it has about limit
+	// rows. more reports whether further streams follow.
 	Walk(ctx context.Context, after dispatch.LanePriority, first bool, perLane, limit int) (loaded []dispatch.Loaded, more bool, err error)
 	// Load reads the next rows of several streams in one round trip.
 	Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Loaded, error)
-	// Lanes finds streams that have rows by a loose scan from behind after, in
-	// order, at most limit.
+	// Lanes returns up to limit streams that have rows, in order, by a loose index scan. after and first are
+	// as for Walk.
 	Lanes(ctx context.Context, after dispatch.LanePriority, first bool, limit int) ([]dispatch.LanePriority, error)
-	// Payloads reads the arguments of jobs whose rows do not carry them, in
-	// the order given; nil where there are none.
+	// Payloads reads the arguments of jobs that are not in their rows, in the order given. A job without such
+	// arguments gets nil.
 	Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error)
-	// Silence is how long the database has been silent: since the oldest statement
-	// of this node that waits was sent, be it the scheduler's or not, or the last
-	// answer to any other one came if that was later. 0: nothing waits.
+	// Silence returns how long the database has been silent. The time counts from when this node sent its
+	// oldest waiting statement, of whatever part of the engine, or from the last response to any other
+	// statement if that is later. It is 0 if no statement is waiting.
 	Silence() time.Duration
-	// Answers asks the database for an answer over a new connection. Nil: it came.
+	// Answers checks over a new connection that the database responds. It returns nil if so.
 	Answers(ctx context.Context) error
-	// Break ends the statements that wait, with an error; a COMMIT is in doubt
-	// then. Those that come later get connections of their own.
+	// Break ends all waiting statements with an error. A COMMIT among them may or may not have succeeded.
+	// Later statements get new connections.
 	Break()
-	// ArgsInPayloads tells from a row's flags whether Payloads has its args.
+	// ArgsInPayloads reports, from the flags of a row, whether its arguments must be read with Payloads.
 	ArgsInPayloads(flags int32) bool
 }
 
-// Sink takes the ends of attempts that the scheduler itself finds: lost
-// sessions, silent attempts, jobs that expired in their queue. It writes the
-// fact and then calls Node.Done; it never blocks for long. It may be called as
-// soon as the reign begins, also before Config.Lead has been entered, and again
-// for an end that was not followed by Done within 30 s: the turn makes that
-// harmless.
+// Sink takes the ends that the scheduler itself finds: of lost sessions, overdue attempts and jobs that have
+// expired in their queues. It writes each end to the database and then calls Node.Done. It must not block for
+// long.
+//
+// It may be called as soon as a reign begins, even before Config.Lead. If Done does not follow within 30
+// seconds, it is called again for the same end. The row's turn makes that harmless.
 type Sink interface {
 	End(ends []End)
 }
@@ -76,18 +76,18 @@ type Sink interface {
 type EndReason uint8
 
 const (
-	// EndLost: the session was lost; counted.
+	// EndLost means that the session was lost. The attempt counts.
 	EndLost EndReason = iota + 1
-	// EndTimeout: the attempt was silent past its timeout; counted.
+	// EndTimeout means that no report has come, long after the attempt's timeout. The attempt counts.
 	EndTimeout
-	// EndExpired: not leased; its wait in the queue or its deadline is over.
+	// EndExpired means that a job without a lease has waited too long, or is past its deadline.
 	EndExpired
-	// EndUnreported: live workers took the job Unreported times in a row, and then neither
-	// held nor reported it; counted.
+	// EndUnreported means that live workers took the job Unreported times in a row, and then neither named it
+	// in a heartbeat nor reported it. The attempt counts.
 	EndUnreported
 )
 
-// End is one such end. Lease is zero (but for Job and Turn) for EndExpired.
+// End is an end that the scheduler has found. For EndExpired, Lease has only Job and Turn.
 type End struct {
 	Lease  fsm.Lease
 	Reason EndReason

@@ -3,6 +3,7 @@ package raftsched
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
@@ -11,13 +12,14 @@ import (
 )
 
 const (
-	leaseBatchSize = 5000 // leases compared with their rows in one read
-	walkPageRows   = 5000 // rows of one page of the takeover's walk
-	maxWalkPages   = 40   // pages it reads at most; scans find the rest
-	maxEpochRaises = 5    // proposals of Lead until the epoch is above the floor
+	leaseBatchSize = 5000 // leases whose rows are read at once
+	walkPageRows   = 5000 // rows in one page of a walk over the index of ready jobs
+	maxWalkPages   = 40   // pages that a takeover reads; scans find the other streams later
+	maxEpochRaises = 5    // tries to get an epoch above that of the database
 )
 
-// beginEpoch begins the epoch: applied here, so the state is complete up to it.
+// beginEpoch commits a Lead entry, which gives the reign an epoch above floor. Once that entry is applied
+// here, so are all before it: a session or lease that is missing then really is gone.
 func (r *reign) beginEpoch(floor uint64) error {
 	res, err := r.commit(fsm.Lead{Node: r.node.cfg.ID, Floor: floor})
 	if err != nil {
@@ -27,8 +29,8 @@ func (r *reign) beginEpoch(floor uint64) error {
 	return nil
 }
 
-// takeOver makes this reign the only writer, then learns what is true, then
-// lets the loop dispatch. The order of the steps is the protocol.
+// takeOver shuts out the earlier leaders, reads the facts, and then lets the loop dispatch. DESIGN.md shows
+// what goes wrong if the steps are in any other order.
 func (r *reign) takeOver() error {
 	cluster, err := r.recordClusterAndSelf()
 	if err != nil {
@@ -53,7 +55,8 @@ func (r *reign) takeOver() error {
 	return r.call(func(l *loop) { l.beginDispatching() })
 }
 
-// recordClusterAndSelf sees that the cluster has its id and this member its record.
+// recordClusterAndSelf makes sure that the log has the id of the cluster and the current record of this
+// member. It returns the id.
 func (r *reign) recordClusterAndSelf() (uid.Workflow, error) {
 	cfg := &r.node.cfg
 	self := cfg.memberRecord()
@@ -86,14 +89,14 @@ func (r *reign) recordClusterAndSelf() (uid.Workflow, error) {
 	return want, nil
 }
 
-// fence shuts out every older reign's transactions (I6). A database that has
-// seen a higher epoch names it; the epoch is then raised above it.
+// fence shuts out the transactions of all older reigns (I6). If the database has already seen this epoch or a
+// higher one, the reign takes an epoch above that and tries again (C13).
 func (r *reign) fence(cluster uid.Workflow) error {
 	for range maxEpochRaises {
 		epoch := r.epoch.Load()
 		floor, err := r.node.store.Takeover(r.ctx, cluster, epoch)
 		if err != nil {
-			// Also in doubt: the next reign proposes an epoch of its own.
+			// It does not matter whether the epoch was written: the next reign gets another one.
 			return fmt.Errorf("take over the database: %w", err)
 		}
 		if floor < epoch {
@@ -102,7 +105,7 @@ func (r *reign) fence(cluster uid.Workflow) error {
 		if err := r.beginEpoch(floor); err != nil {
 			return err
 		}
-		// Workers that were told the lower epoch hear of this one.
+		// Workers may already have been given the lower epoch.
 		if err := r.call(func(l *loop) { l.announceEpoch() }); err != nil {
 			return err
 		}
@@ -110,8 +113,8 @@ func (r *reign) fence(cluster uid.Workflow) error {
 	return errors.New("take over the database: its epoch keeps rising")
 }
 
-// loadRoutesAndLimits reads what says who uses which resources, and how many at once: the leases
-// that come next count.
+// loadRoutesAndLimits gives the dispatcher the routes, the limits and the closed resources. This comes before
+// reconcileLeases, so that the running jobs count towards their limits.
 func (r *reign) loadRoutesAndLimits() error {
 	routes, err := r.node.store.Routes(r.ctx)
 	if err != nil {
@@ -148,9 +151,9 @@ func (r *reign) loadRoutesAndLimits() error {
 	})
 }
 
-// reconcileLeases compares every lease with its row. A lease whose row is gone or has
-// another turn has its fact written already: it is released here, before any
-// row is read for a window.
+// reconcileLeases compares every lease in the log with the row of its job. If the row is gone or has another
+// turn, an earlier leader has written the outcome, and the lease is released. That is committed before the
+// ready jobs are read, because the dispatcher drops the rows of leased jobs. The loop adopts all other leases.
 func (r *reign) reconcileLeases() error {
 	var leases []fsm.Lease
 	r.node.state.read(func(s *fsm.State) {
@@ -160,9 +163,7 @@ func (r *reign) reconcileLeases() error {
 		}
 	})
 	var stale []fsm.Release
-	for len(leases) > 0 {
-		chunk := leases[:min(leaseBatchSize, len(leases))]
-		leases = leases[len(chunk):]
+	for chunk := range slices.Chunk(leases, leaseBatchSize) {
 		facts, err := r.node.store.Leases(r.ctx, chunk)
 		if err != nil {
 			return fmt.Errorf("read leased jobs: %w", err)
@@ -197,8 +198,8 @@ func (r *reign) reconcileLeases() error {
 	return nil
 }
 
-// closeDeadSessions closes, as lost, the sessions of processes that have certainly
-// ended: workers that lived in an engine that died.
+// closeDeadSessions closes, as lost, the sessions of processes that have certainly ended, such as those of
+// workers inside an engine that has died. Their jobs then need not wait for the TTL.
 func (r *reign) closeDeadSessions() error {
 	if r.node.cfg.DeadProcess == nil {
 		return nil
@@ -215,7 +216,8 @@ func (r *reign) closeDeadSessions() error {
 	return nil
 }
 
-// loadReadyJobs reads the pauses, and by one ordered walk the streams and the front of each.
+// loadReadyJobs gives the dispatcher the pauses, and then the first rows of each stream. The pauses come
+// first, so that no paused job is granted.
 func (r *reign) loadReadyJobs() error {
 	store := r.node.store
 	queues, workflows, err := store.Paused(r.ctx)
@@ -253,8 +255,8 @@ func (r *reign) loadReadyJobs() error {
 	return nil
 }
 
-// readDatabaseClock reads a stream that has no rows, for the time that comes with the answer.
-// Without a clock no sweep is ever due, and only a hint would bring the first job.
+// readDatabaseClock reads a stream that has no rows, only for the database's time in the result. Without a
+// clock no sweep is ever due, and a job whose hint is lost would never be found.
 func (r *reign) readDatabaseClock() error {
 	asked := time.Now()
 	loaded, err := r.node.store.Load(r.ctx, []dispatch.Load{{Limit: 1}})

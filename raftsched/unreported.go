@@ -10,25 +10,26 @@ const (
 	// Unreported is how often in a row a job may be handed to workers that neither hold nor
 	// report it afterwards. Until then, the leader assumes that the answer to a poll was lost.
 	Unreported = 5
-	// maxUnreportedJobs bounds for how many jobs a leader keeps count.
+	// maxUnreportedJobs is for how many jobs a leader keeps a count. Beyond that, it forgets all counts.
 	maxUnreportedJobs = 100_000
 )
 
-// unreportedCount counts that for one job.
+// unreportedCount says how many grants of one job have gone missing in a row.
 type unreportedCount struct {
 	times          int
-	turn           int32     // of the row; any other end of an attempt leaves it behind
-	lease          uint64    // the last one that was counted
-	endRequestedAt time.Time // when the sink was asked to end that lease; zero: it was taken back
+	turn           int32     // the turn for which the count is valid; a report raises the row's turn, and so resets it
+	lease          uint64    // the last lease that was counted, so that further heartbeats do not count it again
+	endRequestedAt time.Time // when the sink was asked to end that lease; zero if it was taken back
 }
 
-// handleUndelivered deals with leases that a worker was sent and does not hold. They go back
-// uncounted, unless that happens again and again: then the attempt counts as lost.
+// handleUndelivered deals with leases that were sent to a worker which does not have them. They are taken back
+// without counting an attempt. If that keeps happening to a job, the attempt counts as lost, or the job would
+// be granted for ever (I7).
 func (l *loop) handleUndelivered(leases []HeldLease) {
 	var ends []End
 	for _, h := range leases {
-		a := l.running.Find(h.Job)
-		if a == nil || a.leaseID != h.ID {
+		a := l.runningAttempt(h.Job, h.ID)
+		if a == nil {
 			continue
 		}
 		u := l.unreported[h.Job]
@@ -41,7 +42,8 @@ func (l *loop) handleUndelivered(leases []HeldLease) {
 		if u.times < Unreported {
 			l.takeBackLease(h.Job, h.ID)
 		} else if u.endRequestedAt.IsZero() || l.now.Sub(u.endRequestedAt) >= endRetryInterval {
-			u.endRequestedAt, u.turn = l.now, a.turn+1 // the count goes on in the next attempt
+			u.endRequestedAt = l.now
+			u.turn = a.turn + 1 // the count continues in the next attempt
 			ends = append(ends, l.endOf(h.Job, a, EndUnreported))
 		}
 		l.storeUnreported(h.Job, u)

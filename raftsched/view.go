@@ -16,25 +16,29 @@ type SessionInfo struct {
 	Worker  string
 	Process string
 	Version string
-	// Capacity: jobs it takes at once; 0: not known.
+	// Capacity is how many jobs the worker runs at once, or 0 if that is not known.
 	Capacity int
-	// OpenedAt in microseconds of the database clock; 0: not known.
+	// OpenedAt is in microseconds of the database's clock, or 0 if it is not known.
 	OpenedAt int64
-	// Closing: lost; the ends of its attempts are being written.
+	// Closing is set if the session is ending, such as while the attempts of a lost one are being written.
 	Closing bool
 	Leases  int
-	// The rest only its leader knows: queues and kinds of its newest poll, how
-	// many jobs its open polls ask for, and the time since its last heartbeat,
-	// negative if this leader has seen none.
-	Queues       []string
-	Kinds        []string
-	Slots        int
+
+	// Only the leader knows the remaining fields.
+
+	// Queues and Kinds are those of the newest poll.
+	Queues []string
+	Kinds  []string
+	// Slots is how many jobs the waiting polls ask for.
+	Slots int
+	// HeartbeatAge is the time since the last heartbeat. It is negative if this leader has had none.
 	HeartbeatAge time.Duration
-	// Draining: it was told to take no more.
+	// Draining is set if the worker was asked to take no more jobs.
 	Draining bool
 }
 
-// Sessions by id. On a node that does not lead, only what the state says.
+// Sessions returns all sessions, ordered by id. A node that does not lead knows only what the log says of
+// them.
 func (n *Node) Sessions() []SessionInfo {
 	var out []SessionInfo
 	n.state.read(func(s *fsm.State) {
@@ -49,6 +53,7 @@ func (n *Node) Sessions() []SessionInfo {
 	if err != nil {
 		return out
 	}
+	// The loop gets a copy, because it may still write to it after queryLoop has given up.
 	known := slices.Clone(out)
 	described, err := queryLoop(r.ctx, r, func(l *loop) []SessionInfo {
 		for i := range known {
@@ -64,6 +69,7 @@ func (n *Node) Sessions() []SessionInfo {
 	return described
 }
 
+// describe adds to info what only the leader knows.
 func (s *session) describe(info *SessionInfo, now time.Time) {
 	info.Closing = info.Closing || s.closing
 	info.Queues, info.Kinds = slices.Clone(s.queues), slices.Clone(s.kinds)
@@ -76,7 +82,7 @@ func (s *session) describe(info *SessionInfo, now time.Time) {
 	}
 }
 
-// Leased lists the leases of a workflow's jobs by their numbers.
+// Leased returns the leases of a workflow's jobs, ordered by node number.
 func (n *Node) Leased(id uid.Workflow) (out []fsm.Lease) {
 	n.state.read(func(s *fsm.State) {
 		for l := range s.Leases {
@@ -89,7 +95,7 @@ func (n *Node) Leased(id uid.Workflow) (out []fsm.Lease) {
 	return out
 }
 
-// LeaseOf tells a job's lease and the worker that holds it.
+// LeaseOf returns the lease of a job, and the name of the worker that has it.
 func (n *Node) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
 	n.state.read(func(s *fsm.State) {
 		l, ok = s.Lease(job)
@@ -101,8 +107,8 @@ func (n *Node) LeaseOf(job uid.Job) (l fsm.Lease, worker string, ok bool) {
 	return l, worker, ok
 }
 
-// Running counts the leases by route, those of an unknown one under 0. Nil on a
-// node that does not lead.
+// Running counts the leases by route. Those whose route is not known count under 0. It returns nil on a node
+// that does not lead.
 func (n *Node) Running() map[int32]int {
 	r, err := n.activeReign()
 	if err != nil {
@@ -112,8 +118,8 @@ func (n *Node) Running() map[int32]int {
 	return counts
 }
 
-// Served tells whether a worker serves a route, and whether one with a free
-// slot is waiting. Both false on a node that does not lead.
+// Served reports whether a worker serves a route, and whether one with a free slot is waiting. Both are false
+// on a node that does not lead.
 func (n *Node) Served(route int32) (worker, freeSlot bool) {
 	r, err := n.activeReign()
 	if err != nil {

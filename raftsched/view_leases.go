@@ -8,20 +8,20 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// LeaseCount is the number of leases.
+// LeaseCount returns the number of leases in the log.
 func (n *Node) LeaseCount() (count int) {
 	n.state.read(func(s *fsm.State) { count = s.Len() })
 	return count
 }
 
-// SessionCount is the number of sessions.
+// SessionCount returns the number of sessions in the log.
 func (n *Node) SessionCount() (count int) {
 	n.state.read(func(s *fsm.State) { count = s.SessionCount() })
 	return count
 }
 
-// LeasedBefore lists up to limit leases of jobs before at in the order of
-// (workflow, node), the last of them first.
+// LeasedBefore returns up to limit leases of the jobs that come before at, in descending order of workflow and
+// node.
 func (n *Node) LeasedBefore(at uid.Job, limit int) []fsm.Lease {
 	var out []fsm.Lease
 	n.state.read(func(s *fsm.State) {

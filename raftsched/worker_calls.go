@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -26,16 +27,16 @@ func (n *Node) OpenSession(ctx context.Context, w Worker) (session, epoch uint64
 	return res.Session, r.epoch.Load(), nil
 }
 
-// CloseSession ends a session whose worker stops. pollsClosed is its last poll;
-// leases it still holds go back to the front of their queues, uncounted.
+// CloseSession ends the session of a worker that stops. pollsClosed is the number of its last poll. The jobs
+// that it still has leased go back to the front of their queues, and their attempts do not count.
 func (n *Node) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
 	r, err := n.activeReign()
 	if err != nil {
 		return err
 	}
 	closed := make(chan error, 1)
-	// Once shut it is closed, whether or not the caller waits for that.
-	if !r.post(func(l *loop) {
+	// The close goes ahead even if the caller stops waiting for it.
+	posted := r.post(func(l *loop) {
 		s, err := l.findSession(session)
 		if err != nil {
 			if errors.Is(err, ErrUnknownSession) {
@@ -57,7 +58,8 @@ func (n *Node) CloseSession(ctx context.Context, session, pollsClosed uint64) er
 				closed <- nil
 			})
 		})
-	}) {
+	})
+	if !posted {
 		return ErrNotLeader
 	}
 	select {
@@ -70,8 +72,8 @@ func (n *Node) CloseSession(ctx context.Context, session, pollsClosed uint64) er
 	}
 }
 
-// CloseLost closes, as lost, the open sessions whose process id begins with
-// prefix: their processes have certainly ended.
+// CloseLost closes, as lost, the open sessions whose process id begins with prefix. The caller must know that
+// those processes have ended.
 func (n *Node) CloseLost(ctx context.Context, prefix string) error {
 	r, err := n.activeReign()
 	if err != nil {
@@ -81,15 +83,15 @@ func (n *Node) CloseLost(ctx context.Context, prefix string) error {
 		var sessions []fsm.Session
 		l.node.state.read(func(s *fsm.State) { sessions = s.Sessions() })
 		for _, se := range sessions {
-			if s := l.ensureSession(se); !s.closing && len(se.Process) >= len(prefix) && se.Process[:len(prefix)] == prefix {
+			if s := l.ensureSession(se); !s.closing && strings.HasPrefix(se.Process, prefix) {
 				l.closeAsLost(s)
 			}
 		}
 	})
 }
 
-// Poll waits for jobs: until one was granted, req.Wait is over, the poll was
-// closed, or ctx ends. No jobs and no error: ask again.
+// Poll waits for jobs, and returns their grants and the epoch. It returns when a grant is committed, req.Wait
+// is over, the worker has closed the poll, or ctx ends. If it returns neither grants nor an error, poll again.
 func (n *Node) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -102,6 +104,7 @@ func (n *Node) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, erro
 	if !r.post(func(l *loop) { l.addPoll(w) }) {
 		return nil, 0, ErrNotLeader
 	}
+	const callerWaits, callerLeft = false, true
 	wait := time.NewTimer(req.Wait)
 	defer wait.Stop()
 	for {
@@ -109,18 +112,18 @@ func (n *Node) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, erro
 		case a := <-w.response:
 			return a.grants, a.epoch, a.err
 		case <-wait.C:
-			r.post(func(l *loop) { l.withdrawPoll(w, false) })
+			r.post(func(l *loop) { l.withdrawPoll(w, callerWaits) })
 		case <-r.ctx.Done():
 			return nil, 0, ErrNotLeader
 		case <-ctx.Done():
-			r.post(func(l *loop) { l.withdrawPoll(w, true) })
+			r.post(func(l *loop) { l.withdrawPoll(w, callerLeft) })
 			return nil, 0, ctx.Err()
 		}
 	}
 }
 
-// Heartbeat takes in what a worker holds, renews its session, and waits up to
-// hb.Wait, at most a third of the TTL, for commands.
+// Heartbeat renews a session, and compares the leases that its worker names with the log. It then waits for
+// commands, for hb.Wait but at most a third of the TTL.
 func (n *Node) Heartbeat(ctx context.Context, hb Heartbeat) (Commands, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -152,11 +155,11 @@ func (n *Node) Heartbeat(ctx context.Context, hb Heartbeat) (Commands, error) {
 	}
 }
 
-// Admit is the first check of a report: what the state says of the leases it
-// names. The answers stand in the order of leases; a lease is set where it was
-// admitted. Every lease is unknown while this node does not lead. One that was
-// granted behind what this node has applied is stale only once the node has made sure
-// that it leads, which takes a commit: a negative answer needs knowledge too (C2).
+// Admit is the first check of a report. It returns an Admission for each of the leases, in the same order, and
+// the full lease for each one that is admitted. A node that does not dispatch admits nothing.
+//
+// A lease whose number is beyond this node's log may have been granted by a successor. It is only called stale
+// after a commit has proved that this node still leads (C2).
 func (n *Node) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.Lease) {
 	_, leading := n.Leader()
 	admissions, found := make([]Admission, len(leases)), make([]fsm.Lease, len(leases))
@@ -168,10 +171,12 @@ func (n *Node) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.Lea
 			case ok && lease.ID == h.ID && lease.Session == session:
 				admissions[i] = Unknown
 				if leading {
-					admissions[i], found[i] = Admitted, lease
+					admissions[i] = Admitted
+					found[i] = lease
 				}
 			case h.ID > s.Index():
-				admissions[i], beyondLog = Unknown, append(beyondLog, i)
+				admissions[i] = Unknown
+				beyondLog = append(beyondLog, i)
 			default:
 				admissions[i] = Stale
 			}
