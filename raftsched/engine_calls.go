@@ -29,7 +29,7 @@ func (n *Node) Begin() (m Mark) {
 	if err != nil {
 		return 0
 	}
-	m, _ = queryLoop(context.Background(), r, func(l *loop) Mark { return r.exportMark(l.dispatcher.Begin()) })
+	m, _ = queryLoop(context.Background(), r, func(l *loop) Mark { return r.exportMark(l.dispatcher.BeginMark()) })
 	return m
 }
 
@@ -37,7 +37,7 @@ func (n *Node) Begin() (m Mark) {
 func (n *Node) End(m Mark) {
 	if r := n.reign.Load(); r != nil {
 		if k, ok := r.importMark(m); ok {
-			r.post(func(l *loop) { l.dispatcher.End(k) })
+			r.post(func(l *loop) { l.dispatcher.EndMark(k) })
 		}
 	}
 }
@@ -70,7 +70,7 @@ func (n *Node) Done(d Done) {
 			ready = nil
 		}
 		if !ok {
-			mark = l.dispatcher.Begin()
+			mark = l.dispatcher.BeginMark()
 		}
 		l.dispatcher.Commit(mark, ended, d.Gone, ready)
 	})

@@ -22,7 +22,7 @@ func (n *Node) Holders(resource string, limit int) ([]Holder, error) {
 	}
 	all, err := queryLoop(r.ctx, r, func(l *loop) (all []Holder) {
 		for job, a := range l.running.All() {
-			if !slices.Contains(l.dispatcher.Places(job), resource) {
+			if !slices.Contains(l.dispatcher.LimitedResourcesOf(job), resource) {
 				continue
 			}
 			all = append(all, l.holder(job, a))
@@ -49,7 +49,7 @@ func (n *Node) Holding(job uid.Job) (h Holder, places []string, err error) {
 	}
 	got, err := queryLoop(r.ctx, r, func(l *loop) holding {
 		if a := l.running.Find(job); a != nil {
-			return holding{l.holder(job, a), l.dispatcher.Places(job)}
+			return holding{l.holder(job, a), l.dispatcher.LimitedResourcesOf(job)}
 		}
 		return holding{}
 	})

@@ -39,14 +39,14 @@ func (n *Node) CloseResource(resource string, d time.Duration, job uid.Job) (boo
 		if !l.clock.known {
 			now = l.now.UnixMicro()
 		}
-		return l.dispatcher.Close(resource, now+d.Microseconds(), l.dispatcher.Started(job))
+		return l.dispatcher.CloseResource(resource, now+d.Microseconds(), l.dispatcher.StartTimeOf(job))
 	})
 }
 
 // OpenResource opens a closed resource at once.
 func (n *Node) OpenResource(resource string) {
 	if r := n.reign.Load(); r != nil {
-		r.post(func(l *loop) { l.dispatcher.Open(resource) })
+		r.post(func(l *loop) { l.dispatcher.OpenResource(resource) })
 	}
 }
 
@@ -60,7 +60,7 @@ func (n *Node) Resources(ctx context.Context, prefix string, limit int) ([]dispa
 	// The loop copies a few lanes at a time, and the sums are made here, so that it is never held up for long.
 	s := dispatch.NewSurvey(prefix)
 	for done := false; !done; s.Sum() {
-		done, err = queryLoop(ctx, r, func(l *loop) bool { return l.dispatcher.Look(s) })
+		done, err = queryLoop(ctx, r, func(l *loop) bool { return l.dispatcher.SampleLanes(s) })
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (n *Node) Unkept() ([]dispatch.Kept, error) {
 	if err != nil {
 		return nil, err
 	}
-	return queryLoop(r.ctx, r, func(l *loop) []dispatch.Kept { return l.dispatcher.Unkept() })
+	return queryLoop(r.ctx, r, func(l *loop) []dispatch.Kept { return l.dispatcher.TakeUnsavedStarts() })
 }
 
 // Limited returns how much each limit is in use.
@@ -104,7 +104,7 @@ func (n *Node) Limited() ([]dispatch.LimitUse, error) {
 	if err != nil {
 		return nil, err
 	}
-	return queryLoop(r.ctx, r, func(l *loop) []dispatch.LimitUse { return l.dispatcher.Limited() })
+	return queryLoop(r.ctx, r, func(l *loop) []dispatch.LimitUse { return l.dispatcher.LimitUses() })
 }
 
 // Isolation returns how jobs that run alone affect a waiting job of a route.

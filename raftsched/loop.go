@@ -112,7 +112,7 @@ func (l *loop) tick() (wake time.Time, ok bool) {
 
 // dispatcherWakeTime returns when the dispatcher needs the next tick, or zero if it needs no timer.
 func (l *loop) dispatcherWakeTime() time.Time {
-	dueMicros, ok := l.dispatcher.Next(l.clock.now())
+	dueMicros, ok := l.dispatcher.NextWake(l.clock.now())
 	if !ok || !l.clock.known {
 		return time.Time{}
 	}
@@ -179,7 +179,7 @@ func (l *loop) adoptLeases(facts []LeaseFact, ordinals []uint32) {
 			a.deadline = l.attemptDeadline(f.Row, f.Lease.GrantedAt)
 		}
 		l.trackAttempt(f.Lease.Job, a)
-		l.dispatcher.Leased(f.Lease, f.Row)
+		l.dispatcher.AddFoundLease(f.Lease, f.Row)
 		if f.Row != nil && l.cfg.CancelTold != nil && l.cfg.CancelTold(f.Row.Flags) {
 			l.requestCancels([]uid.Job{f.Lease.Job})
 		}

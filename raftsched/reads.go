@@ -86,7 +86,7 @@ func (l *loop) startReads() (wake time.Time) {
 func (l *loop) startLoad(loads []dispatch.Load) {
 	r := &l.reads
 	r.loadsInFlight++
-	mark := l.dispatcher.Begin()
+	mark := l.dispatcher.BeginMark()
 	asked := l.now
 	l.reign.spawn(func() {
 		loaded, err := l.node.store.Load(l.reign.ctx, loads)
@@ -146,7 +146,7 @@ func (l *loop) startSweep() {
 	r.sweeps, r.scan = nil, nil
 	r.sweeping = true
 	r.nextSweep = l.now.Add(l.cfg.SweepInterval)
-	mark := l.dispatcher.Begin()
+	mark := l.dispatcher.BeginMark()
 	asked := l.now
 	clockIsStale := !l.clock.known || l.now.Sub(l.clock.sampledAt) > maxClockAge
 	// A walk that finds no rows does not bring the database's time, but a read of a stream does.
@@ -165,10 +165,10 @@ func (l *loop) startSweep() {
 			if len(sweeps) > 0 {
 				l.dispatcher.Loaded(mark, sweeps, loadedOrNil(sweeps, s.loaded, s.err))
 			} else {
-				l.dispatcher.End(mark)
+				l.dispatcher.EndMark(mark)
 			}
 			if scan != nil {
-				l.dispatcher.Found(*scan, s.lanes, s.err == nil)
+				l.dispatcher.Scanned(*scan, s.lanes, s.err == nil)
 			}
 		})
 	})
@@ -265,7 +265,7 @@ func (l *loop) rereadJobs(leases []fsm.Lease) {
 	for i := range leases {
 		l.dispatcher.Released(leases[i].Job)
 	}
-	mark := l.dispatcher.Begin()
+	mark := l.dispatcher.BeginMark()
 	l.reign.spawn(func() {
 		facts, err := retryRead(l.reign.ctx, func(ctx context.Context) ([]LeaseFact, error) { return l.node.store.Leases(ctx, leases) })
 		if err != nil {

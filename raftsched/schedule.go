@@ -98,7 +98,7 @@ func (l *loop) matchAndPropose() time.Time {
 	}
 	var matches []dispatch.Match
 	if l.clock.known {
-		l.node.state.read(func(s *fsm.State) { l.dispatcher.SetCounted(s.Counted()) })
+		l.node.state.read(func(s *fsm.State) { l.dispatcher.SetCountedResources(s.Counted()) })
 		matches = l.dispatcher.Match(l.clock.now(), l.cfg.MaxGrants, s.spareMatches[:0])
 	}
 	return l.proposeIfDue(matches)
@@ -129,7 +129,7 @@ func (l *loop) proposeIfDue(matches []dispatch.Match) time.Time {
 func (l *loop) proposeEntry(matches []dispatch.Match) {
 	s := &l.entries
 	f := &proposedEntry{matches: matches, released: s.released, grantedAt: l.clock.now()}
-	entry := &fsm.Schedule{Epoch: l.reign.epoch.Load(), Releases: s.releases, Starts: l.dispatcher.Starts()}
+	entry := &fsm.Schedule{Epoch: l.reign.epoch.Load(), Releases: s.releases, Starts: l.dispatcher.TakeStarts()}
 	if len(entry.Starts) > 0 {
 		f.grantedAt = l.latestRateTime // the time of the starts; a lease that is taken back finds its start by it
 	}

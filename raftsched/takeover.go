@@ -139,14 +139,14 @@ func (r *reign) loadRoutesAndLimits() error {
 	}
 	return r.call(func(l *loop) {
 		l.setRoutes(routes)
-		l.dispatcher.SetWindows(func(resource string) (w fsm.Window) {
+		l.dispatcher.SetLoggedStarts(func(resource string) (w fsm.Window) {
 			l.node.state.read(func(s *fsm.State) { w = s.Window(resource) })
 			return w
 		})
-		l.dispatcher.SetLost(lost)
+		l.dispatcher.SetLostStarts(lost)
 		l.dispatcher.SetLimits(limits)
 		for _, c := range closed {
-			l.dispatcher.Close(c.Resource, c.Until, 0)
+			l.dispatcher.CloseResource(c.Resource, c.Until, 0)
 		}
 	})
 }
@@ -230,7 +230,7 @@ func (r *reign) loadReadyJobs() error {
 	var after dispatch.LanePriority
 	for page := range maxWalkPages {
 		var mark dispatch.Mark
-		if err := r.call(func(l *loop) { mark = l.dispatcher.Begin() }); err != nil {
+		if err := r.call(func(l *loop) { mark = l.dispatcher.BeginMark() }); err != nil {
 			return err
 		}
 		asked := time.Now()

@@ -127,7 +127,7 @@ func (n *Node) Served(route int32) (worker, freeSlot bool) {
 	}
 	type served struct{ worker, free bool }
 	s, _ := queryLoop(r.ctx, r, func(l *loop) served {
-		worker, free := l.dispatcher.Served(route)
+		worker, free := l.dispatcher.WorkersFor(route)
 		return served{worker, free}
 	})
 	return s.worker, s.free

@@ -81,11 +81,11 @@ func work(f *feed, limits ...Limit) int {
 	for idle < 3 {
 		w := d.Wants(now)
 		if len(w.Loads) > 0 {
-			m := d.Begin()
+			m := d.BeginMark()
 			answers = f.load(w.Loads, answers)
 			d.Loaded(m, w.Loads, answers)
 		}
-		m := d.Begin()
+		m := d.BeginMark()
 		matches = d.Match(now, 4_096, matches[:0])
 		ended = ended[:0]
 		for i := range matches {
@@ -149,9 +149,9 @@ func benchmarkReady(b *testing.B, keys int) {
 			n++
 			rows[i] = Row{Job: jobID(n), Lane: Lane{Route: 1, Key: names[n%keys]}, Priority: 2, RunAt: now, Batch: -1}
 		}
-		d.Commit(d.Begin(), nil, nil, rows)
+		d.Commit(d.BeginMark(), nil, nil, rows)
 		d.Poll(Poll{Session: 1, Poll: uint64(n), Max: 1_000, Queues: queues, Kinds: kinds})
-		m := d.Begin()
+		m := d.BeginMark()
 		matches = d.Match(now, 4_096, matches[:0])
 		if len(matches) != group {
 			b.Fatalf("%d matches", len(matches))
@@ -188,7 +188,7 @@ func BenchmarkResources(b *testing.B) {
 				rows[i] = Row{Job: jobID(i), Lane: Lane{Route: 1, Key: l.Pack()}, Priority: 2, RunAt: 1, Batch: -1}
 			}
 			d.Match(1_000_000, 1, nil)
-			d.Commit(d.Begin(), nil, nil, rows)
+			d.Commit(d.BeginMark(), nil, nil, rows)
 			if n := len(d.lanes); n != lanes {
 				b.Fatalf("%d lanes", n)
 			}
@@ -197,7 +197,7 @@ func BenchmarkResources(b *testing.B) {
 				s := NewSurvey(prefix)
 				for over := false; !over; s.Sum() {
 					begun := time.Now()
-					over = d.Look(s)
+					over = d.SampleLanes(s)
 					looks = append(looks, time.Since(begun))
 				}
 				if n := len(s.Resources(100)(d)); n != 100 {

@@ -209,7 +209,7 @@ func TestAnswersAreBoundedBySize(t *testing.T) {
 		if len(got) != want {
 			t.Errorf("a match gave %d jobs, want %d", len(got), want)
 		}
-		if wake, ok := r.d.Next(r.now); want == 64 && (!ok || wake > r.now) {
+		if wake, ok := r.d.NextWake(r.now); want == 64 && (!ok || wake > r.now) {
 			t.Error("what is left is not matched at once")
 		}
 	}

@@ -48,12 +48,12 @@ func (c *closing) isOnTrial() bool { return c.trialLimit > 0 }
 
 func (c *closing) isClosedOrOnTrial(now int64) bool { return now < c.until || c.isOnTrial() }
 
-// Close lets no job start that uses a resource, until a tick time. jobStartedAt is when the job
+// CloseResource lets no job start that uses a resource, until a tick time. jobStartedAt is when the job
 // started that the resource has turned away, or 0 if a person closes it.
 //
 // If that job started before the resource last opened, its refusal is about the earlier closing.
 // Nothing changes then, and the result is false.
-func (d *Dispatcher) Close(resource string, until, jobStartedAt int64) bool {
+func (d *Dispatcher) CloseResource(resource string, until, jobStartedAt int64) bool {
 	lim := d.limiters[resource]
 	if lim == nil {
 		lim = &limiter{name: resource}
@@ -73,16 +73,16 @@ func (d *Dispatcher) Close(resource string, until, jobStartedAt int64) bool {
 	return true
 }
 
-// Started returns the tick time at which a running job started, or 0 if that is not known.
-func (d *Dispatcher) Started(id uid.Job) int64 {
+// StartTimeOf returns the tick time at which a running job started, or 0 if that is not known.
+func (d *Dispatcher) StartTimeOf(id uid.Job) int64 {
 	if entry := d.index.Find(id); entry != nil && entry.job != nil && entry.job.lane != nil {
 		return entry.job.startedAt
 	}
 	return 0
 }
 
-// Open ends the closing of a resource now, without a trial.
-func (d *Dispatcher) Open(resource string) {
+// OpenResource ends the closing of a resource now, without a trial.
+func (d *Dispatcher) OpenResource(resource string) {
 	if lim := d.limiters[resource]; lim != nil {
 		lim.closing = closing{}
 		d.updateLimiter(lim)

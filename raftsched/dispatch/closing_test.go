@@ -41,14 +41,14 @@ func TestClosedResource(t *testing.T) {
 			w.put(lane, 2, 500)
 			waiting += 500
 		}
-		to, ok := w.d.Next(w.now)
+		to, ok := w.d.NextWake(w.now)
 		if len(w.runs) > 0 && (!ok || w.runs[0].ends < to) {
 			to = w.runs[0].ends
 		}
 		w.now = max(to, w.now+second/100)
 		w.d.Tick(w.now, 0)
 		for len(later) > 0 && later[0]+second/10 <= w.now {
-			w.d.Close("smtp/x", w.now+60*second, later[0])
+			w.d.CloseResource("smtp/x", w.now+60*second, later[0])
 			later = later[1:]
 		}
 		w.pass(w.now)
@@ -71,7 +71,7 @@ func TestOldNewsAndOpening(t *testing.T) {
 	began := r.now
 	r.now += second
 	r.match(0)
-	if !r.d.Close("smtp", r.now+60*second, began) {
+	if !r.d.CloseResource("smtp", r.now+60*second, began) {
 		t.Error("the first news is refused")
 	}
 	r.wait(1, 9)
@@ -81,7 +81,7 @@ func TestOldNewsAndOpening(t *testing.T) {
 	}
 	r.now += 60 * second
 	r.wantRows(r.take(9), rows[2:3])
-	if r.d.Close("smtp", r.now+60*second, began) {
+	if r.d.CloseResource("smtp", r.now+60*second, began) {
 		t.Error("a job of before closes it again")
 	}
 	r.wait(1, 9)
@@ -89,12 +89,12 @@ func TestOldNewsAndOpening(t *testing.T) {
 	r.finished(rows[2])
 	r.wantRows(r.take(9), rows[3:5]) // one more for each that ends
 	r.limited(one("smtp"))           // full and closed
-	r.d.Close("smtp", r.now+60*second, 0)
+	r.d.CloseResource("smtp", r.now+60*second, 0)
 	if got := r.d.KeptBackBy(rows[5].streamID()); len(got) != 1 || !got[0].Closed || got[0].OpensIn != 60*second {
 		t.Errorf("%+v", got)
 	}
 	r.limited()
-	r.d.Open("smtp")
+	r.d.OpenResource("smtp")
 	r.wait(1, 9)
 	r.wantRows(r.take(9), rows[5:])
 }

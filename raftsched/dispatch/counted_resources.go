@@ -12,12 +12,12 @@ const (
 	pruneEveryMicros = 1_000_000
 )
 
-// SetCounted sets the number of resources whose starts the log counts. Call it when the log has
+// SetCountedResources sets the number of resources whose starts the log counts. Call it when the log has
 // applied all starts so far.
 //
 // The log forgets old starts only when it applies an entry with starts. So if it is at its limit,
 // the dispatcher adds an empty record to the next entry.
-func (d *Dispatcher) SetCounted(n int) {
+func (d *Dispatcher) SetCountedResources(n int) {
 	d.countedResources = n
 	if n >= d.config.MaxCounted && d.tickTime >= d.pruneRequestedAt+pruneEveryMicros {
 		d.pruneRequestedAt = d.tickTime

@@ -12,7 +12,7 @@ import (
 func TestCountedResources(t *testing.T) {
 	const most, resources = 7, 50
 	r := newRig(t, Config{MaxCounted: most})
-	r.d.SetWindows(func(string) fsm.Window { return fsm.Window{} })
+	r.d.SetLoggedStarts(func(string) fsm.Window { return fsm.Window{} })
 	r.limited(Limit{Match: "smtp/*", Rate: 2, Per: 30 * second})
 	var log *fsm.State
 	index := uint64(0)
@@ -36,7 +36,7 @@ func TestCountedResources(t *testing.T) {
 			t.Fatalf("%d have started in an hour", started)
 		}
 		r.d.Tick(r.now, 0)
-		r.d.SetCounted(log.Counted())
+		r.d.SetCountedResources(log.Counted())
 		r.wait(1, 1000)
 		rows := r.take(1000)
 		if started == 0 && len(rows) != 2*most+1 {
@@ -44,7 +44,7 @@ func TestCountedResources(t *testing.T) {
 		}
 		started += len(rows)
 		if r.d.HasStarts() {
-			apply(&fsm.Schedule{Epoch: 1, Starts: r.d.Starts()})
+			apply(&fsm.Schedule{Epoch: 1, Starts: r.d.TakeStarts()})
 		}
 		if n := log.Counted(); n > most {
 			t.Fatalf("the log counts %d resources", n)

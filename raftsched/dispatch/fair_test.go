@@ -56,7 +56,7 @@ func (w *works) put(lane Lane, priority int16, n int) {
 		w.jobs++
 		rows[i] = Row{Job: jobID(w.jobs), Lane: lane, Priority: priority, RunAt: w.now, Batch: -1}
 	}
-	w.d.Commit(w.d.Begin(), nil, nil, rows)
+	w.d.Commit(w.d.BeginMark(), nil, nil, rows)
 }
 
 // start whatever can, for as long as length says.
@@ -90,7 +90,7 @@ func (w *works) pass(to int64) {
 		ended = append(ended, heap.Pop(&w.runs).(run).lease)
 		w.free++
 	}
-	w.d.Commit(w.d.Begin(), ended, nil, nil)
+	w.d.Commit(w.d.BeginMark(), ended, nil, nil)
 }
 
 // demand is endless work of a key or tenant, from an instant on.

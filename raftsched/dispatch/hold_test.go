@@ -20,7 +20,7 @@ func TestHoldAndRelease(t *testing.T) {
 	h1 := r.d.HoldJob(lone.Job)
 	h2 := r.d.HoldNodes(n2.Job.Workflow, 2, 3)
 	r.wantRows(r.take(9), []Row{n4})
-	old := r.d.Begin()
+	old := r.d.BeginMark()
 	r.d.ReleaseHold(h1)
 	r.d.ReleaseHold(h2)
 	r.d.Commit(old, nil, nil, []Row{n2}) // read before the release
@@ -60,7 +60,7 @@ func TestRejectedUnderAHold(t *testing.T) {
 	r.wait(1, 1)
 	r.wantRows(r.take(1), nil)
 	delete(r.table, row.Job) // cancelled
-	r.d.Commit(r.d.Begin(), nil, []JobTurn{{Job: row.Job}}, nil)
+	r.d.Commit(r.d.BeginMark(), nil, []JobTurn{{Job: row.Job}}, nil)
 	r.d.ReleaseHold(h)
 	r.serveAll()
 	r.wantRows(r.take(1), nil)

@@ -19,7 +19,7 @@ func (d *Dispatcher) Walked(m Mark, results []Loaded) {
 			}
 		}
 	}
-	d.End(m)
+	d.EndMark(m)
 }
 
 // Loaded hands in the results of loads, in the same order, and ends the mark. If the read has
@@ -34,7 +34,7 @@ func (d *Dispatcher) Loaded(m Mark, loads []Load, results []Loaded) {
 		}
 		d.finishLoad(&loads[i], result, m)
 	}
-	d.End(m)
+	d.EndMark(m)
 }
 
 // finishLoad ends the read of one stream. result is nil if the read has failed or its mark is void.

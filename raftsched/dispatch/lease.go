@@ -121,8 +121,8 @@ func (d *Dispatcher) endAssignment(j *job) {
 	}
 }
 
-// Leased adds a lease that the takeover has found. row is the job's row, or nil if it no longer has one.
-func (d *Dispatcher) Leased(lease fsm.Lease, row *Row) {
+// AddFoundLease adds a lease that the takeover has found. row is the job's row, or nil if it no longer has one.
+func (d *Dispatcher) AddFoundLease(lease fsm.Lease, row *Row) {
 	entry, _ := d.index.Get(lease.Job)
 	if j := entry.job; j != nil {
 		if !j.isWaiting() {

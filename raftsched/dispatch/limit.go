@@ -104,8 +104,8 @@ type LimitUse struct {
 	Running, Waiting, Full int
 }
 
-// Limited returns the totals of each limit that is in use, in the order of Match.
-func (d *Dispatcher) Limited() []LimitUse {
+// LimitUses returns the totals of each limit that is in use, in the order of Match.
+func (d *Dispatcher) LimitUses() []LimitUse {
 	var uses []LimitUse
 	for _, match := range slices.Sorted(maps.Keys(d.limitUses)) {
 		if use := d.limitUses[match]; use.Running+use.Waiting+use.Full > 0 {
@@ -176,8 +176,8 @@ func (d *Dispatcher) KeptBackBy(id LanePriority) []Resource {
 	return full
 }
 
-// Places returns the resources of a running job that limit how many jobs run at once.
-func (d *Dispatcher) Places(id uid.Job) (names []string) {
+// LimitedResourcesOf returns the resources of a running job that limit how many jobs run at once.
+func (d *Dispatcher) LimitedResourcesOf(id uid.Job) (names []string) {
 	if entry, _ := d.index.Get(id); entry.job != nil && entry.job.lane != nil {
 		for _, lim := range entry.job.lane.limiters {
 			if lim.maxRunning > 0 {

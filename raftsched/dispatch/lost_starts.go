@@ -5,8 +5,8 @@ import "github.com/heddle-io/heddle/raftsched/fsm"
 // The log counts the starts for rates, but a log can be lost. So that a rate per day does not begin
 // again at zero then, the owner also saves the starts of long rates in the database.
 
-// KeptFrom is the span of a rate, in microseconds, above which its starts are also saved in the database.
-const KeptFrom = 60_000_000
+// SaveStartsAboveMicros is the span of a rate, in microseconds, above which its starts are also saved in the database.
+const SaveStartsAboveMicros = 60_000_000
 
 // Lost is what the database knows of the starts that a lost log had counted.
 type Lost struct {
@@ -14,15 +14,15 @@ type Lost struct {
 	Windows map[string]fsm.Window // the saved starts, by resource
 }
 
-// SetLost sets what is known of a lost log. Call it before SetLimits.
-func (d *Dispatcher) SetLost(l Lost) { d.lostStarts = l }
+// SetLostStarts sets what is known of a lost log. Call it before SetLimits.
+func (d *Dispatcher) SetLostStarts(l Lost) { d.lostStarts = l }
 
 // addTo adds the starts that the lost log had counted for a resource to those of the current log.
 func (l *Lost) addTo(starts *fsm.Window, resource string, limit Limit) {
 	if l.At == 0 {
 		return
 	}
-	if limit.Per <= KeptFrom {
+	if limit.Per <= SaveStartsAboveMicros {
 		// The starts of short rates are not saved. Assume that the rate was used up, which
 		// makes the jobs pause for one span.
 		starts.Follow(fsm.NewWindow(limit.Per, []int64{l.At, int64(limit.Rate)}))
@@ -41,14 +41,14 @@ type Kept struct {
 
 // noteUnsaved notes that a limiter has new starts, if its rate is long enough for them to be saved.
 func (d *Dispatcher) noteUnsaved(lim *limiter) {
-	if lim.rate > 0 && lim.per > KeptFrom && !lim.unsaved {
+	if lim.rate > 0 && lim.per > SaveStartsAboveMicros && !lim.unsaved {
 		lim.unsaved = true
 		d.unsavedLimiters = append(d.unsavedLimiters, lim)
 	}
 }
 
-// Unkept returns what is to be saved of the resources that have had starts since the last call.
-func (d *Dispatcher) Unkept() []Kept {
+// TakeUnsavedStarts returns what is to be saved of the resources that have had starts since the last call.
+func (d *Dispatcher) TakeUnsavedStarts() []Kept {
 	toSave := make([]Kept, len(d.unsavedLimiters))
 	for i, lim := range d.unsavedLimiters {
 		lim.unsaved = false

@@ -15,13 +15,13 @@ type Mark uint64
 // fromMemory stands in for the mark of a row that the dispatcher already had. It is older than all marks.
 const fromMemory Mark = 0
 
-// Begin opens a mark. Call it before the read or the transaction begins. Exactly one call of
+// BeginMark opens a mark. Call it before the read or the transaction begins. Exactly one call of
 // Loaded, Walked, Commit or EndMark must close the mark.
-func (d *Dispatcher) Begin() Mark { return d.marks.begin() }
+func (d *Dispatcher) BeginMark() Mark { return d.marks.begin() }
 
-// End closes a mark without handing in rows, as when the read or transaction did not happen,
+// EndMark closes a mark without handing in rows, as when the read or transaction did not happen,
 // or has changed nothing that matters here.
-func (d *Dispatcher) End(m Mark) {
+func (d *Dispatcher) EndMark(m Mark) {
 	d.marks.close(m)
 	d.forgetBeforeOldestMark()
 }

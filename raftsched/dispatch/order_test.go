@@ -144,12 +144,12 @@ func TestUnservedKindBlocksNothing(t *testing.T) {
 	r.pollNo++
 	r.add(Poll{Session: 1, Poll: r.pollNo, Max: 9, Queues: []Queue{{Name: "a"}}, Kinds: []string{"y"}})
 	r.wantRows(r.take(9), mine)
-	if worker, _ := r.d.Served(1); worker {
+	if worker, _ := r.d.WorkersFor(1); worker {
 		t.Error("route 1 is said to be served")
 	}
 	r.pollNo++
 	r.add(Poll{Session: 1, Poll: r.pollNo, Max: 9, Queues: []Queue{{Name: "a"}}, Kinds: []string{"y"}})
-	if worker, free := r.d.Served(2); !worker || !free {
+	if worker, free := r.d.WorkersFor(2); !worker || !free {
 		t.Errorf("route 2: worker %v, free %v", worker, free)
 	}
 }
@@ -225,7 +225,7 @@ func TestMatchLimitAndNext(t *testing.T) {
 	r.wait(1, 1)
 	r.wait(2, 3)
 	r.take(1)
-	if wake, ok := r.d.Next(r.now); !ok || wake > r.now {
+	if wake, ok := r.d.NextWake(r.now); !ok || wake > r.now {
 		t.Fatalf("next at %d, %v though the match broke off", wake-r.now, ok)
 	}
 	r.wantRows(r.take(9), rows[3:])

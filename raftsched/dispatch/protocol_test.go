@@ -10,7 +10,7 @@ import (
 func (r *rig) finished(row Row) {
 	r.drop(row.Job)
 	delete(r.table, row.Job)
-	r.d.Commit(r.d.Begin(), []fsm.Lease{{Job: row.Job, Turn: row.Turn}}, nil, nil)
+	r.d.Commit(r.d.BeginMark(), []fsm.Lease{{Job: row.Job, Turn: row.Turn}}, nil, nil)
 }
 
 // C3: a read that saw the job before it ended is delivered afterwards.
@@ -32,12 +32,12 @@ func TestReadOlderThanTheEnd(t *testing.T) {
 			if len(loads) != 1 || loads[0].Sweep != sweep {
 				t.Fatalf("wants %+v", w)
 			}
-			m := r.d.Begin()
+			m := r.d.BeginMark()
 			answers := r.load(loads)
 			if !sweep {
 				r.ready(row)
 				r.d.Hint([]LanePriority{row.streamID()})
-				other := r.d.Begin() // a search by other means finds it first
+				other := r.d.BeginMark() // a search by other means finds it first
 				r.d.Walked(other, r.load(loads))
 			}
 			r.wantRows(r.take(1), []Row{row})
@@ -61,12 +61,12 @@ func TestReadOlderThanARetry(t *testing.T) {
 	r.ready(row)
 	r.wait(1, 1)
 	r.take(1)
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	again := row
 	again.Turn, again.RunAt = 1, r.now+second
 	r.table[row.Job] = &again
 	r.drop(row.Job)
-	r.d.Commit(r.d.Begin(), []fsm.Lease{{Job: row.Job}}, nil, []Row{again})
+	r.d.Commit(r.d.BeginMark(), []fsm.Lease{{Job: row.Job}}, nil, []Row{again})
 	r.d.Commit(m, nil, nil, []Row{row})
 	r.wait(1, 1)
 	r.wantRows(r.take(1), nil)
@@ -82,7 +82,7 @@ func TestEndsAreRememberedForEveryOpenMark(t *testing.T) {
 	r.ready(row)
 	r.wait(1, 1)
 	r.take(1)
-	first := r.d.Begin()
+	first := r.d.BeginMark()
 	r.drop(row.Job)
 	r.d.Ended(row.Job, 0)
 	again := row
@@ -90,11 +90,11 @@ func TestEndsAreRememberedForEveryOpenMark(t *testing.T) {
 	r.ready(again)
 	r.wait(1, 1)
 	r.wantRows(r.take(1), []Row{again})
-	second := r.d.Begin()
+	second := r.d.BeginMark()
 	r.drop(row.Job)
 	delete(r.table, row.Job)
 	r.d.Ended(row.Job, 1)
-	r.d.End(first)
+	r.d.EndMark(first)
 	r.wait(1, 1)
 	r.d.Commit(second, nil, nil, []Row{again})
 	r.wantRows(r.take(1), nil)
@@ -106,12 +106,12 @@ func TestBlockedAndFreedAgain(t *testing.T) {
 	r := newRig(t, Config{})
 	row := r.row(1, 5)
 	r.ready(row)
-	old := r.d.Begin()
+	old := r.d.BeginMark()
 	r.d.Gone(row.Job, 0)
 	r.ready(row) // of a transaction begun since
 	r.wait(1, 1)
 	r.wantRows(r.take(1), []Row{row})
-	r.d.End(old)
+	r.d.EndMark(old)
 }
 
 // The retry's row may be seen before the end of the attempt is heard of.
@@ -145,7 +145,7 @@ func TestRefillBehindAGap(t *testing.T) {
 	r.serve() // loads 8 to 11
 	r.wantRows(r.take(3), rows[8:11])
 	w := r.d.Wants(r.now)
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	answers := r.load(w.Loads)
 	r.store(rows[:8]...) // committed late
 	r.now += second
@@ -194,18 +194,18 @@ func TestNothingIsRememberedWithoutOldMarks(t *testing.T) {
 	if n := r.d.Stats().Past; n != 0 {
 		t.Fatalf("%d ends are remembered", n)
 	}
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	r.finished(rows[1])
 	if n := r.d.Stats().Past; n != 1 {
 		t.Fatalf("%d ends are remembered while a mark is open, want 1", n)
 	}
-	newer := r.d.Begin()
-	r.d.End(m)
+	newer := r.d.BeginMark()
+	r.d.EndMark(m)
 	r.finished(rows[2])
 	if n := r.d.Stats().Past; n != 1 {
 		t.Fatalf("%d ends are remembered, want the one after the open mark", n)
 	}
-	r.d.End(newer)
+	r.d.EndMark(newer)
 	if n := r.d.index.Len(); n != 0 {
 		t.Fatalf("%d jobs are left in the index", n)
 	}
@@ -215,7 +215,7 @@ func TestNothingIsRememberedWithoutOldMarks(t *testing.T) {
 func TestTooMuchPastVoidsTheOldestMark(t *testing.T) {
 	r := newRig(t, Config{MaxPast: 10})
 	r.wait(1, 1)
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	rows := r.rows(1, 30)
 	r.ready(rows...)
 	r.wait(1, 100)
@@ -237,14 +237,14 @@ func TestTooMuchPastVoidsTheOldestMark(t *testing.T) {
 
 func TestResetVoidsMarks(t *testing.T) {
 	r := newRig(t, Config{})
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	row := r.row(1, 5)
 	r.d.Reset()
 	r.d.SetRoutes([]Route{r.routes[1]})
 	r.d.Commit(m, nil, nil, []Row{row})
 	r.wait(1, 1)
 	r.wantRows(r.take(1), nil)
-	if again := r.d.Begin(); again == m {
+	if again := r.d.BeginMark(); again == m {
 		t.Fatal("a mark was given twice")
 	}
 }
@@ -263,7 +263,7 @@ func TestRowLeftToARefillUnderWay(t *testing.T) {
 	if len(w.Loads) != 1 {
 		t.Fatalf("wants %+v", w)
 	}
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	answers := r.load(w.Loads) // reaches the end
 	r.ready(rows[6])           // behind the cursor
 	r.d.Loaded(m, w.Loads, answers)
@@ -356,7 +356,7 @@ func TestHintDuringARead(t *testing.T) {
 	row := r.row(1, 5)
 	r.d.Hint([]LanePriority{row.streamID()})
 	w := r.d.Wants(r.now)
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	answers := r.load(w.Loads)
 	r.store(row)
 	r.d.Hint([]LanePriority{row.streamID()})
@@ -371,7 +371,7 @@ func TestFailedReadsAreWantedAgain(t *testing.T) {
 	r.store(rows...)
 	r.wait(1, 9)
 	w := r.d.Wants(r.now)
-	r.d.Found(*w.Scan, nil, false)
+	r.d.Scanned(*w.Scan, nil, false)
 	r.now += 2 * second
 	r.serve()
 	for range 3 {
@@ -379,7 +379,7 @@ func TestFailedReadsAreWantedAgain(t *testing.T) {
 		if len(w.Loads) != 1 {
 			t.Fatalf("wants %+v", w)
 		}
-		r.d.Loaded(r.d.Begin(), w.Loads, nil)
+		r.d.Loaded(r.d.BeginMark(), w.Loads, nil)
 	}
 	r.serveAll()
 	r.wantRows(r.take(9), rows)

@@ -107,8 +107,8 @@ func (d *Dispatcher) PauseQueue(name string, paused bool) {
 	}
 }
 
-// Served reports whether any worker serves a route, and whether one of them has a waiting poll.
-func (d *Dispatcher) Served(routeID int32) (hasWorker, hasFreeWorker bool) {
+// WorkersFor reports whether any worker serves a route, and whether one of them has a waiting poll.
+func (d *Dispatcher) WorkersFor(routeID int32) (hasWorker, hasFreeWorker bool) {
 	r := d.routes[routeID]
 	if r == nil || r.numClasses == 0 {
 		return false, false

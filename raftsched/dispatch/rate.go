@@ -100,14 +100,14 @@ func (d *Dispatcher) refundStart(j *job) {
 	}
 }
 
-// SetWindows sets the function that returns the starts of a resource that the log has counted.
+// SetLoggedStarts sets the function that returns the starts of a resource that the log has counted.
 // Call it before SetLimits.
-func (d *Dispatcher) SetWindows(loggedStarts func(resource string) fsm.Window) {
+func (d *Dispatcher) SetLoggedStarts(loggedStarts func(resource string) fsm.Window) {
 	d.loggedStarts = loggedStarts
 }
 
-// Starts returns the starts for the next entry of the log, and forgets them.
-func (d *Dispatcher) Starts() []fsm.Starts {
+// TakeStarts returns the starts for the next entry of the log, and forgets them.
+func (d *Dispatcher) TakeStarts() []fsm.Starts {
 	starts := d.pendingStarts
 	d.pendingStarts = nil
 	return starts

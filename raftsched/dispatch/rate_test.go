@@ -34,7 +34,7 @@ func TestRates(t *testing.T) {
 					starts = append(starts, w.now)
 				}
 				waiting -= len(started)
-				to, ok := w.d.Next(w.now)
+				to, ok := w.d.NextWake(w.now)
 				if len(w.runs) > 0 && (!ok || w.runs[0].ends < to) {
 					to = w.runs[0].ends
 				}
@@ -66,7 +66,7 @@ func TestStartsForTheLog(t *testing.T) {
 	r := newRig(t, Config{})
 	known := fsm.Window{}
 	known.Add(r.now-second, 1, 60*second)
-	r.d.SetWindows(func(string) fsm.Window { return known.Clone() })
+	r.d.SetLoggedStarts(func(string) fsm.Window { return known.Clone() })
 	r.limited(Limit{Match: "smtp", Rate: 3, Per: 60 * second})
 	rows := r.rows(1, 4)
 	for i := range rows {
@@ -76,7 +76,7 @@ func TestStartsForTheLog(t *testing.T) {
 	r.wait(1, 9)
 	r.wantRows(r.take(9), rows[:2]) // one had started before
 	want := fsm.Starts{Resource: "smtp", Per: 60 * second, At: r.now, N: 2}
-	if got := r.d.Starts(); len(got) != 1 || got[0] != want {
+	if got := r.d.TakeStarts(); len(got) != 1 || got[0] != want {
 		t.Errorf("%+v", got)
 	}
 	if r.d.HasStarts() {
@@ -88,7 +88,7 @@ func TestStartsForTheLog(t *testing.T) {
 	r.d.Released(rows[0].Job)
 	r.serveAll()
 	want.N = -1
-	if got := r.d.Starts(); len(got) != 1 || got[0] != want {
+	if got := r.d.TakeStarts(); len(got) != 1 || got[0] != want {
 		t.Errorf("%+v", got)
 	}
 	r.wantRows(r.take(9), rows[:1])

@@ -221,8 +221,8 @@ func (d *Dispatcher) hintStream(id LanePriority) {
 	}
 }
 
-// Found hands in the streams that a scan has found, in order. ok is false if the scan has failed.
-func (d *Dispatcher) Found(scan Scan, streams []LanePriority, ok bool) {
+// Scanned hands in the streams that a scan has found, in order. ok is false if the scan has failed.
+func (d *Dispatcher) Scanned(scan Scan, streams []LanePriority, ok bool) {
 	if !d.scan.inFlight {
 		return
 	}
@@ -254,9 +254,9 @@ func (d *Dispatcher) Found(scan Scan, streams []LanePriority, ok bool) {
 // isScanUrgent reports whether polls are waiting while unknown streams may have jobs for them.
 func (d *Dispatcher) isScanUrgent() bool { return d.hasUnknownStreams && d.numPolls > 0 }
 
-// Next returns when Match or Wants may return something new although nothing has been handed in.
+// NextWake returns when Match or Wants may return something new although nothing has been handed in.
 // That time may have passed already. ok is false if there is no such time.
-func (d *Dispatcher) Next(now int64) (wake int64, ok bool) {
+func (d *Dispatcher) NextWake(now int64) (wake int64, ok bool) {
 	wake = noTimer
 	if d.numPolls > 0 {
 		if d.matchCutShort {

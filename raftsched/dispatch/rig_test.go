@@ -58,7 +58,7 @@ func (r *rig) store(rows ...Row) {
 // ready commits rows on the leader.
 func (r *rig) ready(rows ...Row) {
 	r.store(rows...)
-	r.d.Commit(r.d.Begin(), nil, nil, rows)
+	r.d.Commit(r.d.BeginMark(), nil, nil, rows)
 }
 
 // answer reads what is wanted once, and says what it was.
@@ -66,12 +66,12 @@ func (r *rig) serve() Wants {
 	w := r.d.Wants(r.now)
 	for _, loads := range [][]Load{w.Loads, w.Sweeps} {
 		if len(loads) > 0 {
-			m := r.d.Begin()
+			m := r.d.BeginMark()
 			r.d.Loaded(m, loads, r.load(loads))
 		}
 	}
 	if w.Scan != nil {
-		r.d.Found(*w.Scan, r.lanes(*w.Scan), true)
+		r.d.Scanned(*w.Scan, r.lanes(*w.Scan), true)
 	}
 	return w
 }

@@ -33,13 +33,13 @@ func TestReleasedAfterItsEnd(t *testing.T) {
 	r.ready(row)
 	r.wait(1, 1)
 	r.take(1)
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	r.finished(row)
 	r.d.Released(row.Job)
 	r.serveAll()
 	r.wait(1, 1)
 	r.wantRows(r.take(1), nil)
-	r.d.End(m)
+	r.d.EndMark(m)
 }
 
 func TestLeasesFoundAtTheTakeover(t *testing.T) {
@@ -47,12 +47,12 @@ func TestLeasesFoundAtTheTakeover(t *testing.T) {
 	rows := r.rows(1, 3)
 	rows[0].Losses = 2
 	r.store(rows...)
-	r.d.Leased(fsm.Lease{Job: rows[0].Job, Session: 1}, &rows[0])
-	r.d.Leased(fsm.Lease{Job: rows[1].Job, Session: 2}, &rows[1])
+	r.d.AddFoundLease(fsm.Lease{Job: rows[0].Job, Session: 1}, &rows[0])
+	r.d.AddFoundLease(fsm.Lease{Job: rows[1].Job, Session: 2}, &rows[1])
 	r.leases[rows[0].Job] = &modelLease{session: 1, row: rows[0], granted: true}
 	r.leases[rows[1].Job] = &modelLease{session: 2, row: rows[1], granted: true}
 	r.lonely[1] = rows[0].Job
-	m := r.d.Begin()
+	m := r.d.BeginMark()
 	r.d.Walked(m, r.load([]Load{{Lane: rows[0].streamID(), Limit: 10}}))
 	r.wait(1, 9)
 	r.wantRows(r.take(9), nil) // session 1 runs a job alone

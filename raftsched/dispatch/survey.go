@@ -41,8 +41,8 @@ func NewSurvey(prefix string) *Survey {
 	return &Survey{prefix: prefix, totals: map[string]*resourceTotal{}}
 }
 
-// Look copies the counts of the next lanes into a survey, and reports whether they were the last ones.
-func (d *Dispatcher) Look(s *Survey) (done bool) {
+// SampleLanes copies the counts of the next lanes into a survey, and reports whether they were the last ones.
+func (d *Dispatcher) SampleLanes(s *Survey) (done bool) {
 	end := min(s.nextLane+lanesPerSample, len(d.laneList))
 	for ; s.nextLane < end; s.nextLane++ {
 		ln := d.laneList[s.nextLane]
@@ -144,7 +144,7 @@ func (s *Survey) Resources(limit int) func(*Dispatcher) []Resource {
 func (d *Dispatcher) Resources(prefix string, limit int) []Resource {
 	s := NewSurvey(prefix)
 	for done := false; !done; {
-		done = d.Look(s)
+		done = d.SampleLanes(s)
 		s.Sum()
 	}
 	return s.Resources(limit)(d)

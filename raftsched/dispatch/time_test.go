@@ -12,7 +12,7 @@ func TestNeverEarlyAndNext(t *testing.T) {
 	r.now += second - 1
 	r.serveAll()
 	r.wantRows(r.take(9), nil)
-	if wake, ok := r.d.Next(r.now); !ok || wake != soon.RunAt {
+	if wake, ok := r.d.NextWake(r.now); !ok || wake != soon.RunAt {
 		t.Fatalf("next in %d us, want 1", wake-r.now)
 	}
 	r.now++
@@ -62,7 +62,7 @@ func TestRowsBeyondTheHorizonStayInTheDatabase(t *testing.T) {
 				for r.now < row.RunAt {
 					r.serveAll()
 					r.wantRows(r.take(1), nil)
-					wake, ok := r.d.Next(r.now)
+					wake, ok := r.d.NextWake(r.now)
 					if !ok || wake <= r.now {
 						t.Fatalf("next is %d us from now, %v", wake-r.now, ok)
 					}
@@ -87,7 +87,7 @@ func TestStreamWakesBeforeItsFarRows(t *testing.T) {
 		t.Fatalf("wants %+v too soon", w)
 	}
 	r.now++
-	if wake, ok := r.d.Next(r.now); !ok || wake > r.now {
+	if wake, ok := r.d.NextWake(r.now); !ok || wake > r.now {
 		t.Fatalf("next is in %d us", wake-r.now)
 	}
 	if w := r.serve(); len(w.Loads) != 1 {
@@ -137,7 +137,7 @@ func TestExpiredRowsAreNotRun(t *testing.T) {
 
 func TestIdleDispatcherAsksLittle(t *testing.T) {
 	r := newRig(t, Config{})
-	if _, ok := r.d.Next(r.now); ok {
+	if _, ok := r.d.NextWake(r.now); ok {
 		t.Fatal("it wants to be woken though nobody polls")
 	}
 	for s := range uint64(10) {
@@ -152,7 +152,7 @@ func TestIdleDispatcherAsksLittle(t *testing.T) {
 		if w.Scan != nil {
 			requests++
 		}
-		wake, ok := r.d.Next(r.now)
+		wake, ok := r.d.NextWake(r.now)
 		if !ok {
 			t.Fatal("it does not want to be woken")
 		}
@@ -169,7 +169,7 @@ func TestIdleDispatcherAsksLittle(t *testing.T) {
 	if w := r.serve(); w.Scan != nil {
 		t.Fatal("a scan though nobody polls")
 	}
-	if _, ok := r.d.Next(r.now); ok {
+	if _, ok := r.d.NextWake(r.now); ok {
 		t.Fatal("it wants to be woken though nobody polls")
 	}
 }
@@ -195,7 +195,7 @@ func TestSweepsTravelTogether(t *testing.T) {
 			batches++
 			streams += len(w.Sweeps)
 		}
-		wake, _ := r.d.Next(r.now)
+		wake, _ := r.d.NextWake(r.now)
 		r.now = max(wake, r.now+1)
 	}
 	if batches > 30 || streams < 50*15 || streams > 50*25 {

@@ -27,7 +27,7 @@ func (w *world) submit() {
 		}
 	}
 	if w.choose(2, "leader") == 0 {
-		m := w.d.Begin()
+		m := w.d.BeginMark()
 		w.send(insert, func() { w.d.Commit(m, nil, nil, rows) })
 		return
 	}
@@ -68,7 +68,7 @@ func (w *world) read() {
 		if len(loads) == 0 {
 			continue
 		}
-		m := w.d.Begin()
+		m := w.d.BeginMark()
 		var answers []Loaded
 		fails, twice := w.choose(12, "read fails") == 0, w.choose(12, "twice") == 0
 		w.send(func() {
@@ -85,7 +85,7 @@ func (w *world) read() {
 	if s := wants.Scan; s != nil {
 		var found []LanePriority
 		ok := w.choose(8, "scan fails") != 0
-		w.send(func() { found = w.lanes(*s) }, func() { w.d.Found(*s, found, ok) })
+		w.send(func() { found = w.lanes(*s) }, func() { w.d.Scanned(*s, found, ok) })
 	}
 }
 
@@ -164,7 +164,7 @@ func (w *world) finish() {
 		})
 		return
 	}
-	m := w.d.Begin()
+	m := w.d.BeginMark()
 	var ready []Row
 	w.send(func() {
 		if how >= 2 { // snoozed or to be retried
@@ -196,7 +196,7 @@ func (w *world) cancel() {
 	}
 	h := w.d.HoldNodes(id, hold.lo, hold.hi)
 	w.held[h] = hold
-	m := w.d.Begin()
+	m := w.d.BeginMark()
 	var gone []JobTurn
 	remove := w.choose(2, "remove") == 0
 	priority := int16(w.choose(2, "priority") + 1)
@@ -301,11 +301,11 @@ func (w *world) settle() {
 		for range 6 {
 			wants := w.d.Wants(w.now)
 			for _, loads := range [][]Load{wants.Loads, wants.Sweeps} {
-				m := w.d.Begin()
+				m := w.d.BeginMark()
 				w.d.Loaded(m, loads, w.load(loads))
 			}
 			if s := wants.Scan; s != nil {
-				w.d.Found(*s, w.lanes(*s), true)
+				w.d.Scanned(*s, w.lanes(*s), true)
 			}
 			for matches := w.match(1000); len(matches) > 0 && w.err == nil; matches = w.match(1000) {
 				for _, m := range matches {
@@ -345,7 +345,7 @@ func (w *world) pollAll() {
 
 func (w *world) end(id uid.Job) {
 	l := w.leases[id]
-	m := w.d.Begin()
+	m := w.d.BeginMark()
 	delete(w.table, id)
 	w.status[id] = "ended at last"
 	w.drop(id)

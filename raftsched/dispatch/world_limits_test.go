@@ -142,7 +142,7 @@ func (d *Dispatcher) inOrder() error {
 			return fmt.Errorf("%s counts %d jobs, there are %d", name, g.running, running[g])
 		}
 	}
-	for _, u := range d.Limited() {
+	for _, u := range d.LimitUses() {
 		got := u
 		got.Match = ""
 		if got != byMatch[u.Match] {
