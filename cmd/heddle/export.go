@@ -204,7 +204,11 @@ func (p *program) exportRun(ctx context.Context, run *account.Run, x *exported, 
 			missing += l.List.Read
 		}
 	}
+	adder := ""
 	err := run.Each(ctx, true, func(l account.Line) error {
+		if run.IsAddingRows(l) {
+			adder = run.PathOf(l.Job)
+		}
 		cells := x.cells(l)
 		if cells == nil {
 			return nil
@@ -220,10 +224,13 @@ func (p *program) exportRun(ctx context.Context, run *account.Run, x *exported, 
 		}
 		return write(cells)
 	})
-	if err == nil && missing > 0 {
-		err = fmt.Errorf("the table is not complete: the engine no longer has %s of the rows", number(missing))
+	switch {
+	case err != nil || missing <= 0:
+		return err
+	case adder != "":
+		return fmt.Errorf("the table is not complete: %s has yet to add %s of the rows; repeat the command once that job has succeeded", adder, number(missing))
 	}
-	return err
+	return fmt.Errorf("the table is not complete: the engine no longer has %s of the rows", number(missing))
 }
 
 func writeJSONLine(out io.Writer, columns, cells []string) error {

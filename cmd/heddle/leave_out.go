@@ -53,6 +53,8 @@ type leftOutRun struct {
 	Jobs []*leftOutCase `json:"jobs"`
 	// Unread are the entries whose files have yet to be read.
 	Unread []string `json:"unread"`
+	// Adding are the jobs that have yet to add rows of a large file.
+	Adding []string `json:"adding,omitempty"`
 }
 
 // leftOutCase is a row or a mail for somebody who is left out.
@@ -277,6 +279,10 @@ func (l *leaving) printJobs() error {
 func (l *leaving) printLines(searched int) error {
 	var lines []string
 	yet, proviso := "", ""
+	will := "will"
+	if l.dry {
+		will = "would"
+	}
 	if slices.ContainsFunc(l.people, func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) }) {
 		proviso = "; but an id only counts in a list that has the same id, spelled alike, so give the address as well"
 	}
@@ -290,11 +296,13 @@ func (l *leaving) printLines(searched int) error {
 			lines = append(lines, strings.TrimSuffix(fmt.Sprintf("  %s: %s: %s; %s", c.Who, status, c.Path, c.Note), "; "))
 		}
 		for _, entry := range run.Unread {
-			will := "will"
-			if l.dry {
-				will = "would"
-			}
-			lines, yet = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too%s", entry, will, proviso)), " yet"
+			lines = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too%s", entry, will, proviso))
+		}
+		for _, job := range run.Adding {
+			lines = append(lines, fmt.Sprintf("  %s has not added all its rows yet, and %s leave them out too%s", job, will, proviso))
+		}
+		if len(run.Unread)+len(run.Adding) > 0 {
+			yet = " yet"
 		}
 	}
 	if unmatched := l.result.Unmatched; len(unmatched) > 0 {

@@ -71,7 +71,7 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 			s.found.Unread = append(s.found.Unread, reader.Batch.GetPath())
 		}
 	}
-	if len(s.found.Jobs)+len(s.found.Unread) > 0 {
+	if len(s.found.Jobs)+len(s.found.Unread)+len(s.found.Adding) > 0 {
 		l.result.Runs = append(l.result.Runs, &s.found)
 	}
 	return nil
@@ -137,7 +137,15 @@ func (s *runSearch) covers(job *heddlev1.Job) bool {
 	return false
 }
 
+// mayAddTo reports whether the rows that a job adds may lie in what the id names. They lie in the job's batch.
+func (s *runSearch) mayAddTo(adder *heddlev1.Job) bool {
+	return s.covers(adder) || strings.HasPrefix(s.onlyPath, s.batches[adder.GetBatch()].GetPath()+"/")
+}
+
 func (s *runSearch) take(ctx context.Context, line account.Line) error {
+	if s.run.IsAddingRows(line) && !s.run.IsReader(line.Job) && s.mayAddTo(line.Job) {
+		s.found.Adding = append(s.found.Adding, s.run.PathOf(line.Job))
+	}
 	isNamedList := line.List != nil && line.List.Name() == s.onlyPath // Added rows lie beside the batch of their entry.
 	if !isNamedList && !s.covers(line.Job) || line.List == nil && line.Job.GetKind() != "smtp" {
 		return nil

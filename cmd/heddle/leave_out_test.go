@@ -305,7 +305,10 @@ func TestDropRows(t *testing.T) {
 		o.write("large.yaml", "name: large\njobs: {rows: {kind: own, each: large.csv}}")
 		// The limit lets the job read the file, and keeps back the one that adds its rows.
 		file := o.write("outer.yaml", "name: outer\nonce: large\nlimits: {kind/heddle-run: {rate: 1/1h}}\njobs: {next: {run: large.yaml}}\n")
-		o.client.Want(o.id(file), "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
+		id := o.id(file)
+		o.client.Want(id, "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
+		o.want(o.heddle("", "leave-out", id, "zoe@example.com"), exitDone, "next/add.rows has not added all its rows yet", "matched nobody yet")
+		o.want(o.heddle("", "export", id), exitRefused, "next/add.rows has yet to add 250 of the rows")
 		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows has not added all its rows yet")
 	})
 }

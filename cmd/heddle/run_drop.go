@@ -8,7 +8,6 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/workfile"
 	"github.com/heddle-io/heddle/internal/workfile/account"
 )
@@ -108,16 +107,6 @@ func (r *fileRun) dropUnwanted(ctx context.Context, run *account.Run) error {
 	return nil
 }
 
-// isAddingRows reports whether a job may add rows that it has read before now. That is a job that is reading its file, or
-// the one that adds the rows of a large file.
-func isAddingRows(run *account.Run, line account.Line) bool {
-	if line.Job.GetKind() != placeholder.RunKind || line.Status == account.Succeeded {
-		return false
-	}
-	isReader := slices.ContainsFunc(run.Readers, func(reader account.Reader) bool { return reader.Job.GetNode() == line.Job.GetNode() })
-	return !isReader || line.Job.GetState() == heddlev1.State_STATE_RUNNING
-}
-
 // filesOf reads the files again that jobs of the run have read, with the inputs of then.
 func (r *fileRun) filesOf(run *account.Run) (files []*workfile.File, err error) {
 	for _, reader := range run.Readers {
@@ -166,7 +155,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 	}
 	unknown := map[string]bool{}
 	err = run.Each(ctx, false, func(line account.Line) error {
-		if isAddingRows(run, line) {
+		if run.IsAddingRows(line) {
 			adding = run.PathOf(line.Job)
 		}
 		if line.List == nil || line.Job == nil {

@@ -205,6 +205,20 @@ func (r *Run) wasAddedSinceLoad(job *heddlev1.Job) bool {
 	return isOfFile && job.GetNode() > r.Workflow.GetNodes()
 }
 
+// IsAddingRows reports whether the job of a line may still add rows that it has read before now. That is a job that is
+// reading its file, or the one that adds the rows of a large file.
+func (r *Run) IsAddingRows(line Line) bool {
+	if line.Job.GetKind() != placeholder.RunKind || line.Status == Succeeded {
+		return false
+	}
+	return !r.IsReader(line.Job) || line.Job.GetState() == heddlev1.State_STATE_RUNNING
+}
+
+// IsReader reports whether a job is that of one of the Readers.
+func (r *Run) IsReader(job *heddlev1.Job) bool {
+	return slices.ContainsFunc(r.Readers, func(reader Reader) bool { return reader.Job.GetNode() == job.GetNode() })
+}
+
 // scan is one call of Each.
 type scan struct {
 	*Run
