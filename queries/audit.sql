@@ -29,7 +29,12 @@ SELECT a.at, COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text 
  WHERE a.workflow_id = @workflow_id AND a.action = 'change arguments' AND a.node = @node::int4 ORDER BY a.id DESC LIMIT @max_rows;
 
 -- name: UndoneAmong :many
--- Which of these jobs have an end that somebody has undone.
+-- Which of these jobs have an end that somebody has undone. A job that ended before it had started has no attempt
+-- that shows this, so a change of its arguments counts too: without it, a corrected address would go unnoticed.
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, generate_subscripts(@nodes::int4[], 1) AS ord) r
- CROSS JOIN LATERAL (SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL LIMIT 1) x;
+ CROSS JOIN LATERAL (
+    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL
+     UNION ALL
+    SELECT FROM audit c WHERE c.workflow_id = r.id AND c.action = 'change arguments' AND c.node = r.node
+     LIMIT 1) x;

@@ -178,7 +178,11 @@ func (q *Queries) ListAudit(ctx context.Context, arg ListAuditParams) ([]ListAud
 const undoneAmong = `-- name: UndoneAmong :many
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, generate_subscripts($2::int4[], 1) AS ord) r
- CROSS JOIN LATERAL (SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL LIMIT 1) x
+ CROSS JOIN LATERAL (
+    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL
+     UNION ALL
+    SELECT FROM audit c WHERE c.workflow_id = r.id AND c.action = 'change arguments' AND c.node = r.node
+     LIMIT 1) x
 `
 
 type UndoneAmongParams struct {
@@ -186,7 +190,8 @@ type UndoneAmongParams struct {
 	Nodes []int32
 }
 
-// Which of these jobs have an end that somebody has undone.
+// Which of these jobs have an end that somebody has undone. A job that ended before it had started has no attempt
+// that shows this, so a change of its arguments counts too: without it, a corrected address would go unnoticed.
 func (q *Queries) UndoneAmong(ctx context.Context, arg UndoneAmongParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, undoneAmong, arg.Ids, arg.Nodes)
 	if err != nil {
