@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 

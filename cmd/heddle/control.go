@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 

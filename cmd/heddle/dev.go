@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/engines"
+	"github.com/heddle-io/heddle/cmd/internal/cli/release"
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/cli/engines"
-	"github.com/heddle-io/heddle/internal/cli/release"
-	"github.com/heddle-io/heddle/internal/readyworker"
 )
 
 func (p *program) dev() *cobra.Command {

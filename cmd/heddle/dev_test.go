@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/mailcatch"
+	"github.com/heddle-io/heddle/cmd/internal/mailcatch"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )

@@ -9,8 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/cli/search"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // staged returns a file that asks, and then mails the rows of a list in stages of two.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 )
 
 // version is set by the linker for releases.

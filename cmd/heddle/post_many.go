@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/cli/search"
+	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 

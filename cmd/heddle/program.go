@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/cli/engines"
-	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/engines"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 )
 
 // program is one run of the command.

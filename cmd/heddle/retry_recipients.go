@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/workfile"
-	"github.com/heddle-io/heddle/internal/workfile/account"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 )
 
 // reviewRecipients holds the addresses that --set or --args give to a row against the other rows of its run. It refuses

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/cli/when"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/workfile"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // checkReaders says now, and not days later, if no worker would read a file that a job runs. That is an error under

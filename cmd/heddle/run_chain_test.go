@@ -17,11 +17,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/readyworker"
 )
 
 // chainOffice returns an office whose worker may run the files in its folder.

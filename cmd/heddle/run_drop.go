@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/workfile"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // gone stands beside the reasons of package workfile for a row that the list no longer has.

@@ -9,10 +9,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // acts reports whether jobs of a kind do something outside the engine. Waits, templates and jobs that read a file do not.

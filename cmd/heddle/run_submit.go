@@ -12,12 +12,12 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/workfile"
 )
 
 // bulkClient returns a client for many jobs. It speaks Protobuf, which is faster than the JSON of the others.

@@ -23,9 +23,9 @@ import (
 
 	"github.com/emersion/go-smtp"
 
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/readyworker"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 

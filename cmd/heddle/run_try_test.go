@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/readyworker"
 )
 
 // interruptAt presses Ctrl+C when a text is printed.

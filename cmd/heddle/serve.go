@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/release"
 	"github.com/heddle-io/heddle/cmd/internal/enginecmd"
-	"github.com/heddle-io/heddle/internal/cli/release"
-	"github.com/heddle-io/heddle/internal/readyworker"
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 )
 
 // exitCode ends the program with a code, after the reason has been printed.

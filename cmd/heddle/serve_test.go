@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/enginecmd"
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/cli/output"
 )
 
 // An engine with a name gets its own token from all programs, and not the one in HEDDLE_TOKEN.

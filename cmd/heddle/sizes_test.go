@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/api"
@@ -18,8 +20,6 @@ import (
 	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/retry"
-	"github.com/heddle-io/heddle/internal/workfile"
-	"github.com/heddle-io/heddle/internal/workfile/account"
 )
 
 // sizesPage is the text of docs/sizes.md.

@@ -11,8 +11,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
-	"github.com/heddle-io/heddle/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/cli/search"
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 

@@ -8,8 +8,8 @@ import (
 	"context"
 	"os"
 
-	"github.com/heddle-io/heddle/internal/cli/release"
-	"github.com/heddle-io/heddle/internal/readyworker"
+	"github.com/heddle-io/heddle/cmd/internal/cli/release"
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 )
 
 // version is set by the linker for releases.

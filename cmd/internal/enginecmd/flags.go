@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/envflag"
 )
 

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
-import shared from "../../../../internal/cli/search/testdata/cases.json" with { type: "json" };
+import shared from "../../../../cmd/internal/cli/search/testdata/cases.json" with { type: "json" };
 import { filterOf, parseTokens, readSpan, readTime, repeatedName, sought, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
 
 const id = "0199a0b0-0000-7000-8000-000000000001";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import cases from "../../../../../internal/cli/output/testdata/cells.json" with { type: "json" };
+import cases from "../../../../../cmd/internal/cli/output/testdata/cells.json" with { type: "json" };
 import { cell, Sheet } from "./sheet.ts";
 
 test("cells are those of the command line", () => {

@@ -1,4 +1,4 @@
-// Rows as CSV that is safe to open. The rules for a cell are those of internal/cli/output, whose
+// Rows as CSV that is safe to open. The rules for a cell are those of cmd/internal/cli/output, whose
 // testdata/cells.json tests both.
 
 // oxlint-disable-next-line no-control-regex

@@ -1,0 +1,191 @@
+// Package search reads the words with which people look for jobs, such as kind:smtp. They are those of
+// the admin page (engine/admin/ui/src/filter.ts), and testdata/cases.json tests both readers.
+package search
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Names are what may stand before the colon of a word.
+var Names = []string{
+	"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem",
+	"at", "for", "since", "attempt", "open",
+}
+
+// NoCall is the value of at: for flows that stand at no call.
+const NoCall = "-"
+
+var examples = map[string]string{
+	"kind": "kind:mail.send", "queue": "queue:bulk", "name": "name:letter", "id": "id: and the id of a job", "workflow": "workflow: and the id of a workflow",
+	"batch": "batch:3", "error": "error:timeout", "tag": "tag:urgent", "unique": "unique:order-7", "created": "created:2h", "ended": "ended:2h", "like": `like:"timeout after …"`,
+	"uses": "uses:smtp/example.com", "key": "key:customer-7", "tenant": "tenant:acme", "args": "args:anna@example.com",
+	"undo": "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", "problem": "problem:stuck, problem:mark or problem:mailbox",
+	"at": "at:label", "for": "for:message, for:time, for:job, for:failing, for:approval, for:first, for:worker or for:fix", "since": "since:..2d",
+	"attempt": "attempt:cutoff", "open": "open:2h or open:2026-11-20T14:00",
+}
+
+// instead says what to write in the place of words that people try.
+var instead = map[string]string{
+	"state": "write --state failed",
+	"mark":  "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for every mark that is a problem",
+	"stuck": "write problem:stuck",
+	"from":  "write ended:2h for jobs that ended since then, or created:2h",
+	"to":    "write ended:..2h for jobs that ended before then, or created:..2h",
+}
+
+var (
+	named = regexp.MustCompile(`(?s)^([A-Za-z]+):(.*)$`)
+	// An id begins with its time, so with 0 for the next 500 years. That tells it from kinds such as "feed".
+	begunID = regexp.MustCompile(`^0[0-9a-fA-F]{3}[0-9a-fA-F-]{0,32}(/.*)?$`)
+	number  = regexp.MustCompile(`^\d{1,9}$`)
+)
+
+// IsID reports whether a word is an id or its beginning, which may be followed by a path or a number.
+func IsID(word string) bool { return begunID.MatchString(word) }
+
+// IsNamed reports whether a word begins with a name and a colon, as search words do.
+func IsNamed(word string) bool { return named.MatchString(word) }
+
+// Read returns the filter that words mean. A word without a name is an id if it looks like one, and
+// otherwise a kind. Ids are left as they were typed: the caller completes their beginnings.
+// A word that cannot be understood is an error, since without it a change would reach too many jobs.
+func Read(words []string, now time.Time) (*heddlev1.JobFilter, error) {
+	f, seen := &heddlev1.JobFilter{}, map[string]string{}
+	for _, word := range words {
+		name, value := split(word)
+		if !slices.Contains(Names, name) {
+			hint, ok := instead[name]
+			if !ok {
+				hint = fmt.Sprintf("write kind:%s for a job of that kind, or use one of %s:", word, strings.Join(Names, ": "))
+			}
+			return nil, fmt.Errorf("%s: is not a filter; %s", name, hint)
+		}
+		if strings.TrimSpace(value) == "" {
+			return nil, fmt.Errorf("%s: is empty; write %s", name, examples[name])
+		}
+		if first, twice := seen[name]; twice {
+			return nil, fmt.Errorf("%q and %q both set %s:, but a job has to match all words; use one of them, and put a value with spaces in quotes", first, word, name)
+		}
+		seen[name] = word
+		if err := put(f, name, value, now); err != nil {
+			return nil, fmt.Errorf("%s: %s %w", name, value, err)
+		}
+	}
+	if f.Batch != nil && f.WorkflowId == nil {
+		return nil, errors.New("batch: only works together with workflow:") //nolint:revive,staticcheck // the colon is part of the word
+	}
+	return f, nil
+}
+
+func split(word string) (name, value string) {
+	switch m := named.FindStringSubmatch(word); {
+	case m != nil:
+		return strings.ToLower(m[1]), m[2]
+	case !IsID(word):
+		return "kind", word
+	case strings.Contains(word, "/"):
+		return "id", word
+	}
+	return "workflow", word
+}
+
+func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
+	switch name {
+	case "id":
+		if f.Id = &value; !IsID(value) {
+			return errors.New("is not the id of a job; write the id of its workflow, a slash and a number")
+		}
+	case "workflow":
+		if f.WorkflowId = &value; !IsID(value) || strings.Contains(value, "/") {
+			return errors.New("is not a workflow id")
+		}
+	case "batch":
+		n, _ := strconv.ParseInt(value, 10, 32)
+		if f.Batch = new(int32(n)); !number.MatchString(value) {
+			return errors.New("is not the number of a batch")
+		}
+	case "undo":
+		if value == "running" || value == "no" {
+			f.Undoing = new(value == "running")
+			return nil
+		}
+		for mark, word := range flow.MarkWords {
+			if word == value {
+				f.Mark = &mark
+				return nil
+			}
+		}
+		return errors.New("is not a mark; write " + examples[name])
+	case "problem":
+		f.Stuck, f.MarkOpen, f.MailboxFilling = value == "stuck", value == "mark", value == "mailbox"
+		if !f.Stuck && !f.MarkOpen && !f.MailboxFilling {
+			return errors.New("is not a problem of a flow; write " + examples[name])
+		}
+	case "at":
+		if value == NoCall {
+			value = ""
+		}
+		f.At = &value
+	case "for":
+		f.WaitingFor = flow.WaitingForWord(value)
+		if f.WaitingFor == nil {
+			return errors.New("is not something that flows wait for; write " + examples[name])
+		}
+	case "since":
+		f.StandingFrom, f.StandingTo, err = span(name, value, now)
+	case "attempt":
+		f.CutOff = value == "cutoff"
+		if !f.CutOff {
+			return errors.New("is not a kind of attempt; write " + examples[name])
+		}
+	case "open":
+		at, err := when.Past(value, now)
+		if err != nil || at.Unix() < 0 {
+			return errors.New("is not a time; write " + examples[name])
+		}
+		f.OpenAt = timestamppb.New(at)
+	case "created":
+		f.From, f.To, err = span(name, value, now)
+	case "ended":
+		f.EndedFrom, f.EndedTo, err = span(name, value, now)
+	default:
+		*map[string]**string{
+			"kind": &f.Kind, "queue": &f.Queue, "name": &f.Name, "error": &f.Error, "tag": &f.Tag, "unique": &f.Unique, "like": &f.ErrorGroup,
+			"uses": &f.Uses, "key": &f.Key, "tenant": &f.Tenant, "args": &f.Args,
+		}[name] = &value
+	}
+	return err
+}
+
+// span reads a stretch of time: "2h" is since then, "..2h" before then, and "3d..2d" between.
+func span(name, text string, now time.Time) (from, to *timestamppb.Timestamp, err error) {
+	first, last, _ := strings.Cut(text, "..")
+	wrong := first == "" && last == ""
+	read := func(text string) *timestamppb.Timestamp {
+		if text == "" {
+			return nil
+		}
+		at, err := when.Past(text, now)
+		wrong = wrong || err != nil || at.Unix() < 0
+		return timestamppb.New(at)
+	}
+	switch from, to = read(first), read(last); {
+	case wrong:
+		return nil, nil, fmt.Errorf("is not a time; write %[1]s:2h, %[1]s:2026-11-20T14:00, or %[1]s:3d..2d for the time between", name)
+	case from != nil && to != nil && !from.AsTime().Before(to.AsTime()):
+		return nil, nil, fmt.Errorf("ends before it begins; write the earlier time first, as in %s:3d..2d", name)
+	}
+	return from, to, nil
+}

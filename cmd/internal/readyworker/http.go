@@ -1,0 +1,177 @@
+package readyworker
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/textcut"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// request is the arguments of a job of kind http.
+type request struct {
+	URL     string            `json:"url"`
+	Method  string            `json:"method,omitempty"` // GET, or POST with a body
+	Headers map[string]string `json:"headers,omitempty"`
+	Body    string            `json:"body,omitempty"`
+	// JSON is sent as the body, with its content type. Exclusive with Body.
+	JSON json.RawMessage `json:"json,omitempty"`
+	// Timeout of the call; 0: 30 s.
+	Timeout duration `json:"timeout,omitempty"`
+	// Expect lists the statuses of a success; empty: 200 to 299.
+	Expect []int `json:"expect,omitempty"`
+
+	// Set by the worker, not by the job.
+	hosts   hosts
+	signers signers
+}
+
+// response is the result of a job of kind http.
+type response struct {
+	Status  int               `json:"status"`
+	Headers map[string]string `json:"headers,omitempty"`
+	Body    string            `json:"body,omitempty"`
+	// Truncated tells that there was more of the body or of the headers.
+	Truncated bool  `json:"truncated,omitempty"`
+	Millis    int64 `json:"ms"`
+}
+
+func (r response) fit(limit int) response {
+	var less, fewer bool
+	r.Body, less = beginOfText(r.Body, partLimit(limit))
+	r.Headers, fewer = beginOfMap(r.Headers, partLimit(limit))
+	r.Truncated = r.Truncated || less || fewer
+	return r
+}
+
+var httpKind = heddle.NewKind[json.RawMessage, response]("http")
+
+// call is callURL with the worker's flags.
+func (c config) call(ctx context.Context, r request) (response, error) {
+	r.hosts, r.signers = c.hosts, c.signers
+	return callURL(ctx, r)
+}
+
+// callURL makes one call. What a repeat may mend is retried (no answer, 408,
+// 425, 429, 5xx, as RFC 9110 and RFC 6585 describe them, and any answer with a
+// Retry-After), with the delay the server asks for; other unexpected answers fail for good.
+func callURL(ctx context.Context, r request) (response, error) {
+	req, err := r.build()
+	if err != nil {
+		return response{}, heddle.NoRetry(err)
+	}
+	identify(req, heddle.JobInfo(ctx), heddle.IdempotencyKey(ctx))
+	if r.Timeout == 0 {
+		r.Timeout = duration(30 * time.Second)
+	}
+	ctx, cancel := r.Timeout.within(ctx)
+	defer cancel()
+	start := time.Now()
+	res, err := r.send(req.WithContext(ctx))
+	if err != nil {
+		return response{}, because(ctx, err)
+	}
+	defer res.Body.Close()
+	call := describe(res.Request)
+	if res.Request.URL != req.URL {
+		call += ", redirected from " + address(req.URL) + ","
+	}
+	body, err := io.ReadAll(io.LimitReader(res.Body, bodyLimit+1))
+	if err != nil {
+		return response{}, because(ctx, fmt.Errorf("%s: read the response: %w", call, err))
+	}
+	out := response{Status: res.StatusCode, Headers: map[string]string{}, Millis: time.Since(start).Milliseconds()}
+	if len(body) > bodyLimit {
+		body, out.Truncated = body[:bodyLimit], true
+	}
+	out.Body = strings.ToValidUTF8(string(body), "\uFFFD")
+	for name, values := range res.Header {
+		out.Headers[name] = strings.Join(values, ", ")
+	}
+	if r.expected(res.StatusCode) {
+		return out, nil
+	}
+	err = fmt.Errorf("%s returned %s: %s", call, res.Status, textcut.Excerpt(out.Body))
+	wait, invited := retryAfter(res.Header.Get("Retry-After"), time.Now())
+	if !invited && !worthRetrying(res.StatusCode) {
+		return out, heddle.NoRetry(err)
+	}
+	if longest := heddle.JobInfo(ctx).MaxDelay; longest > 0 {
+		wait = min(wait, longest)
+	}
+	if wait > 0 || res.StatusCode == http.StatusTooManyRequests {
+		if closed := throttled(ctx, "http", wait, err); closed != nil {
+			return out, closed
+		}
+	}
+	if wait > 0 { // 0 would use up all attempts at once
+		return out, heddle.RetryAfter(err, wait)
+	}
+	return out, err
+}
+
+// because adds to an error why the context has ended, if it has.
+func because(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}
+
+func (r request) build() (*http.Request, error) {
+	return compose.Request{URL: r.URL, Method: r.Method, Headers: r.Headers, Body: r.Body, JSON: r.JSON, Timeout: compose.Timeout(r.Timeout), Expect: r.Expect}.Build()
+}
+
+// describe names a call in errors.
+func describe(req *http.Request) string { return req.Method + " " + address(req.URL) }
+
+// address is a URL for people who may not read the arguments of the job: without
+// password and query.
+func address(u *url.URL) string {
+	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}).String()
+}
+
+func (r request) expected(status int) bool {
+	if len(r.Expect) > 0 {
+		return slices.Contains(r.Expect, status)
+	}
+	return status >= 200 && status < 300
+}
+
+func worthRetrying(status int) bool {
+	switch status {
+	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
+		return true
+	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
+		return false
+	}
+	return status >= 500
+}
+
+var decimal = regexp.MustCompile(`^\d+(\.\d+)?$`)
+
+// retryAfter reads the header of that name: seconds or a date (RFC 9110, 10.2.3).
+// Some servers write a fraction, as in 2.0, which is rounded up. More seconds than a Duration holds become the longest one.
+func retryAfter(header string, now time.Time) (time.Duration, bool) {
+	if decimal.MatchString(header) {
+		seconds, _ := strconv.ParseFloat(header, 64) // too many digits give infinity
+		return time.Duration(min(math.Ceil(seconds), float64(math.MaxInt64/time.Second))) * time.Second, true
+	}
+	at, err := http.ParseTime(header)
+	if err != nil {
+		return 0, false
+	}
+	return max(0, at.Sub(now)), true
+}

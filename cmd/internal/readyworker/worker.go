@@ -1,0 +1,325 @@
+// Package readyworker is the ready-made worker: its flags, and the handlers of its kinds. The
+// programs worker and heddle call it. All its goroutines have ended when Run returns.
+package readyworker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	names "github.com/heddle-io/heddle/cmd/internal/cli/engines"
+	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// MayHaveBeenDelivered is part of the error of every smtp job whose mail was handed over
+// in full, but never answered.
+const MayHaveBeenDelivered = "may have been delivered"
+
+// Command is one run of the worker.
+type Command struct {
+	Name           string              // of the program in messages, such as "heddle worker run"
+	Version        string              // If not empty, there is a flag --version, which prints it.
+	Args           []string            // the flags
+	Env            func(string) string // looks up HEDDLE_ variables. If nil, there are none.
+	Stdout, Stderr io.Writer           // for --help, and for the log and wrong flags
+	Logger         *slog.Logger        // If nil, the log goes to Stderr as text.
+	Flags          func(*flag.FlagSet) // If not nil, it sees the flags before they are parsed.
+}
+
+// Main runs the worker as a program: until ctx ends, or until a signal to stop. It prints
+// what went wrong, and returns the exit code: 0, 1 for an error, or 2 for a wrong command line.
+func (cmd Command) Main(ctx context.Context) int {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	err := cmd.Run(ctx)
+	switch {
+	case err == nil, errors.Is(err, flag.ErrHelp):
+		return 0
+	case errors.Is(err, errUsage):
+		return 2
+	}
+	for line := range strings.Lines(err.Error()) {
+		fmt.Fprintf(cmd.Stderr, "%s: %s\n", cmd.Name, strings.TrimSuffix(line, "\n"))
+	}
+	return 1
+}
+
+// Check reports what is wrong with the flags, and starts nothing.
+func (cmd Command) Check() error {
+	_, err := cmd.parse()
+	return err
+}
+
+// errUsage: the command line is wrong; what is wrong has been printed.
+var errUsage = errors.New("usage")
+
+const usage = `usage: %s [flags]
+
+Serves jobs of the kinds http, smtp (with --smtp-addr), exec (with --allow-exec)
+and heddle-run (with --allow-run). Each flag can also be set in the environment:
+--smtp-addr is HEDDLE_SMTP_ADDR. The arguments and results of the kinds are
+described in cmd/worker/README.md of Heddle's source.
+
+flags:
+`
+
+// config is the command line; every flag can also be given as an environment
+// variable: HEDDLE_ENGINE for --engine, HEDDLE_SMTP_ADDR for --smtp-addr.
+type config struct {
+	engines   []string
+	token     string
+	tls       *tls.Config // for the engine; nil: the system's roots
+	queues    []string
+	name      string
+	slots     int
+	stopWait  time.Duration
+	maxBody   int // the engine's limit for a result
+	mail      mailer
+	programs  programs
+	folders   folders
+	variables variables
+	hosts     hosts
+	signers   signers
+	secrets   secretFiles
+}
+
+func (cmd Command) parse() (config, error) {
+	args, env, stdout, stderr := cmd.Args, cmd.Env, cmd.Stdout, cmd.Stderr
+	if env == nil {
+		env = func(string) string { return "" }
+	}
+	c := config{programs: programs{}}
+	fs := flag.NewFlagSet(cmd.Name, flag.ContinueOnError)
+	fs.SetOutput(stderr)
+	fs.Usage = func() {
+		fmt.Fprintf(fs.Output(), usage, cmd.Name)
+		fs.PrintDefaults()
+	}
+	engines := fs.String("engine", "http://127.0.0.1:7400", "comma-separated `URLs` of the engines, or a name in ~/.config/heddle/engines.yaml")
+	queues := fs.String("queues", "default", "comma-separated `names` of the queues to serve; a queue only gets the slots that the ones before it leave free")
+	fs.StringVar(&c.token, "token", "", "bearer token that is sent to the engine")
+	ca := fs.String("tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
+	fs.StringVar(&c.name, "name", "", "name under which people see this worker (default: host name and process id)")
+	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000")
+	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a signal to stop")
+	fs.IntVar(&c.maxBody, "max-body", 1<<20, "largest size in `bytes` of a result; longer ones are cut. Set it if the engine's --max-body is smaller")
+	fs.StringVar(&c.mail.addr, "smtp-addr", "", "mail server as `host:port`; needed to run jobs of kind smtp")
+	fs.StringVar(&c.mail.user, "smtp-user", "", "user name for the mail server")
+	fs.StringVar(&c.mail.password, "smtp-password", "", "password for the mail server; better set as HEDDLE_SMTP_PASSWORD")
+	fs.StringVar(&c.mail.tokenFile, "smtp-token-file", "", "`file` with an OAuth 2.0 access token to use in place of a password (XOAUTH2); read again for each login")
+	fs.StringVar(&c.mail.security, "smtp-security", "starttls", "how to secure the connection to the mail server: starttls, tls or none")
+	fs.BoolVar(&c.mail.allowPlaintext, "smtp-allow-plaintext", false, "allow --smtp-security=none to send the password unencrypted to another machine")
+	fs.StringVar(&c.mail.helo, "smtp-helo", "", "`name` under which the worker greets the mail server (default: the machine's full host name or, without one, its address)")
+	fs.StringVar(&c.mail.from, "smtp-from", "", "`address` of the sender, for mails that do not name one")
+	fs.StringVar(&c.mail.bounceTo, "smtp-bounce-to", "", "`address` to which bounces go, for mails that do not name one (default: the sender)")
+	mailCA := fs.String("smtp-ca", "", "`file` with the CA certificate that signed the mail server's certificate; default: the system's CAs")
+	connections := fs.Int("smtp-connections", 0, "most connections to the mail server at once (default: as many as --slots)")
+	mails := fs.Int("smtp-mails-per-connection", 100, "most mails that are sent over one connection")
+	fs.DurationVar(&c.mail.stopWait, "smtp-stop-wait", 10*time.Second, "how much longer than --stop-wait the worker waits for the answer to a mail that it has sent in full")
+	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; better set as HEDDLE_HTTP_SIGNING_SECRET")
+	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
+	fs.Func("allow-run", "`folder` whose workflow files and lists may be read by jobs that run a file; for several, repeat the flag or use commas", c.folders.allow)
+	fs.Func("allow-env", "comma-separated `names` of the only variables that jobs of kind exec may set, such as REGION or BACKUP_* (default: all but those that decide how a program is loaded or found)", c.variables.allow)
+	fs.Func("secret", "secret for workflow files, as `name=FILE@host` or name=FILE@program: only that host or program gets it; for several, repeat the flag or use commas", c.secrets.add)
+	fs.Func("allow-http", "comma-separated `hosts` that jobs of kind http may call, such as api.example.com, *.example.com or 10.0.0.7:8080 (default: all)", c.hosts.allow)
+	var wantsVersion bool
+	if cmd.Version != "" { // takes any value: images often set HEDDLE_VERSION
+		fs.BoolFunc("version", "print the version and exit", func(string) error { wantsVersion = true; return nil })
+	}
+	if cmd.Flags != nil {
+		cmd.Flags(fs)
+	}
+	if slices.ContainsFunc(args, func(a string) bool { return a == "-h" || a == "-help" || a == "--help" }) {
+		fs.SetOutput(stdout) // asked for, not an error
+	}
+	if err := fs.Parse(args); errors.Is(err, flag.ErrHelp) {
+		return c, err
+	} else if err != nil {
+		return c, errUsage
+	}
+	if wantsVersion {
+		fmt.Fprintf(stdout, "heddle worker %s (%s %s/%s)\n", cmd.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		return c, flag.ErrHelp
+	}
+	if fs.NArg() > 0 {
+		fmt.Fprintf(stderr, "%s: unexpected argument %q\n", cmd.Name, fs.Arg(0))
+		fs.Usage()
+		return c, errUsage
+	}
+	if err := envflag.Fill(fs, env); err != nil {
+		return c, err
+	}
+	if names.IsName(*engines) {
+		named, err := names.Named(names.Flags{Engine: *engines, Token: c.token, CA: *ca}, env)
+		if err != nil {
+			return c, fmt.Errorf("--engine: %w", err)
+		}
+		*engines, c.token, *ca = strings.Join(named.Addrs, ","), named.Token, named.CA
+	}
+	var faults []error
+	c.engines, c.queues = split(*engines), split(*queues)
+	if len(c.engines) == 0 {
+		faults = append(faults, errors.New("--engine is empty; give at least one URL, such as http://127.0.0.1:7400"))
+	}
+	if len(c.queues) == 0 {
+		faults = append(faults, errors.New("--queues is empty; name at least one queue, such as default"))
+	}
+	if *ca != "" {
+		var err error
+		if c.tls, err = trusting(*ca); err != nil {
+			faults = append(faults, fmt.Errorf("--tls-ca: %w", err))
+		}
+	}
+	if c.slots < 1 || c.slots > 10000 {
+		faults = append(faults, fmt.Errorf("--slots: %d is not between 1 and 10000", c.slots))
+	}
+	if c.maxBody < 4<<10 {
+		faults = append(faults, fmt.Errorf("--max-body: %d is less than 4096", c.maxBody))
+	}
+	if *mailCA != "" {
+		if conf, err := trusting(*mailCA); err != nil {
+			faults = append(faults, fmt.Errorf("--smtp-ca: %w", err))
+		} else {
+			c.mail.roots = conf.RootCAs
+		}
+	}
+	c.mail.maxBody, c.mail.pool = c.maxBody, newPool(cmp.Or(*connections, max(c.slots, 1)), *mails)
+	c.mail.evidence, c.mail.dial = newEvidence(), (&net.Dialer{Timeout: 30 * time.Second}).DialContext
+	var err error
+	if c.signers, err = parseSigners(*secrets); err != nil {
+		faults = append(faults, fmt.Errorf("--http-signing-secret: %w", err))
+	}
+	if c.stopWait < 0 {
+		faults = append(faults, fmt.Errorf("--stop-wait: %v is negative", c.stopWait))
+	}
+	return c, errors.Join(append(faults, c.mail.check()...)...)
+}
+
+// trusting only the CA in a file.
+func trusting(file string) (*tls.Config, error) {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("there is no PEM certificate in %s", file)
+	}
+	return &tls.Config{RootCAs: roots}, nil
+}
+
+// Run serves jobs until ctx ends, and then stops as --stop-wait says. It ignores signals.
+func (cmd Command) Run(ctx context.Context) error {
+	cfg, err := cmd.parse()
+	if err != nil {
+		return err
+	}
+	logger := cmd.Logger
+	if logger == nil {
+		logger = slog.New(slog.NewTextHandler(cmd.Stderr, nil))
+	}
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cfg.engines, Token: cfg.token, TLS: cfg.tls, Logger: logger})
+	if err != nil {
+		return err
+	}
+	if cfg.stopWait == 0 {
+		cfg.stopWait = -1 // no time at all; zero would be the SDK's default
+	}
+	var grace time.Duration
+	if cfg.mail.addr != "" {
+		// After the grace, the job of a mail that is not answered would go back to its queue.
+		grace = max(cfg.mail.stopWait, lateAnswer) + 2*time.Second
+		defer cfg.mail.pool.close()
+	}
+	w := heddle.NewWorker(client, heddle.WorkerConfig{Queues: cfg.queues, Slots: cfg.slots, Name: cfg.name, StopTimeout: cfg.stopWait, StopGrace: grace})
+	kinds := []string{placeholder.Kind, httpKind.Name()}
+	f := newFiller(client, cfg)
+	w.Register(placeholder.Kind, keepTemplate)
+	httpKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.call)))
+	if cfg.mail.addr != "" {
+		kinds = append(kinds, smtpKind.Name())
+		smtpKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.mail.send)))
+	}
+	if len(cfg.programs) > 0 {
+		kinds = append(kinds, execKind.Name())
+		execKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.exec)))
+	}
+	if len(cfg.folders) > 0 {
+		kinds = append(kinds, runKind.Name())
+		runner := fileRunner{client: client, folders: cfg.folders, maxBody: cfg.maxBody}
+		runKind.Handle(w, filled(f, strictly(cfg.maxBody, runner.run)))
+	}
+	logger.Info("worker started", "engines", cfg.engines, "queues", cfg.queues, "kinds", kinds, "slots", cfg.slots)
+	err = w.Run(ctx)
+	if errors.Is(err, heddle.ErrDenied) {
+		return errors.New(strings.Replace(err.Error(), "in Go, set ClientConfig.Token", "set --token or HEDDLE_TOKEN", 1))
+	}
+	return err
+}
+
+func split(list string) []string {
+	var all []string
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			all = append(all, item)
+		}
+	}
+	return all
+}
+
+// strictly makes a handler of people's JSON: a field that does not exist fails
+// the job for good, because a misspelt one that is dropped in silence sends a
+// request without its body. Results are cut to limit bytes.
+func strictly[A any, R result[R]](limit int, fn func(context.Context, A) (R, error)) func(context.Context, json.RawMessage) (R, error) {
+	return func(ctx context.Context, raw json.RawMessage) (R, error) {
+		var args A
+		if len(raw) > 0 {
+			d := json.NewDecoder(bytes.NewReader(raw))
+			d.DisallowUnknownFields()
+			if err := d.Decode(&args); err != nil {
+				var none R
+				return none, heddle.NoRetry(fmt.Errorf("arguments: %w", err))
+			}
+		}
+		out, err := fn(ctx, args)
+		return out.fit(limit), err
+	}
+}
+
+// duration is a timeout in JSON: "1m30s", or a number of seconds.
+type duration time.Duration
+
+func (d *duration) UnmarshalJSON(raw []byte) error {
+	return (*compose.Timeout)(d).UnmarshalJSON(raw)
+}
+
+func (d duration) MarshalJSON() ([]byte, error) {
+	return []byte(`"` + time.Duration(d).String() + `"`), nil
+}
+
+// within bounds ctx, unless the span is zero.
+func (d duration) within(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d <= 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeoutCause(ctx, time.Duration(d), fmt.Errorf("the timeout of %v has expired", time.Duration(d)))
+}

@@ -1,0 +1,385 @@
+// Package account reads from an engine what has become of each row of a run, or of each job of a workflow that has
+// no rows. It holds one page of jobs at a time, and starts no goroutine.
+package account
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/placeholder"
+)
+
+// The statuses of a row.
+const (
+	LeftOut   = "left out"
+	Succeeded = "succeeded"
+	Dismissed = "dismissed" // it failed, and somebody has let it count as succeeded
+	Failed    = "failed"
+	Cancelled = "cancelled"
+	Skipped   = "skipped"
+	Open      = "open"
+)
+
+// Statuses are all of them, in the order of a sum.
+var Statuses = []string{LeftOut, Succeeded, Dismissed, Failed, Cancelled, Skipped, Open}
+
+// What is in doubt about a row.
+const (
+	// MayHaveBeenDelivered: a mail has not succeeded, but the server may have taken it.
+	MayHaveBeenDelivered = "may have been delivered"
+	// MayHaveGoneTwice: the server may have taken a mail in more than one attempt.
+	MayHaveGoneTwice = "may have gone twice"
+	// The same for jobs of other kinds.
+	MayHaveRun      = "may have run"
+	MayHaveRunTwice = "may have run twice"
+)
+
+// Doubts are all of them.
+var Doubts = []string{MayHaveBeenDelivered, MayHaveGoneTwice, MayHaveRun, MayHaveRunTwice}
+
+// Line is what has become of a row or a job.
+type Line struct {
+	// List is nil for a job that is not a row.
+	List *List
+	Row  workfile.Row
+	// Job is nil for a row that was left out when its list was read.
+	Job           *heddlev1.Job
+	Status, Error string
+	Doubt         string
+}
+
+// List is the rows of an entry, or a batch of those that were added to it.
+type List struct {
+	workfile.Record
+	// Batch is the outermost one.
+	Batch *heddlev1.Batch
+}
+
+// Name returns the path of the list's entry in the run, such as mails or remind/mails. Added rows have the name of
+// the rows that they were added to.
+func (l *List) Name() string {
+	folder, name := path.Split(l.Batch.GetPath())
+	if strings.Contains(name, "~") { // A retry with downstream has read the file again, and has renamed this batch.
+		return l.Batch.GetPath()
+	}
+	return folder + l.List.Entry
+}
+
+// Reader is a job that runs another file, with the batch that gets the file's entries.
+type Reader struct {
+	Job   *heddlev1.Job
+	Batch *heddlev1.Batch
+}
+
+// Run is a workflow in an engine.
+type Run struct {
+	Workflows heddlev1connect.WorkflowServiceClient
+	Jobs      heddlev1connect.JobServiceClient
+	ID        string
+	// Again reports whether a call that has ended with this error, or with nil, is to be repeated.
+	Again func(error) bool
+
+	// Load sets these.
+	Workflow *heddlev1.Workflow
+	Lists    []*List
+	Readers  []Reader
+}
+
+func call[Q, A any](ctx context.Context, r *Run, method func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), request *Q) (*A, error) {
+	for {
+		res, err := method(ctx, connect.NewRequest(request))
+		if r.Again(err) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		return res.Msg, nil
+	}
+}
+
+// Load reads the workflow and finds its lists, also those of the files that its jobs have run.
+func (r *Run) Load(ctx context.Context) error {
+	res, err := call(ctx, r, r.Workflows.Get, &heddlev1.GetRequest{WorkflowId: r.ID})
+	if err != nil {
+		return err
+	}
+	r.Workflow, r.Lists = res.GetWorkflow(), nil
+	r.Readers = nil
+	holdsEntries := map[int32]bool{0: true}
+	for _, b := range r.Workflow.GetBatches() {
+		if !holdsEntries[b.GetParent()] {
+			continue
+		}
+		first, err := r.Job(ctx, b.GetNode()+1)
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+			return err
+		}
+		if first.GetBatch() != b.GetNode() {
+			continue
+		}
+		if first.GetKind() == placeholder.RunKind {
+			holdsEntries[b.GetNode()] = true
+			r.Readers = append(r.Readers, Reader{Job: first, Batch: b})
+		}
+		record, err := recordOf(first)
+		if err != nil {
+			return err
+		}
+		if record.List != nil {
+			r.Lists = append(r.Lists, &List{record, b})
+		}
+	}
+	return nil
+}
+
+// Job reads one job, with its arguments and attempts.
+func (r *Run) Job(ctx context.Context, node int32) (*heddlev1.Job, error) {
+	res, err := call(ctx, r, r.Jobs.Get, &heddlev1.JobServiceGetRequest{Id: fmt.Sprintf("%s/%d", r.ID, node)})
+	return res.GetJob(), err
+}
+
+// recordOf returns an empty record if the job is something else.
+func recordOf(job *heddlev1.Job) (record workfile.Record, err error) {
+	switch {
+	case job.GetKind() != placeholder.Kind:
+		return record, nil
+	case len(job.GetArgs()) == 0:
+		return record, errors.New("the engine does not show the rows to this token; use one with the role operator")
+	}
+	_ = json.Unmarshal(job.GetArgs(), &record) // else it is a kind of the user's own with that name
+	return record, nil
+}
+
+// Each calls a function with each row, in the order of its list, and with each job that is not a row. With
+// doubts, it also reads the earlier attempts of jobs that have had several.
+func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error {
+	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}, replaced: map[string]bool{}}
+	for _, l := range r.Lists {
+		s.lists[l.Batch.GetNode()] = l
+	}
+	for _, b := range r.Workflow.GetBatches() {
+		if l := s.lists[b.GetParent()]; l != nil {
+			s.lists[b.GetNode()] = l
+		}
+	}
+	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500}
+	for more := true; more; more = req.GetPageToken() != "" {
+		page, err := call(ctx, r, r.Workflows.Nodes, req)
+		if err != nil {
+			return err
+		}
+		for _, job := range page.GetJobs() {
+			if s.lists[job.GetBatch()] == nil && r.wasAddedSinceLoad(job) {
+				continue
+			}
+			if err := s.take(ctx, job); err != nil {
+				return err
+			}
+		}
+		req.PageToken = page.GetNextPageToken()
+	}
+	for _, l := range r.Lists { // Some may have no row with a job.
+		if err := s.enter(ctx, l); err != nil {
+			return err
+		}
+	}
+	return s.enter(ctx, nil)
+}
+
+// wasAddedSinceLoad reports whether a run of a file has got a job after Load. If its list is new too, each of
+// its rows would pass for a single job.
+func (r *Run) wasAddedSinceLoad(job *heddlev1.Job) bool {
+	isOfFile := len(r.Lists)+len(r.Readers) > 0
+	return isOfFile && job.GetNode() > r.Workflow.GetNodes()
+}
+
+// IsAddingRows reports whether the job of a line may still add rows that it has read before now. That is a job that is
+// reading its file, or the one that adds the rows of a large file.
+func (r *Run) IsAddingRows(line Line) bool {
+	if line.Job.GetKind() != placeholder.RunKind || line.Status == Succeeded {
+		return false
+	}
+	return !r.IsReader(line.Job) || line.Job.GetState() == heddlev1.State_STATE_RUNNING
+}
+
+// IsReader reports whether a job is that of one of the Readers.
+func (r *Run) IsReader(job *heddlev1.Job) bool {
+	return slices.ContainsFunc(r.Readers, func(reader Reader) bool { return reader.Job.GetNode() == job.GetNode() })
+}
+
+// scan is one call of Each.
+type scan struct {
+	*Run
+	doubts bool
+	do     func(Line) error
+	lists  map[int32]*List // by the batches in them
+
+	list    *List             // that the scan is in
+	records map[*List][]int32 // the numbers of the jobs with rows that were left out, until they are read
+	leftOut []workfile.Row    // the rest of the last record
+	// replaced has the rows that may have been done before their file was read again.
+	replaced map[string]bool
+}
+
+func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
+	list := s.lists[job.GetBatch()]
+	if list != nil && job.GetBatch() == list.Batch.GetNode() && strings.HasPrefix(job.GetName(), workfile.LeftOutRecord) {
+		s.records[list] = append(s.records[list], job.GetNode())
+	}
+	line := Line{Job: job, Status: statusOf(job), Error: job.GetError()}
+	row, ok := workfile.RowOf(job.GetOptions().GetHeaders())
+	if line.Row = row; ok && list != nil && job.GetName() != "" { // a job that a row has added has its headers, but no name
+		line.List = list
+		if err := s.enter(ctx, list); err != nil {
+			return err
+		}
+		if err := s.leftOutBefore(ctx, row.Number); err != nil {
+			return err
+		}
+	}
+	if err := s.lookBack(ctx, &line); err != nil {
+		return err
+	}
+	if s.doubts && line.List != nil {
+		s.noteRepetition(&line)
+	}
+	if line.Status == LeftOut {
+		line.Error = whyLeftOut(job, line.Error)
+	}
+	return s.do(line)
+}
+
+// enter finishes the list that the scan is in, if it goes on in another.
+func (s *scan) enter(ctx context.Context, list *List) error {
+	if list == s.list {
+		return nil
+	}
+	if err := s.leftOutBefore(ctx, math.MaxInt); err != nil {
+		return err
+	}
+	s.list = list
+	return nil
+}
+
+func (s *scan) leftOutBefore(ctx context.Context, number int) error {
+	for s.list != nil {
+		if len(s.leftOut) == 0 {
+			unread := s.records[s.list]
+			if len(unread) == 0 {
+				break
+			}
+			s.records[s.list] = unread[1:]
+			job, err := s.Job(ctx, unread[0])
+			if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+				return err
+			}
+			record, err := recordOf(job)
+			if err != nil {
+				return err
+			}
+			s.leftOut = record.LeftOut
+			continue
+		}
+		row := s.leftOut[0]
+		if row.Number > number {
+			break
+		}
+		s.leftOut = s.leftOut[1:]
+		if err := s.do(Line{List: s.list, Row: row, Status: LeftOut, Error: row.Why}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func statusOf(job *heddlev1.Job) string {
+	if isLeftOut(job) {
+		return LeftOut
+	}
+	switch job.GetState() {
+	case heddlev1.State_STATE_SUCCEEDED:
+		if job.GetDismissed() && !isWait(job) {
+			return Dismissed
+		}
+		return Succeeded
+	case heddlev1.State_STATE_FAILED:
+		return Failed
+	case heddlev1.State_STATE_CANCELLED:
+		return Cancelled
+	case heddlev1.State_STATE_SKIPPED:
+		return Skipped
+	}
+	return Open
+}
+
+func isWait(job *heddlev1.Job) bool { return strings.HasPrefix(job.GetKind(), "heddle.") }
+
+// lookBack finds out from a job's attempts how often its work may have been done.
+func (s *scan) lookBack(ctx context.Context, line *Line) error {
+	job := line.Job
+	if isWait(job) || job.GetKind() == placeholder.Kind {
+		return nil
+	}
+	done := 0
+	if line.Status == Succeeded || unanswered(job.GetError()) {
+		done = 1
+	}
+	endedByItsAttempt := line.Status == Succeeded || line.Status == Failed
+	if s.doubts && (job.GetUndone() || job.GetAttempt() > 1 || job.GetAttempt() == 1 && !endedByItsAttempt) {
+		whole, err := s.Job(ctx, job.GetNode())
+		if err != nil {
+			return err
+		}
+		attempts := slices.SortedStableFunc(slices.Values(whole.GetAttempts()), func(a, b *heddlev1.Attempt) int { return int(a.GetAttempt() - b.GetAttempt()) })
+		for _, a := range attempts {
+			if a.GetHow() == "lost" || a.GetHow() == "succeeded" || unanswered(a.GetError()) {
+				done++
+			}
+			if line.Status != Succeeded && job.GetError() == "" && a.GetError() != "" {
+				line.Error = a.GetError()
+			}
+		}
+		if len(whole.GetFormerArgs()) > 0 && line.List != nil { // its cells are those that were read
+			line.Error = strings.TrimSuffix("retried with other values: "+string(valuesOf(whole))+"; "+line.Error, "; ")
+		}
+	}
+	once, twice := MayHaveRun, MayHaveRunTwice
+	if job.GetKind() == "smtp" {
+		once, twice = MayHaveBeenDelivered, MayHaveGoneTwice
+	}
+	if done > 1 {
+		line.Doubt = twice
+	} else if done == 1 && line.Status != Succeeded {
+		line.Doubt = once
+	}
+	return nil
+}
+
+// valuesOf returns the cells in the arguments of a job, or else all of its arguments.
+func valuesOf(job *heddlev1.Job) []byte {
+	var call placeholder.Call
+	if json.Unmarshal(job.GetArgs(), &call) != nil || call.Row == nil {
+		return job.GetArgs()
+	}
+	return placeholder.JSON(call.Row)
+}
+
+// lost is how the engine ends an attempt whose worker has gone without a report.
+var lost = regexp.MustCompile(`the worker (".*" )?was lost|the attempt was lost`)
+
+// unanswered reports whether an attempt with this error may have done its work all the same.
+func unanswered(err string) bool {
+	return err != "" && (strings.Contains(err, MayHaveBeenDelivered) || lost.MatchString(err))
+}

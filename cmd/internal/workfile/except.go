@@ -1,0 +1,319 @@
+package workfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/sdk/table"
+)
+
+// ExceptCount says what one file of except has matched.
+type ExceptCount struct {
+	File string `json:"file"`
+	// IDs is how many different ids the file has, and Found how many of them the list has.
+	IDs   int `json:"ids"`
+	Found int `json:"found"`
+	// Column is the column of the list that was compared, if that is another one than its id.
+	Column string `json:"column,omitempty"`
+}
+
+// String returns a text such as "unsubscribed.csv: 212 ids, 3 in the list".
+func (c ExceptCount) String() string {
+	text := fmt.Sprintf("%s: %s, %s in the list", c.File, Count(c.IDs, "id"), when.Number(int64(c.Found)))
+	if c.Column != "" {
+		text += ", by its column " + c.Column
+	}
+	return text
+}
+
+// exception is one id in a file of except.
+type exception struct {
+	text string
+	line int
+	form idForm
+	// mayBeTitle is set for a line that may as well be a title, a header or a comment.
+	mayBeTitle bool
+	// foundExactly and foundLoosely say how rows have matched it.
+	foundExactly, foundLoosely bool
+}
+
+func (x *exception) found() bool { return x.foundExactly || x.foundLoosely }
+
+func (x *exception) isErrorMessage() bool {
+	return x.form&(codeForm|wordForm) != 0 && x.text[0] != '#' && strings.ContainsFunc(x.text, unicode.IsLetter) && errorWords.MatchString(x.text)
+}
+
+// exceptFile is a file of except, and what it has matched so far.
+type exceptFile struct {
+	path string
+	// column is the column of the list that the file's header names. It is empty for the id, and without a header.
+	column    string
+	hasHeader bool
+	ids       []*exception
+	exact     map[digest]*exception   // by Identity
+	loose     map[digest][]*exception // without comments, dates and leading zeros
+	forms     idForm                  // of ids
+	// mentioned has the lines of the addresses in the other columns of a table. They leave out nobody.
+	mentioned map[digest]int
+
+	listHasRows    bool
+	comparedForms  idForm // of the cells that were compared
+	comparedColumn string
+	// idIsListed is set if the file has the id of a row, although its header names another column.
+	idIsListed bool
+}
+
+// find reports whether the file has a cell's Identity, and notes that.
+func (f *exceptFile) find(identity string) bool {
+	f.comparedForms |= formOf(identity)
+	exact := f.exact[digestOf(identity)]
+	if exact != nil {
+		exact.foundExactly = true
+	}
+	if len(f.loose) == 0 {
+		return exact != nil
+	}
+	similar := f.loose[digestOf(cmp.Or(plainNumber(identity), identity))]
+	for _, x := range similar {
+		x.foundLoosely = x.foundLoosely || exact == nil
+	}
+	return exact != nil || len(similar) > 0
+}
+
+// match returns why the file leaves out a row, or an empty text. recipients are the columns that a mail goes to.
+func (f *exceptFile) match(row table.Row, id string, recipients []string) (why string) {
+	f.listHasRows = true
+	hasAddresses := f.forms&addressForm != 0
+	if f.column != "" && !hasAddresses {
+		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil
+	} else if id != "" && (f.column == "" || IsAddress(id)) && f.find(id) {
+		why = "the id is listed in except"
+	}
+	var columns []string
+	if f.column != "" {
+		columns = []string{f.column}
+	} else if hasAddresses && !IsAddress(id) {
+		columns = recipients
+	}
+	for _, column := range columns {
+		cell := Identity(row.Get(column))
+		if cell == "" || hasAddresses && !IsAddress(cell) {
+			continue
+		}
+		f.comparedColumn = cmp.Or(f.comparedColumn, column)
+		if f.find(cell) {
+			why = cmp.Or(why, fmt.Sprintf("the cell in the column %q is listed in except", column))
+		}
+	}
+	return why
+}
+
+// revise reports whether the whole list has shown that the file was compared wrongly. It then prepares the file for
+// another reading of the list.
+func (f *exceptFile) revise() bool {
+	switch {
+	case slices.ContainsFunc(f.ids, func(x *exception) bool { return x.foundExactly && x.foundLoosely }):
+		f.loose = nil // the list has both 42 and 042, so they are two ids
+	case f.column != "" && f.idIsListed && !slices.ContainsFunc(f.ids, (*exception).found):
+		f.column = "" // the header only happens to be the name of another column
+	default:
+		return false
+	}
+	f.comparedForms, f.comparedColumn = 0, ""
+	for _, x := range f.ids {
+		x.foundExactly, x.foundLoosely = false, false
+	}
+	return true
+}
+
+var (
+	// errorWords are in what servers and programs print in place of a list.
+	errorWords = regexp.MustCompile(`(?i)^\W*(\d{3}\W+)?(unauthori[sz]ed|forbidden|error|null)\W*$|` +
+		`\b(error|fatal|invalid)[ :]|\s(denied|failed|expired|not found|required|unavailable|error|time-?out)\b|^not found|bad (gateway|request)|too many requests`)
+	// headerWords are in a header, which may be the only line of a file that lists nobody.
+	headerWords = regexp.MustCompile(`(?i)^#|mail|add?ress|recipient|subscri|customer|kunde|(\b|_)(id|no|nr|number|none|nobody)s?\W*$`)
+)
+
+// verdict returns what the file has matched, and a warning if some of it can match no row. It returns an error if
+// none of it can. id is the name of the list's id.
+func (f *exceptFile) verdict(id string) (count ExceptCount, warning string, err error) {
+	count = ExceptCount{File: filepath.Base(f.path), Column: f.comparedColumn}
+	if len(f.ids) == 0 && !f.hasHeader {
+		return count, fmt.Sprintf("%s has only empty lines; if nobody is to be left out, give it the one line %s", f.path, id), nil
+	}
+	var unfit []*exception
+	for _, x := range f.ids {
+		switch {
+		case x.found():
+			count.IDs++
+			count.Found++
+		case x.isErrorMessage():
+			unfit = append(unfit, x)
+		case f.isTitle(x):
+		case f.fits(x):
+			count.IDs++
+		default:
+			unfit = append(unfit, x)
+		}
+	}
+	if len(unfit) == 0 {
+		return count, "", nil
+	}
+	first := unfit[0]
+	problem := fmt.Sprintf("%s: line %d: %q %s", f.path, first.line, clip(first.text, 60), f.cause(first, id))
+	if count.IDs == 0 && f.isHopeless(unfit) {
+		return count, "", errors.New(problem + ", so the file can leave out nobody; " + f.wayOut(first, id))
+	}
+	if more := len(unfit) - 1; more > 0 {
+		return count, fmt.Sprintf("%s, so it leaves out nobody; the same goes for %s", problem, Count(more, "more line")), nil
+	}
+	return count, problem + ", so it leaves out nobody", nil
+}
+
+// fits reports whether some row has a cell of the same form.
+func (f *exceptFile) fits(x *exception) bool { return !f.listHasRows || x.form&f.comparedForms != 0 }
+
+// isTitle reports whether a line that matches no row is a title, a header or a comment. The only line of a file is
+// one only if its words say so: it could as well be the answer of a server.
+func (f *exceptFile) isTitle(x *exception) bool {
+	if !strings.ContainsFunc(x.text, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+		return true // such as a row of dashes
+	}
+	if !x.mayBeTitle || x.form == addressForm {
+		return false
+	}
+	if f.hasHeader || headerWords.MatchString(x.text) {
+		return true
+	}
+	return !f.fits(x) && len(f.ids) > 1
+}
+
+// isHopeless reports whether ids that fit no row cannot be those of an earlier list either, as A-17 could be for a
+// list that today has only numbers.
+func (f *exceptFile) isHopeless(unfit []*exception) bool {
+	if slices.ContainsFunc(unfit, (*exception).isErrorMessage) {
+		return true
+	}
+	related := f.comparedForms
+	if related&(numberForm|codeForm) != 0 {
+		related |= numberForm | codeForm
+	}
+	if related&wordForm != 0 || f.hasHeader && related != addressForm {
+		related |= numberForm | codeForm | wordForm
+	}
+	return !slices.ContainsFunc(unfit, func(x *exception) bool { return x.form&related != 0 })
+}
+
+func (f *exceptFile) cause(x *exception, id string) string {
+	column := cmp.Or(f.comparedColumn, f.column, id)
+	switch {
+	case x.form == addressForm:
+		return fmt.Sprintf("is a mail address, but the list has none in the column %q", column)
+	case x.isErrorMessage():
+		return "looks like the message of a failed download"
+	case f.comparedForms&addressForm != 0:
+		return "is not a mail address"
+	}
+	return fmt.Sprintf("is not like the cells in the column %q", column)
+}
+
+func (f *exceptFile) wayOut(x *exception, id string) string {
+	if x.isErrorMessage() || x.form == wordForm && !f.hasHeader {
+		return "get the file again or, if nobody is to be left out, give it the one line " + id
+	}
+	return "in its first line, name the column of the list that has these values"
+}
+
+// exceptions are the files of an entry's except.
+type exceptions struct {
+	each       *Each
+	recipients []string
+	// files is nil until the first row has shown the columns of the list.
+	files []*exceptFile
+}
+
+// match returns why a row is left out, or an empty text. Every row of the list must pass here, to be counted.
+func (all *exceptions) match(row table.Row) (why string, err error) {
+	if len(all.each.except) == 0 {
+		return "", nil
+	}
+	if err := all.read(row); err != nil {
+		return "", err
+	}
+	id := Identity(row.Get(all.each.ID))
+	for _, f := range all.files {
+		why = cmp.Or(why, f.match(row, id, all.recipients))
+	}
+	return why, nil
+}
+
+// mention says where a file has the address in a cell, or returns an empty text.
+func (all *exceptions) mention(cell string) string {
+	address := Identity(cell)
+	if !IsAddress(address) {
+		return ""
+	}
+	key := digestOf(address)
+	for _, f := range all.files {
+		line := f.mentioned[key]
+		if x := f.exact[key]; x != nil {
+			line = x.line
+		}
+		if line > 0 {
+			return fmt.Sprintf("%s: line %d has %s", f.path, line, address)
+		}
+	}
+	return ""
+}
+
+// hasRecipient reports whether a file lists an address that the mail of a run's row goes to.
+func (all *exceptions) hasRecipient(columns []string, row Row) bool {
+	for _, column := range all.recipients {
+		at := columnAt(columns, column)
+		if at < 0 || at >= len(row.Cells) {
+			continue
+		}
+		address := Identity(strings.TrimSpace(row.Cells[at]))
+		for _, f := range all.files {
+			isAboutColumn := f.column == "" || fold(f.column) == fold(column)
+			if isAboutColumn && IsAddress(address) && f.exact[digestOf(address)] != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// revise reports whether the list has to be read again.
+func (all *exceptions) revise() bool {
+	revised := false
+	for _, f := range all.files {
+		revised = f.revise() || revised
+	}
+	return revised
+}
+
+// report adds to the rows what each file has matched. It returns an error for a file that can match nothing.
+func (all *exceptions) report(rows *Rows) error {
+	if err := all.read(table.Row{}); err != nil { // the list may have no rows
+		return err
+	}
+	for _, f := range all.files {
+		count, warning, err := f.verdict(all.each.ID)
+		if err != nil {
+			return fmt.Errorf("except: %w", err)
+		}
+		rows.Except = append(rows.Except, count)
+		if warning != "" {
+			rows.Warnings = append(rows.Warnings, "except: "+warning)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,384 @@
+package workfile
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/sdk/table"
+)
+
+// Rows are the checked rows of an entry. They are kept in temporary files until File.Close.
+type Rows struct {
+	List
+	// Jobs is the number of rows that get a job, and Samples are the first three of them.
+	Jobs    int
+	Samples []Row
+	// Faults describes the first bad rows. LeftOut[Bad] counts all of them.
+	Faults []string
+	// Unfilled warns of a text such as {{name}} that names a column, if a mail has one.
+	Unfilled string
+	// Warnings are about what is allowed, but is probably not meant.
+	Warnings []string
+	// Known is the number of rows for which the run already has a job. They are not counted as read. Moved is the
+	// first one that is known by its number but has other cells, or 0.
+	Known, Moved int
+
+	// FileBytes is the size of the files that the rows attach.
+	FileBytes int64
+
+	numbers map[digest]int32    // of the rows that have a job
+	results []*placeholder.Ref  // that read the result of a row
+	places  map[digest]rowPlace // nil until rowPlaces is called
+
+	except        *exceptions
+	whereCells    cellCounts
+	kept, records spool
+	pending       []json.RawMessage // the rows of the next record
+	pendingBytes  int
+}
+
+const (
+	samples     = 3
+	faultsShown = 20
+	// recordBytes is when a record of rows that were left out is full.
+	recordBytes = 128 << 10
+)
+
+// ReadRows reads and checks the list of an entry. It leaves out bad rows: whether that is acceptable is up to the
+// caller. Rows that are known are passed over.
+func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
+	except := &exceptions{each: e.Each, recipients: e.recipientColumns()}
+	for again := true; again; again = except.revise() {
+		if err := e.readOnce(ctx, known, except); err != nil {
+			return err
+		}
+	}
+	e.Rows.except = except
+	e.Rows.Unfilled = e.unfilled()
+	e.Rows.Warnings = append(e.Rows.Warnings, e.idleValues()...)
+	return errors.Join(except.report(e.Rows), e.Rows.flush())
+}
+
+func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) error {
+	e.Rows.close()
+	e.Rows = &Rows{List: List{Entry: e.Name, Kind: e.Kind, File: filepath.Base(e.Each.File), ID: e.Each.ID, LeftOut: map[string]int{}}, whereCells: cellCounts{}}
+	worker, err := e.rehearse(e.template(), true)
+	if err != nil {
+		return err
+	}
+	l := listReader{Entry: e, known: known, seen: map[digest]int32{}, places: map[string]int{}, worker: worker, except: except, inOneLine: e.cellsInOneLine()}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		if e.Kind == "smtp" && ref.Source == placeholder.Row && !ref.InName && slices.Contains([]string{"to", "cc", "bcc"}, path[0]) {
+			l.addressCells = append(l.addressCells, ref)
+		}
+	})
+	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
+	for row, err := range table.Read(e.Each.File, l.options()) {
+		if err == nil {
+			err = errors.Join(ctx.Err(), l.take(row))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if l.mailedDespiteExcept > 0 {
+		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("except does not leave out %s with an address that it has; %s",
+			Count(l.mailedDespiteExcept, "row"), l.firstDespiteExcept))
+	}
+	return nil
+}
+
+// recipientColumns returns the columns that the entry's mails go to: those in to or, without one, in cc or bcc.
+func (e *Entry) recipientColumns() []string {
+	columns := map[string][]string{}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		if e.Kind == "smtp" && ref.Source == placeholder.Row && !ref.InName {
+			columns[path[0]] = append(columns[path[0]], ref.Field)
+		}
+	})
+	if len(columns["to"]) > 0 {
+		return columns["to"]
+	}
+	return slices.Concat(columns["cc"], columns["bcc"])
+}
+
+// foreign matches the placeholders of other mail programs.
+var foreign = regexp.MustCompile(`\{\{ *([^{}]+?) *\}\}|\*\|([^|]+)\|\*|«([^«»]+)»`)
+
+func (e *Entry) unfilled() string {
+	for _, m := range foreign.FindAllStringSubmatch(string(e.rawArgs), -1) {
+		if name := fold(m[1] + m[2] + m[3]); e.Kind == "smtp" && slices.ContainsFunc(e.Rows.Columns, func(c string) bool { return fold(c) == name }) {
+			return fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", m[0], name)
+		}
+	}
+	return ""
+}
+
+// listReader is one call of ReadRows.
+type listReader struct {
+	*Entry
+	known  *Known
+	worker *rehearsal
+	cells  []*placeholder.Ref
+	except *exceptions
+	seen   map[digest]int32 // the numbers of the rows that have a job
+	places map[string]int   // in List.Columns
+
+	// inOneLine are the cells in html that have had no line break so far.
+	inOneLine         []*placeholder.Ref
+	warnedOfExtraCell bool
+
+	// addressCells are the placeholders in to, cc and bcc.
+	addressCells []*placeholder.Ref
+	// mailedDespiteExcept counts the rows whose mail goes to an address in a file of except.
+	mailedDespiteExcept int
+	firstDespiteExcept  string
+}
+
+func (l *listReader) options() table.Options {
+	o := l.Each.options
+	need := func(column string) {
+		if column != "" && !slices.ContainsFunc(o.Columns, func(c string) bool { return fold(c) == fold(column) }) {
+			o.Columns = append(o.Columns, column)
+		}
+	}
+	need(l.Each.ID)
+	for _, c := range l.Each.where {
+		need(c.column)
+	}
+	for _, ref := range l.refs() {
+		if ref.Source == placeholder.Row {
+			l.cells = append(l.cells, ref)
+			need(ref.Field)
+		}
+	}
+	return o
+}
+
+func (l *listReader) take(from table.Row) error {
+	rows, row := l.Rows, l.row(from)
+	if from.Hidden && l.Each.hidden == "" {
+		return fmt.Errorf("%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use to each", l.Each.File, from.Where())
+	}
+	l.notice(from, row)
+	excepted, err := l.except.match(from)
+	if err != nil {
+		return err
+	}
+	identity := row.identity()
+	if was, ok := l.known.jobs[identity]; ok && (row.ID != "" || l.Each.ID == "") {
+		if is := row.content(); l.Each.ID == "" && rows.Moved == 0 && was != [4]byte(is[:]) {
+			rows.Moved = row.Number
+		}
+		rows.Known++
+		return nil
+	}
+	reason, why := l.judge(from, &row, identity, excepted)
+	if reason == "" {
+		line := placeholder.JSON(row)
+		if len(line) <= maxRow {
+			l.seen[identity] = int32(row.Number)
+			l.noticeExceptedAddress(from)
+			if rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1; rows.Jobs <= samples {
+				rows.Samples = append(rows.Samples, row)
+			}
+			return rows.kept.add(line)
+		}
+		reason, why = Bad, fmt.Sprintf("the row has %d bytes; the limit is %d", len(line), maxRow)
+	}
+	if l.known.leftOut != nil && l.known.leftOut[row.content()] {
+		return nil
+	}
+	if reason == Bad && len(rows.Faults) < faultsShown {
+		rows.Faults = append(rows.Faults, fmt.Sprintf("%s: %s: %s", l.Each.File, from.Where(), why))
+	}
+	row.Why, row.Used, row.Digest = why, nil, ""
+	return rows.leaveOut(reason, row)
+}
+
+// original returns a cell of a row as it was before an export protected it from spreadsheets.
+func original(from table.Row, cell string) string {
+	if strings.Contains(cell, "'") && from.Get("heddle_status") != "" {
+		return output.OriginalCell(cell)
+	}
+	return cell
+}
+
+// notice counts the cells that where looks at, and warns of the first row that may not look as it should.
+func (l *listReader) notice(from table.Row, row Row) {
+	for _, c := range l.Each.where {
+		l.Rows.whereCells.add(c, original(from, from.Get(c.column)))
+	}
+	if from.ExtraCell && !l.warnedOfExtraCell {
+		l.warnedOfExtraCell = true
+		last := len(row.Cells) - 1
+		l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
+			"the lines of %s have more cells than its header; if the header lacks a name, later columns are shifted, so check that %q on %s belongs into the column %q",
+			l.Rows.File, clip(row.Cells[last], 40), from.Where(), l.Rows.Columns[last]))
+	}
+	l.inOneLine = slices.DeleteFunc(l.inOneLine, func(ref *placeholder.Ref) bool {
+		hasBreak := strings.Contains(row.Used[ref.Cell()], "\n")
+		if hasBreak {
+			l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
+				"%s has a line break in the column %q, which html shows as a space; to keep it, write ${row.%[2]s|lines}", from.Where(), ref.Field))
+		}
+		return hasBreak
+	})
+}
+
+// noticeExceptedAddress counts a row that gets a job although except has one of its addresses, such as under another
+// id, or the one in cc. To leave the row out would be a guess.
+func (l *listReader) noticeExceptedAddress(from table.Row) {
+	if len(l.except.files) == 0 {
+		return
+	}
+	for _, ref := range l.addressCells {
+		mention := l.except.mention(from.Get(ref.Field))
+		if mention == "" {
+			continue
+		}
+		if l.mailedDespiteExcept == 0 {
+			l.firstDespiteExcept = fmt.Sprintf("%s, who gets the mail of %s in %s by the column %q; to prevent that, list the id of that row, or change that cell",
+				mention, from.Where(), l.Rows.File, ref.Field)
+		}
+		l.mailedDespiteExcept++
+		return
+	}
+}
+
+// keepsBreaks matches HTML in which line breaks may show by themselves.
+var keepsBreaks = regexp.MustCompile(`(?i)<pre\b|white-space\s*:\s*pre`)
+
+// cellsInOneLine returns the placeholders whose line breaks a mail's html would lose.
+func (e *Entry) cellsInOneLine() (refs []*placeholder.Ref) {
+	if e.Kind != "smtp" || keepsBreaks.Match(e.rawArgs) {
+		return nil
+	}
+	e.args.Each(func(path []string, ref *placeholder.Ref) {
+		isNew := !slices.ContainsFunc(refs, func(known *placeholder.Ref) bool { return known.Cell() == ref.Cell() })
+		if path[0] == "html" && ref.Source == placeholder.Row && !ref.Lines && !ref.Raw && !ref.URL && isNew {
+			refs = append(refs, ref)
+		}
+	})
+	return refs
+}
+
+// row copies a row. The objects of JSON Lines may bring new columns at any time.
+func (l *listReader) row(from table.Row) Row {
+	row := Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns))}
+	if l.Each.ID != "" {
+		row.ID = original(from, from.Get(l.Each.ID))
+	}
+	taken := make([]bool, len(row.Cells))
+	for name, value := range from.All() {
+		at, ok := l.places[name]
+		for n, first := 2, name; ok && taken[at]; n++ { // two columns have one name
+			name = fmt.Sprintf("%s %d", first, n)
+			at, ok = l.places[name]
+		}
+		if !ok {
+			at, l.places[name] = len(row.Cells), len(row.Cells)
+			l.Rows.Columns, row.Cells, taken = append(l.Rows.Columns, name), append(row.Cells, ""), append(taken, false)
+		}
+		row.Cells[at], taken[at] = original(from, value), true
+	}
+	row.Used = make(map[string]string, len(l.cells))
+	for _, ref := range l.cells {
+		if ref.Shown {
+			row.Used[ref.Cell()] = original(from, from.Shown(ref.Field))
+		} else {
+			row.Used[ref.Cell()] = original(from, from.Get(ref.Field))
+		}
+	}
+	return row
+}
+
+// judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one. excepted is
+// why except leaves it out, if it does.
+func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted string) (reason, why string) {
+	if from.Hidden && l.Each.hidden == "skip" {
+		return Hidden, "the row is hidden"
+	}
+	for _, c := range l.Each.where {
+		if err := from.CellError(c.column); err != nil {
+			return Bad, err.Error()
+		}
+		if cell := original(from, from.Get(c.column)); !c.keeps(cell) {
+			return Where, c.why(cell)
+		}
+	}
+	if l.Each.ID != "" {
+		if err := from.CellError(l.Each.ID); err != nil {
+			return Bad, err.Error()
+		} else if row.ID == "" {
+			return Bad, fmt.Sprintf("the id in the column %q is empty", l.Each.ID)
+		} else if excepted != "" {
+			return Excepted, excepted
+		}
+	}
+	for _, ref := range l.cells {
+		if err := from.CellError(ref.Field); err != nil {
+			return Bad, err.Error()
+		}
+	}
+	files, err := l.filesOf(*row)
+	if err != nil {
+		return Bad, err.Error()
+	}
+	row.Digest = row.digestWith(files)
+	for _, file := range files {
+		l.Rows.FileBytes += int64(len(file.Content))
+	}
+	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.worker, row.withFiles(files))); err != nil {
+		return Bad, err.Error()
+	}
+	if first, ok := l.seen[identity]; ok {
+		place, _, _ := strings.Cut(from.Where(), " ")
+		return Bad, fmt.Sprintf("the id %q is also on %s %d", row.ID, place, first)
+	}
+	return "", ""
+}
+
+func (r *Rows) leaveOut(reason string, row Row) error {
+	r.Read++
+	r.LeftOut[reason]++
+	row.Reason = reason
+	line := placeholder.JSON(row)
+	if len(line) > maxRow { // its beginning says which one it was
+		row.ID, row.Why = clip(row.ID, 200), clip(row.Why, 1000)
+		for i, cell := range row.Cells {
+			row.Cells[i] = clip(cell, maxRow/6/len(row.Cells))
+		}
+		line = placeholder.JSON(row)
+	}
+	r.pending = append(r.pending, line)
+	if r.pendingBytes += len(line); r.pendingBytes >= recordBytes {
+		return r.flush()
+	}
+	return nil
+}
+
+func (r *Rows) flush() error {
+	if len(r.pending) == 0 {
+		return nil
+	}
+	line := placeholder.JSON(map[string]any{"left_out": r.pending})
+	r.Records, r.pending, r.pendingBytes = r.Records+1, nil, 0
+	return r.records.add(line)
+}
+
+func (r *Rows) close() {
+	if r != nil {
+		r.kept.close()
+		r.records.close()
+	}
+}
