@@ -60,7 +60,8 @@ func (p *program) subject(d *heddlev1.Deed) (on, note string) {
 	case d.GetNodes() > 1:
 		return howMany(int64(d.GetNodes()), "job") + " of " + cmp.Or(d.GetUnique(), d.GetWorkflow(), d.GetWorkflowId(), "several workflows"), d.GetNote()
 	}
-	if on = p.short(d.GetWorkflowId()); d.GetNode() > 0 && d.GetWorkflow() != "" {
+	on = p.short(d.GetWorkflowId())
+	if d.GetNode() > 0 && d.GetWorkflow() != "" {
 		on += "/" + decimal(int64(d.GetNode()))
 	}
 	if name := strings.TrimSpace(d.GetWorkflow() + " " + d.GetUnique()); name != "" {

@@ -117,7 +117,8 @@ type catcher struct {
 
 // start serves the mails in dir. If listen is empty, the page gets the port after the engine's.
 func (c *catcher) start(dir, listen, engineURL string) (err error) {
-	if c.store, err = mailcatch.Open(filepath.Join(dir, "mails")); err != nil {
+	c.store, err = mailcatch.Open(filepath.Join(dir, "mails"))
+	if err != nil {
 		return fmt.Errorf("directory of caught mails: %w", err)
 	}
 	web, err := listenForPage(listen, engineURL)

@@ -65,7 +65,8 @@ func (s *sales) start(trouble, text string) *heddle.Run {
 	run, err := s.c.Submit(s.t.Context(), s.sell.Job(sale{trouble, time.Now().UnixNano()}))
 	for tick := time.Tick(20 * time.Millisecond); err == nil; <-tick {
 		var why []heddle.Reason
-		if why, err = run.Explain(s.t.Context(), ""); strings.Contains(fmt.Sprint(why), text) {
+		why, err = run.Explain(s.t.Context(), "")
+		if strings.Contains(fmt.Sprint(why), text) {
 			return run
 		}
 	}

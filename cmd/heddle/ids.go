@@ -43,7 +43,8 @@ func find(ctx context.Context, e *dial.Engine, word string) (node, error) {
 	}
 	id = strings.TrimSuffix(id, "/")
 	if !wholeID.MatchString(id) {
-		if id, err = completeID(ctx, e, id); err != nil {
+		id, err = completeID(ctx, e, id)
+		if err != nil {
 			return node{}, err
 		}
 	}

@@ -121,7 +121,8 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 	named, options := sub.GetJob(), cmp.Or(j.GetOptions(), &heddlev1.JobOptions{})
 	kind, isFlow := strings.CutPrefix(j.GetKind(), flow.Prefix)
 	spec := &heddlev1.JobSpec{Kind: kind, Queue: j.GetQueue(), Priority: j.GetPriority(), Key: j.GetKey(), Tenant: j.GetTenant(), Args: j.GetArgs(), Options: options}
-	if options.Delay = nil; len(named.GetOptions().GetTags()) > 0 {
+	options.Delay = nil
+	if len(named.GetOptions().GetTags()) > 0 {
 		options.Tags = nil
 	}
 	if len(named.GetUses()) == 0 {
@@ -132,7 +133,8 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 		spec.Args = nil
 		spec.ArgsJson, err = amended(j, pairs)
 	}
-	if sub.Work = (&heddlev1.Submission_Job{Job: spec}); isFlow {
+	sub.Work = (&heddlev1.Submission_Job{Job: spec})
+	if isFlow {
 		sub.Work = &heddlev1.Submission_Flow{Flow: spec}
 	}
 	return err
@@ -146,7 +148,8 @@ func (r *retrying) withOtherArgs(ctx context.Context, s sight) (*heddlev1.Planne
 		if err != nil {
 			return nil, err
 		}
-		if args, err = amended(j, r.set); err != nil {
+		args, err = amended(j, r.set)
+		if err != nil {
 			return nil, err
 		}
 	}

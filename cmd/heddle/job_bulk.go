@@ -195,7 +195,8 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 	for _, id := range ids {
 		s, err := c.findTarget(ctx, id)
 		if err != nil {
-			if s, err = c.findInside(ctx, id, err); err != nil {
+			s, err = c.findInside(ctx, id, err)
+			if err != nil {
 				return nil, err
 			}
 			pl.named = append(pl.named, s)
@@ -346,7 +347,8 @@ func (c *change) operate(ctx context.Context, selections []*heddlev1.Selection) 
 			c.p.say("the engine continues with it; to stop that: " + c.p.command("operation", "stop", id.String()))
 			return err
 		}
-		if all = append(all, op); op.GetStopRequested() {
+		all = append(all, op)
+		if op.GetStopRequested() {
 			break
 		}
 	}

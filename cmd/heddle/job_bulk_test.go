@@ -26,7 +26,8 @@ func (f *failsOnce) with(why string) Handler {
 	return func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if f.runs[l.GetKind()]++; l.GetAttempt() == 1 {
+		f.runs[l.GetKind()]++
+		if l.GetAttempt() == 1 {
 			return refuse(why)(ctx, l)
 		}
 		return accept(ctx, l)

@@ -177,7 +177,8 @@ func (p *program) onID(cmd *cobra.Command, do func(ctx context.Context, e *dial.
 	uniqueFlag(cmd, &unique)
 	return p.calls(cmd, func(ctx context.Context, e *dial.Engine, args []string) (err error) {
 		if unique {
-			if args[0], err = runOfKey(ctx, e, args[0]); err != nil {
+			args[0], err = runOfKey(ctx, e, args[0])
+			if err != nil {
 				return err
 			}
 		}

@@ -237,7 +237,8 @@ func (r *retrying) eachJob(ctx context.Context, f *heddlev1.JobFilter, do func(*
 		for i := 0; err == nil && i < len(jobs); i++ {
 			err = do(jobs[i])
 		}
-		if token, read = next, read+int64(len(jobs)); err != nil || token == "" {
+		token, read = next, read+int64(len(jobs))
+		if err != nil || token == "" {
 			return err
 		}
 		line.Show(fmt.Sprintf("looking for mails that %s: %s read", readyworker.MayHaveBeenDelivered, howMany(read, "job")))

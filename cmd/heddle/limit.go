@@ -40,7 +40,8 @@ func (p *program) completeLimits(used bool) cobra.CompletionFunc {
 		var names []cobra.Completion
 		known := map[string]bool{}
 		for _, l := range res.Msg.GetLimits() {
-			if known[l.GetMatch()] = true; strings.HasPrefix(l.GetMatch(), begun) {
+			known[l.GetMatch()] = true
+			if strings.HasPrefix(l.GetMatch(), begun) {
 				names = append(names, cobra.CompletionWithDesc(l.GetMatch(), limittext.Whole(l)))
 			}
 		}
@@ -210,7 +211,8 @@ func (f *limitFlags) apply(flags *pflag.FlagSet, to *heddlev1.Limit) error {
 		if !ok || timed != (n > 0) || timed && (err != nil || per <= 0) {
 			return usage("--rate: %q is not unlimited, or a number and a time such as 100/1m", f.rate)
 		}
-		if to.Rate, to.Per = n, nil; timed {
+		to.Rate, to.Per = n, nil
+		if timed {
 			to.Per = durationpb.New(per)
 		}
 	}

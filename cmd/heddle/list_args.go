@@ -88,7 +88,8 @@ func flatten(column string, value []byte, depth int) (cells []argsCell) {
 		key, _ := dec.Token()
 		name, _ := key.(string)
 		var field json.RawMessage
-		if err = dec.Decode(&field); err == nil {
+		err = dec.Decode(&field)
+		if err == nil {
 			cells = append(cells, flatten(column+"."+name, field, depth+1)...)
 		}
 	}

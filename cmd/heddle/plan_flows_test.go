@@ -116,7 +116,8 @@ func TestRepairsOfFlows(t *testing.T) {
 	t.Run("a terminal asks before work is repeated", func(t *testing.T) {
 		sc := s.stage(t, "succeeded")
 		got := callWith([]string{"HEDDLE_ENGINE=" + s.url}, func(p *program) { p.asks, p.in = true, strings.NewReader("n\n") }, "retry", sc.id+"/pay", "--downstream")
-		if sc.rest(); !strings.Contains(got.err, "Retry 1 job? [y/N]") || s.ledger(sc.key)["pay"] != 1 {
+		sc.rest()
+		if !strings.Contains(got.err, "Retry 1 job? [y/N]") || s.ledger(sc.key)["pay"] != 1 {
 			t.Errorf("%+v, and the work is %v", got, s.ledger(sc.key))
 		}
 	})
@@ -128,7 +129,8 @@ func TestRepairsOfFlows(t *testing.T) {
 		}))
 		sc.changes(1)(s.client.Operation(id), err)
 		res, err := s.e.Flows.Get(t.Context(), connect.NewRequest(&heddlev1.FlowServiceGetRequest{Id: sc.id + "/1"}))
-		if sc.check(err); len(res.Msg.GetMessages()) != 1 {
+		sc.check(err)
+		if len(res.Msg.GetMessages()) != 1 {
 			t.Errorf("the messages are %v", res.Msg.GetMessages())
 		}
 	})
@@ -182,7 +184,8 @@ func (s *scene) changes(want int64) func(*heddle.Operation, error) {
 		s.t.Helper()
 		s.check(err)
 		status, err := op.Wait(s.t.Context())
-		if s.check(err); status.Changed != want {
+		s.check(err)
+		if status.Changed != want {
 			s.t.Errorf("the operation is %+v, want %d changed", status, want)
 		}
 		s.rest()
@@ -230,7 +233,8 @@ func TestEachFailureIsOneProblemAtMost(t *testing.T) {
 		default:
 			sc.heddle("retry kind:work -y")
 		}
-		if sc.rest(); len(problems()) > 0 {
+		sc.rest()
+		if len(problems()) > 0 {
 			t.Fatalf("%s: after the remedy, the problems are %q", c.story, problems())
 		}
 	}

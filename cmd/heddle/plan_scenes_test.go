@@ -185,7 +185,8 @@ func (s *shop) stage(t *testing.T, story string) *scene {
 	case "graph with a flow":
 		run, err = s.client.Submit(t.Context(), graph(s.sell.Job(order{key, "waiting"}, heddle.JobOptions{Name: "order"})))
 	case "key taken":
-		if run, err = s.client.Submit(t.Context(), s.work.Job(task{key, "pay", "always"}, heddle.JobOptions{Unique: key})); err == nil {
+		run, err = s.client.Submit(t.Context(), s.work.Job(task{key, "pay", "always"}, heddle.JobOptions{Unique: key}))
+		if err == nil {
 			(&scene{s, t, run.ID(), key}).rest()
 			_, err = s.client.Submit(t.Context(), s.work.Job(task{"other", "pay", "for now"}, heddle.JobOptions{Unique: key}))
 		}

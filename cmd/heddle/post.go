@@ -52,21 +52,24 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 			if wait < 0 {
 				return usage("--wait is %s; give a length of time, such as 30s", wait)
 			}
-			if req.ValueJson, err = signalValue(args[2:]); err != nil {
+			req.ValueJson, err = signalValue(args[2:])
+			if err != nil {
 				return err
 			}
 			e, err := p.open()
 			if err != nil {
 				return err
 			}
-			if req.Signal = args[1]; unique {
+			req.Signal = args[1]
+			if unique {
 				req.Unique = args[0]
 			} else {
 				n, err := find(cmd.Context(), e, args[0])
 				if err != nil {
 					return err
 				}
-				if req.WorkflowId, req.Node = n.workflow, max(n.number, 0); req.Node != 0 && req.Path != "" {
+				req.WorkflowId, req.Node = n.workflow, max(n.number, 0)
+				if req.Node != 0 && req.Path != "" {
 					return usage("name the flow behind the id or with --path, not both")
 				}
 				if req.Path == "" && holdsKey(cmd.Context(), e, n, args[0]) { // the message then follows the key
@@ -113,7 +116,8 @@ func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest,
 		if res.Msg.GetPosted() { // a repeat does not say who is waiting for it
 			stored = res.Msg
 		}
-		if wait -= replyPoll; wait <= 0 || res.Msg.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
+		wait -= replyPoll
+		if wait <= 0 || res.Msg.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
 			res.Msg.Posted, res.Msg.AwaitedAt, res.Msg.AwaitedNode = stored != nil, stored.GetAwaitedAt(), stored.GetAwaitedNode()
 			return res.Msg, nil
 		}

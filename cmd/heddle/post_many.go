@@ -27,10 +27,12 @@ func (c *change) postToMany(ctx context.Context, words, rest []string) (err erro
 	if len(rest) == 0 {
 		return usage("heddle post needs a signal after the search words, as in: heddle post kind:flow:sell at:packed packed")
 	}
-	if c.valueJSON, err = signalValue(rest[1:]); err != nil {
+	c.valueJSON, err = signalValue(rest[1:])
+	if err != nil {
 		return err
 	}
-	if c.e, err = c.p.open(); err != nil {
+	c.e, err = c.p.open()
+	if err != nil {
 		return err
 	}
 	c.action, c.applies, c.signal, c.words = heddlev1.Action_ACTION_POST, notEnded, rest[0], words

@@ -144,7 +144,8 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 	if hasField(text, "submissions") {
 		return r.submitJSON(ctx, path, text, inputs)
 	}
-	if r.file, err = r.workflowFile(path, text, inputs); err != nil {
+	r.file, err = r.workflowFile(path, text, inputs)
+	if err != nil {
 		return err
 	}
 	defer r.file.Close()
@@ -154,7 +155,8 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 		}
 		return r.out.Line("%s has no mistakes", path)
 	}
-	if r.e, err = r.open(); err != nil {
+	r.e, err = r.open()
+	if err != nil {
 		return err
 	}
 	r.file.Page = r.page()

@@ -45,7 +45,8 @@ func (r *fileRun) samples() ([]sample, error) {
 				s.title += fmt.Sprintf(", row %d", row.Number)
 			}
 			var err error
-			if s.job, err = e.Preview(row); err != nil {
+			s.job, err = e.Preview(row)
+			if err != nil {
 				return nil, usage("%s: %w", s.title, err)
 			}
 			all = append(all, s)

@@ -61,11 +61,13 @@ func (p *program) scheduleFiles(ctx context.Context, e *dial.Engine, first strin
 // scheduleFile returns a file whose schedule has its work. If text is empty, it reads the file.
 func (p *program) scheduleFile(ctx context.Context, path, text string, inputs []string) (f *workfile.File, err error) {
 	if text == "" {
-		if text, err = p.text(path); err != nil {
+		text, err = p.text(path)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if f, err = p.workflowFile(path, text, inputs); err != nil {
+	f, err = p.workflowFile(path, text, inputs)
+	if err != nil {
 		return nil, err
 	}
 	if f.Schedule == nil {

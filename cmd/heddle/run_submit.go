@@ -88,7 +88,8 @@ func (r *fileRun) stream(ctx context.Context, head *heddlev1.Submission, graph *
 	err = s.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Header{Header: head}})
 	if err == nil {
 		err = graph.Chunks(func(chunk *heddlev1.Graph, last bool) error {
-			if sent += len(chunk.GetNodes()); !last {
+			sent += len(chunk.GetNodes())
+			if !last {
 				line.Show(fmt.Sprintf("submitting: %d%%", 100*sent/graph.Nodes))
 			}
 			return s.Send(&heddlev1.SubmitStreamRequest{Part: &heddlev1.SubmitStreamRequest_Chunk{Chunk: chunk}, Last: last})
@@ -113,7 +114,8 @@ func (r *fileRun) submitAll(ctx context.Context, all ...*heddlev1.Submission) (i
 	var res *connect.Response[heddlev1.SubmitResponse]
 	err = r.patiently(ctx, func(repeat bool) (err error) {
 		for _, s := range all {
-			if s.Repeat = s.Repeat || repeat; s.Id == "" {
+			s.Repeat = s.Repeat || repeat
+			if s.Id == "" {
 				s.Id = newID()
 			}
 		}
@@ -165,7 +167,8 @@ func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []st
 	if r.check || r.dry {
 		return r.out.Line("%s has the form of %s; only an engine can check the values", path, workfile.Count(len(req.GetSubmissions()), "submission"))
 	}
-	if r.e, err = r.open(); err != nil {
+	r.e, err = r.open()
+	if err != nil {
 		return err
 	}
 	ids, err := r.submitAll(ctx, req.GetSubmissions()...)
@@ -176,7 +179,8 @@ func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []st
 		return err
 	}
 	for _, id := range ids {
-		if err = errors.Join(err, r.followRun(ctx, id)); ctx.Err() != nil {
+		err = errors.Join(err, r.followRun(ctx, id))
+		if ctx.Err() != nil {
 			break
 		}
 	}

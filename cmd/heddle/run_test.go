@@ -60,7 +60,8 @@ func (s *relaySession) Data(r io.Reader) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, to := range s.to {
-		if s.mails[to] = append(s.mails[to], string(text)); strings.HasPrefix(to, "silent") {
+		s.mails[to] = append(s.mails[to], string(text))
+		if strings.HasPrefix(to, "silent") {
 			return s.conn.Conn().Close()
 		}
 		if strings.HasPrefix(to, "slow") && len(s.mails[to]) == 1 {
@@ -177,7 +178,8 @@ func (o *office) wantMails(people ...string) map[string][]string {
 	for to, all := range mails {
 		got = append(got, slices.Repeat([]string{strings.TrimSuffix(to, "@example.com")}, len(all))...)
 	}
-	if slices.Sort(got); !slices.Equal(got, people) {
+	slices.Sort(got)
+	if !slices.Equal(got, people) {
 		o.t.Fatalf("mails went to %q, want %q", got, people)
 	}
 	return mails

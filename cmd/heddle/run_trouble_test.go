@@ -68,7 +68,8 @@ func TestRunSurvivesLostAnswers(t *testing.T) {
 	defer proxy.Close()
 	o.write("people.csv", people("ada", "bob"))
 	got := o.heddle("", "-e", proxy.URL, "run", o.write("f.yaml", "{name: n, once: false, jobs: {m: {kind: mine, each: people.csv}}}"))
-	if o.want(got, exitDone, "the engine answers again", "2 rows read = 0 left out + 2 succeeded"); ran.Load() != 2 {
+	o.want(got, exitDone, "the engine answers again", "2 rows read = 0 left out + 2 succeeded")
+	if ran.Load() != 2 {
 		t.Errorf("%d jobs ran", ran.Load())
 	}
 }
@@ -110,7 +111,8 @@ jobs:
 			Statuses map[string]int
 		}
 	}
-	if o.want(got, exitDone, "Add 50 new rows to bills?"); json.Unmarshal([]byte(got.out), &account) != nil ||
+	o.want(got, exitDone, "Add 50 new rows to bills?")
+	if json.Unmarshal([]byte(got.out), &account) != nil ||
 		fmt.Sprint(account.Lists) != "[{102 map[cancelled:0 dismissed:0 failed:0 left out:51 open:0 skipped:0 succeeded:51]}]" {
 		t.Fatal(got.out)
 	}

@@ -66,14 +66,17 @@ func (p *program) scheduleBackfill() *cobra.Command {
 			return usage("%s needs --from, as in: heddle schedule backfill %s --from 1d", "heddle schedule backfill", name)
 		}
 		var err error
-		if req.From, err = p.moment("from", from, when.Past); err != nil {
+		req.From, err = p.moment("from", from, when.Past)
+		if err != nil {
 			return err
 		}
-		if req.To, err = p.moment("to", to, when.Past); err != nil {
+		req.To, err = p.moment("to", to, when.Past)
+		if err != nil {
 			return err
 		}
 		if overlap != "" {
-			if req.Overlap = heddlev1.Overlap(heddlev1.Overlap_value["OVERLAP_"+strings.ToUpper(overlap)]); req.Overlap == 0 {
+			req.Overlap = heddlev1.Overlap(heddlev1.Overlap_value["OVERLAP_"+strings.ToUpper(overlap)])
+			if req.Overlap == 0 {
 				return usage("--overlap: %q is not queue or allow", overlap)
 			}
 		}
@@ -89,7 +92,8 @@ func (p *program) scheduleBackfill() *cobra.Command {
 			return err
 		}
 		req.DryRun = false
-		if res, err = e.Schedules.Backfill(ctx, connect.NewRequest(req)); err != nil {
+		res, err = e.Schedules.Backfill(ctx, connect.NewRequest(req))
+		if err != nil {
 			return err
 		}
 		return p.done(res.Msg, name, "%s: %s past times start", name, when.Number(int64(res.Msg.GetTimes())))

@@ -47,7 +47,8 @@ heddle schedule next @daily -n 3`,
 				p.warnOf("cron", text)
 			}
 			for at := p.now; len(answer.Next) < int(times); {
-				if at = spec.Next(clock, p.now, at); at.IsZero() {
+				at = spec.Next(clock, p.now, at)
+				if at.IsZero() {
 					break
 				}
 				answer.Next = append(answer.Next, &heddlev1.NextTime{At: timestamppb.New(at), Moved: spec.Moved(clock, at)})

@@ -198,13 +198,15 @@ func (p *program) apply(s *settings, flags *pflag.FlagSet, to *heddlev1.Schedule
 		return nil
 	})
 	given("overlap", func() error {
-		if to.Overlap = heddlev1.Overlap(heddlev1.Overlap_value["OVERLAP_"+strings.ToUpper(s.overlap)]); to.Overlap == 0 {
+		to.Overlap = heddlev1.Overlap(heddlev1.Overlap_value["OVERLAP_"+strings.ToUpper(s.overlap)])
+		if to.Overlap == 0 {
 			return usage("--overlap: %q is not skip, queue, allow or cancel", s.overlap)
 		}
 		return nil
 	})
 	given("missed", func() error {
-		if to.Missed = heddlev1.Missed(heddlev1.Missed_value["MISSED_"+strings.ToUpper(s.missed)]); to.Missed == 0 {
+		to.Missed = heddlev1.Missed(heddlev1.Missed_value["MISSED_"+strings.ToUpper(s.missed)])
+		if to.Missed == 0 {
 			return usage("--missed: %q is not once, skip or all", s.missed)
 		}
 		return nil

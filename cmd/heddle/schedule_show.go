@@ -187,10 +187,12 @@ func (p *program) scheduleRuns() *cobra.Command {
 			req.Fates = append(req.Fates, fate)
 		}
 		var err error
-		if req.From, err = p.moment("from", from, when.Past); err != nil {
+		req.From, err = p.moment("from", from, when.Past)
+		if err != nil {
 			return err
 		}
-		if req.To, err = p.moment("to", to, when.Past); err != nil {
+		req.To, err = p.moment("to", to, when.Past)
+		if err != nil {
 			return err
 		}
 		all, more, err := pages(most, func(size int32, token string) ([]*heddlev1.Fire, string, error) {

@@ -29,7 +29,8 @@ var stateNames = []string{"blocked", "scheduled", "available", "running", "retry
 func stateFlag(cmd *cobra.Command, states *[]heddlev1.State) {
 	cmd.Flags().FuncP("state", "s", "only jobs in these `states`, such as failed,cancelled", func(list string) error {
 		for name := range strings.SplitSeq(list, ",") {
-			if name = strings.ToLower(strings.TrimSpace(name)); !slices.Contains(stateNames, name) {
+			name = strings.ToLower(strings.TrimSpace(name))
+			if !slices.Contains(stateNames, name) {
 				return fmt.Errorf("%q is not one of %s", name, strings.Join(stateNames, ", "))
 			}
 			*states = append(*states, heddlev1.State(heddlev1.State_value["STATE_"+strings.ToUpper(name)]))
@@ -57,7 +58,8 @@ func (p *program) filter(ctx context.Context, e *dial.Engine, words []string, st
 		return f, nil
 	}
 	n, err := find(ctx, e, f.GetId())
-	if f.Id = new(n.String()); err != nil || n.number < 0 {
+	f.Id = new(n.String())
+	if err != nil || n.number < 0 {
 		return f, err
 	}
 	_, batch, err := jobOrBatch(ctx, e, n)

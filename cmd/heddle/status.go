@@ -107,11 +107,13 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 func totals(names string, all ...*heddlev1.Count) string {
 	parts := strings.Fields(names)
 	for i, c := range all {
-		if parts[i] = atLeast(c.GetN(), c.GetMore()) + " " + parts[i]; c.GetN() == 0 {
+		parts[i] = atLeast(c.GetN(), c.GetMore()) + " " + parts[i]
+		if c.GetN() == 0 {
 			parts[i] = ""
 		}
 	}
-	if parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" }); len(parts) == 0 {
+	parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" })
+	if len(parts) == 0 {
 		return "none"
 	}
 	return strings.Join(parts, ", ")

@@ -97,14 +97,16 @@ func (p *program) describeJob(job *heddlev1.JobSpec, args []string) (err error) 
 		return usage("%q is not a kind; to submit a workflow file, use: %s", job.GetKind(), p.command("run", job.GetKind()))
 	case len(args) == 2 && args[1] == "-":
 		text, err := p.read("-")
-		if job.ArgsJson = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")); err != nil {
+		job.ArgsJson = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+		if err != nil {
 			return err
 		}
 		if err := json.Unmarshal([]byte(job.GetArgsJson()), new(json.RawMessage)); err != nil {
 			return usage("standard input is not JSON: %w", err)
 		}
 	default:
-		if job.ArgsJson, err = arguments(args[1:]); err != nil {
+		job.ArgsJson, err = arguments(args[1:])
+		if err != nil {
 			return usageError{err}
 		}
 	}

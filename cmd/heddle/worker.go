@@ -94,7 +94,8 @@ func (p *program) workerDrain() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		switch all = slices.DeleteFunc(all, func(s *heddlev1.Session) bool { return sessionID(s) != args[0] && s.GetWorker() != args[0] }); {
+		all = slices.DeleteFunc(all, func(s *heddlev1.Session) bool { return sessionID(s) != args[0] && s.GetWorker() != args[0] })
+		switch {
 		case len(all) == 0:
 			return fmt.Errorf("no worker has the id or name %q; see: %s", args[0], p.command("worker", "list"))
 		case len(all) > 1:

@@ -45,10 +45,12 @@ func (a *Args) parse(d *json.Decoder, kind string, path []string) (*value, error
 	switch token := token.(type) {
 	case string:
 		var faults []*SyntaxError
-		if v.text, faults = Parse(token); len(faults) > 0 {
+		v.text, faults = Parse(token)
+		if len(faults) > 0 {
 			return nil, v.fault(faults[0])
 		}
-		if v.at = placeOf(kind, path); v.at == inHTML {
+		v.at = placeOf(kind, path)
+		if v.at == inHTML {
 			v.text.markLinks()
 		}
 		if v.at == address {

@@ -167,7 +167,8 @@ var inQuotes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 func (t Text) fillAddress(values Values) (string, error) {
 	name, rest := t.cutName()
 	addr, known, err := rest.join(plain, values)
-	if addr = strings.TrimSpace(addr); err != nil || !known && name == nil {
+	addr = strings.TrimSpace(addr)
+	if err != nil || !known && name == nil {
 		return addr, err
 	}
 	if addr == "" || addr == "<>" { // by |or ""
@@ -179,7 +180,8 @@ func (t Text) fillAddress(values Values) (string, error) {
 		}
 	}
 	shown, _, err := name.join(oneLine, values)
-	if shown = strings.TrimSpace(shown); err != nil || shown == "" {
+	shown = strings.TrimSpace(shown)
+	if err != nil || shown == "" {
 		return addr, err
 	}
 	if slices.ContainsFunc(name.Refs(), func(r *Ref) bool { return r.Raw }) {

@@ -98,10 +98,12 @@ func Field(result json.RawMessage, field string) (any, error) {
 			for _, name := range []string{"body", "stdout"} {
 				_ = json.Unmarshal(top[name], &text) // one of them is missing
 			}
-			if text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF")); text == "" {
+			text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
+			if text == "" {
 				return nil, nil
 			}
-			if result = json.RawMessage(text); !json.Valid(result) {
+			result = json.RawMessage(text)
+			if !json.Valid(result) {
 				return nil, errors.New("the job's body or stdout is not JSON")
 			}
 		}

@@ -91,7 +91,8 @@ func Parse(s string) (Text, []*SyntaxError) {
 			break
 		}
 		literal.WriteString(s[at : at+n])
-		if at += n; n > 0 && s[at-1] == '$' {
+		at += n
+		if n > 0 && s[at-1] == '$' {
 			literal.WriteByte('{')
 			at += 2
 			continue

@@ -49,10 +49,12 @@ func (d Defaults) Envelope(l Letter) (e Envelope, err error) {
 	if sender == "" {
 		return e, errors.New("from: empty, and the worker has no default; set from in the arguments, or start the worker with --smtp-from")
 	}
-	if e.From, err = ParseAddress("from", sender); err != nil {
+	e.From, err = ParseAddress("from", sender)
+	if err != nil {
 		return e, err
 	}
-	if e.Bounce, err = d.BounceAddress(l, e.From); err != nil {
+	e.Bounce, err = d.BounceAddress(l, e.From)
+	if err != nil {
 		return e, err
 	}
 	only := make(map[string]bool)

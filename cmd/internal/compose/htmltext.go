@@ -90,7 +90,8 @@ func (t *pageText) list(n *html.Node) {
 			continue
 		}
 		mark := "-"
-		if number++; n.DataAtom == atom.Ol {
+		number++
+		if n.DataAtom == atom.Ol {
 			mark = strconv.Itoa(number) + "."
 		}
 		t.breaks = max(t.breaks, 1)

@@ -243,11 +243,13 @@ func TestGraphsByHand(t *testing.T) {
 		t.Errorf("the server asked to wait a second: %+v", jobs["busy"])
 	}
 	var noted output
-	if jobs["note"].result(t, &noted); noted.Stdout != "noted" {
+	jobs["note"].result(t, &noted)
+	if noted.Stdout != "noted" {
 		t.Errorf("output of the program: %+v", noted)
 	}
 	var mailed sent
-	if jobs["mail"].result(t, &mailed); mailed.Recipients != 1 || len(box.mails) != 1 || !strings.Contains(box.mails[0], mailed.MessageID) || !strings.Contains(mailed.MessageID, id) {
+	jobs["mail"].result(t, &mailed)
+	if mailed.Recipients != 1 || len(box.mails) != 1 || !strings.Contains(box.mails[0], mailed.MessageID) || !strings.Contains(mailed.MessageID, id) {
 		t.Errorf("%+v; mails: %q", mailed, box.mails)
 	}
 	mu.Lock()
@@ -290,7 +292,8 @@ func TestStopGivesJobsBack(t *testing.T) {
 	}
 	var out output
 	j := c.job(id, 1)
-	if j.result(t, &out); out.Stdout != "through\n" || j.Attempt != 1 {
+	j.result(t, &out)
+	if out.Stdout != "through\n" || j.Attempt != 1 {
 		t.Errorf("attempt %d, %+v", j.Attempt, out)
 	}
 	w.end()
@@ -314,7 +317,8 @@ func TestMailForLater(t *testing.T) {
 	id := c.submit(`{"job": {"kind": "smtp", "argsJson": "{\"to\": [\"ann@b.c\", \"full@b.c\"], \"text\": \"<hello>\"}"}}`)
 	until(t, "the first job has ended", func() bool { return c.job(id, 1).State == "STATE_SUCCEEDED" })
 	var first sent
-	if c.job(id, 1).result(t, &first); first.Recipients != 1 || first.Later["full@b.c"] != "452 4.0.0 mailbox full" {
+	c.job(id, 1).result(t, &first)
+	if first.Recipients != 1 || first.Later["full@b.c"] != "452 4.0.0 mailbox full" {
 		t.Errorf("the first job: %+v", first)
 	}
 	full.Store(false)

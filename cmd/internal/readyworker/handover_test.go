@@ -31,7 +31,8 @@ func TestOneRefusalDoesNotStopTheOthers(t *testing.T) {
 	if !heddle.IsNoRetry(err) || !strings.HasSuffix(err.Error(), ": nobody@b.c: 550 5.1.1 no such user; nobody@d.e: 550 5.1.1 no such user") {
 		t.Errorf("refused by all: %v", err)
 	}
-	if _, err = m.send(t.Context(), letter{To: []string{"nobody@b.c", "busy@d.e"}, Text: "t"}); err == nil || heddle.IsNoRetry(err) {
+	_, err = m.send(t.Context(), letter{To: []string{"nobody@b.c", "busy@d.e"}, Text: "t"})
+	if err == nil || heddle.IsNoRetry(err) {
 		t.Errorf("refused for good and for now: %v", err)
 	}
 }

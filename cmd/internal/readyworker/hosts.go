@@ -87,7 +87,8 @@ func plainHost(name string) (plain string, isAddr bool) {
 	}
 	if !compose.ASCII(name) {
 		var err error
-		if name, err = idna.Lookup.ToASCII(name); err != nil {
+		name, err = idna.Lookup.ToASCII(name)
+		if err != nil {
 			return "", false
 		}
 	}

@@ -159,7 +159,8 @@ func TestRetryAfterKeepsToThePolicy(t *testing.T) {
 			return response{}, nil
 		})
 		e.Submit(httpKind.Job(nil, heddle.JobOptions{Retry: &heddle.Retry{Max: time.Hour}}))
-		if e.Drain(); got != want {
+		e.Drain()
+		if got != want {
 			t.Errorf("Retry-After: %s: %v, want %v", asked, got, want)
 		}
 	}
@@ -191,7 +192,8 @@ func TestThrottledServer(t *testing.T) {
 			return response{}, nil
 		})
 		e.Submit(httpKind.Job(nil, heddle.JobOptions{Uses: c.uses}))
-		if e.Drain(); got == nil || !strings.HasPrefix(got.Error(), c.want) {
+		e.Drain()
+		if got == nil || !strings.HasPrefix(got.Error(), c.want) {
 			t.Errorf("%s, using %q: %v, want %s", c.path, c.uses, got, c.want)
 		}
 	}

@@ -34,7 +34,8 @@ func identify(req *http.Request, job heddle.Info, key string) {
 		return
 	}
 	for name, value := range job.Headers {
-		if name = http.CanonicalHeaderKey(name); slices.Contains(traceHeaders, name) {
+		name = http.CanonicalHeaderKey(name)
+		if slices.Contains(traceHeaders, name) {
 			set(name, value)
 		}
 	}

@@ -57,7 +57,8 @@ func TestCallsSayWhoCalls(t *testing.T) {
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { note(r) }))
 	defer other.Close()
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch note(r); {
+		note(r)
+		switch {
 		case r.Header.Get("Heddle-Attempt") == "1":
 			w.WriteHeader(http.StatusBadGateway)
 		case r.URL.Path == "/hook":

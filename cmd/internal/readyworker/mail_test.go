@@ -93,7 +93,8 @@ func TestAddressesBeyondASCII(t *testing.T) {
 		t.Errorf("to: %s", to)
 	}
 	box, m = serveMail(t, func(_ *inbox, s *smtp.Server) { s.EnableSMTPUTF8 = true })
-	if out, err = m.send(t.Context(), l); err != nil || len(out.Accepted) != 2 || len(out.Refused) > 0 {
+	out, err = m.send(t.Context(), l)
+	if err != nil || len(out.Accepted) != 2 || len(out.Refused) > 0 {
 		t.Errorf("with SMTPUTF8: %+v, %v", out, err)
 	}
 	if !strings.Contains(box.mails[0], "To: <jörg@example.org>") {

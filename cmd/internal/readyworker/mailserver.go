@@ -105,7 +105,8 @@ func (m mailer) connect(ctx context.Context) (*connection, *setback) {
 	c.watch(ctx)
 	defer c.release()
 	at := connecting
-	if c.Client, err = m.open(patient{socket}); err == nil && m.user != "" {
+	c.Client, err = m.open(patient{socket})
+	if err == nil && m.user != "" {
 		at, err = loggingIn, m.authenticate(c.Client)
 	}
 	if err != nil {

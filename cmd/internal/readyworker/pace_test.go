@@ -137,7 +137,8 @@ func TestCancelledWhileWaiting(t *testing.T) {
 			cancel(heddle.ErrCancelled)
 			unblock()
 			waiting.Wait()
-			if c.after(time.Minute); c.server.count("MAIL") > 0 {
+			c.after(time.Minute)
+			if c.server.count("MAIL") > 0 {
 				t.Errorf("%s: %v", name, c.server.seen)
 			}
 		})

@@ -180,7 +180,8 @@ func TestCorrectedSettingsTakeEffectAtOnce(t *testing.T) {
 	var limits struct {
 		Closed []struct{ Resource, Cause string }
 	}
-	if c.call(&limits, "LimitService/List", `{}`); fmt.Sprint(limits.Closed) != "[{smtp/by-hand closed by anonymous}]" || wrong.count("AUTH") != 1 {
+	c.call(&limits, "LimitService/List", `{}`)
+	if fmt.Sprint(limits.Closed) != "[{smtp/by-hand closed by anonymous}]" || wrong.count("AUTH") != 1 {
 		t.Errorf("closed: %v, after %d wrong logins", limits.Closed, wrong.count("AUTH"))
 	}
 }

@@ -91,7 +91,8 @@ func (s secretFiles) read(args *placeholder.Args) (used usedSecrets, err error) 
 			return
 		}
 		u := usedSecret{secretFile: f}
-		if u.value, err = f.read(); err != nil {
+		u.value, err = f.read()
+		if err != nil {
 			err = fmt.Errorf("%s: %w", r, err)
 		}
 		stays := slices.Equal(path, []string{"url"}) || len(path) == 2 && path[0] == "headers" && !slices.Contains(harmless, http.CanonicalHeaderKey(path[1]))

@@ -143,7 +143,8 @@ func (m mailer) use(ctx context.Context, s *seat, d *handover) error {
 		s.conn.close()
 	}
 	var back *setback
-	if s.conn, back = m.connect(ctx); back != nil {
+	s.conn, back = m.connect(ctx)
+	if back != nil {
 		return back
 	}
 	m.pool.opened()

@@ -197,7 +197,8 @@ func read(t *testing.T, raw string) shown {
 		}
 	}
 	m := shown{Header: msg.Header, bodies: make(map[string]string), files: make(map[string]file)}
-	if m.subject, err = new(mime.WordDecoder).DecodeHeader(msg.Header.Get("Subject")); err != nil {
+	m.subject, err = new(mime.WordDecoder).DecodeHeader(msg.Header.Get("Subject"))
+	if err != nil {
 		t.Error(err)
 	}
 	m.form = m.part(t, textproto.MIMEHeader(msg.Header), msg.Body)

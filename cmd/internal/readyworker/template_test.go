@@ -28,7 +28,8 @@ func TestWorkflowFilesKnowAllArguments(t *testing.T) {
 				names = append(names, name)
 			}
 		}
-		if slices.Sort(names); !slices.Equal(names, workfile.Arguments(kind)) {
+		slices.Sort(names)
+		if !slices.Equal(names, workfile.Arguments(kind)) {
 			t.Errorf("%s takes %v, but files allow %v", kind, names, workfile.Arguments(kind))
 		}
 	}
@@ -52,7 +53,8 @@ func TestASecretGoesOnlyToItsHostOrProgram(t *testing.T) {
 	var reached atomic.Int32
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if reached.Add(1); strings.Contains(fmt.Sprint(r.URL, r.Header, string(body)), "s3cr3t") {
+		reached.Add(1)
+		if strings.Contains(fmt.Sprint(r.URL, r.Header, string(body)), "s3cr3t") {
 			t.Errorf("the other server got %v %v %s", r.URL, r.Header, body)
 		}
 	}))

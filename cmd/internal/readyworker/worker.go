@@ -185,7 +185,8 @@ func (cmd Command) parse() (config, error) {
 	}
 	if *ca != "" {
 		var err error
-		if c.tls, err = trusting(*ca); err != nil {
+		c.tls, err = trusting(*ca)
+		if err != nil {
 			faults = append(faults, fmt.Errorf("--tls-ca: %w", err))
 		}
 	}
@@ -205,7 +206,8 @@ func (cmd Command) parse() (config, error) {
 	c.mail.maxBody, c.mail.pool = c.maxBody, newPool(cmp.Or(*connections, max(c.slots, 1)), *mails)
 	c.mail.evidence, c.mail.dial = newEvidence(), (&net.Dialer{Timeout: 30 * time.Second}).DialContext
 	var err error
-	if c.signers, err = parseSigners(*secrets); err != nil {
+	c.signers, err = parseSigners(*secrets)
+	if err != nil {
 		faults = append(faults, fmt.Errorf("--http-signing-secret: %w", err))
 	}
 	if c.stopWait < 0 {
@@ -279,7 +281,8 @@ func (cmd Command) Run(ctx context.Context) error {
 func split(list string) []string {
 	var all []string
 	for item := range strings.SplitSeq(list, ",") {
-		if item = strings.TrimSpace(item); item != "" {
+		item = strings.TrimSpace(item)
+		if item != "" {
 			all = append(all, item)
 		}
 	}

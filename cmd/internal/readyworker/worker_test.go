@@ -64,7 +64,8 @@ func TestFlags(t *testing.T) {
 		}
 	}
 	for _, args := range [][]string{{"--smtp-addr", "mail.example.com:25", "--smtp-allow-plaintext"}, {"--smtp-addr", "127.0.0.1:25"}, {"--smtp-addr", "localhost:25"}} {
-		if _, err = parse(append(args, "--smtp-user", "ada", "--smtp-security", "none"), none, &out, &errs); err != nil {
+		_, err = parse(append(args, "--smtp-user", "ada", "--smtp-security", "none"), none, &out, &errs)
+		if err != nil {
 			t.Errorf("%v: %v", args, err)
 		}
 	}

@@ -123,7 +123,8 @@ func (a *addition) graph(name string, first bool) (*heddlev1.Graph, error) {
 	}
 	putRecord(record)
 	list := a.Rows.List
-	if list.Read, list.Records = list.Read-a.Rows.Jobs, 0; !first {
+	list.Read, list.Records = list.Read-a.Rows.Jobs, 0
+	if !first {
 		list.Read, list.LeftOut = 0, nil
 	}
 	for ; a.jobs.records < a.Rows.Records && size < appendBytes; list.Records++ {

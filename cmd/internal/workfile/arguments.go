@@ -79,7 +79,8 @@ func (r *reader) arguments(e *Entry, n *yaml.Node) {
 		return
 	}
 	var err error
-	if e.args, err = placeholder.ParseArgs(e.Kind, e.rawArgs); err != nil {
+	e.args, err = placeholder.ParseArgs(e.Kind, e.rawArgs)
+	if err != nil {
 		r.fault(n, "args: %v", err)
 	}
 }

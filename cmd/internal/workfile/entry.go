@@ -189,7 +189,8 @@ func (r *reader) ask(e *Entry, at map[string]*yaml.Node) {
 }
 
 func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
-	if e.Kind = r.name(at["kind"], "kind"); e.Kind == placeholder.Kind {
+	e.Kind = r.name(at["kind"], "kind")
+	if e.Kind == placeholder.Kind {
 		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a kind of your own", e.Kind)
 	}
 	r.checkRunKind(e, at)
@@ -275,7 +276,8 @@ func (r *reader) stages(each *Each, n *yaml.Node) {
 	if len(each.Sizes) == 0 || len(each.Sizes) > maxStages {
 		r.fault(n, "stages needs 1 to %d sizes, such as sizes: [100, 5000]", maxStages)
 	}
-	if each.Ask = at["pause"] != nil && at["pause"].Value == "ask"; !each.Ask {
+	each.Ask = at["pause"] != nil && at["pause"].Value == "ask"
+	if !each.Ask {
 		each.Pause = r.duration(at["pause"], "pause")
 	}
 }

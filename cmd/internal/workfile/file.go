@@ -86,7 +86,8 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	if at["name"] == nil {
 		r.fault(root, "the file has no name; add one, such as name: spring-news")
 	}
-	if f.Name = r.name(at["name"], "name"); strings.Contains(f.Name, "${") {
+	f.Name = r.name(at["name"], "name")
+	if strings.Contains(f.Name, "${") {
 		r.fault(at["name"], "name cannot have placeholders")
 	}
 	r.inputs(root, at["inputs"], inputs)
@@ -140,7 +141,8 @@ func (r *reader) once(n *yaml.Node) {
 	case f.Schedule != nil:
 		r.fault(n, "set once or schedule, not both")
 	default:
-		if f.Once = r.withInputs(n, "once"); len(f.Once) > bounds.Text {
+		f.Once = r.withInputs(n, "once")
+		if len(f.Once) > bounds.Text {
 			r.fault(n, "once has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}
 		if r.byJob {

@@ -192,7 +192,8 @@ func (g *Graph) Chunks(send func(chunk *heddlev1.Graph, last bool) error) error 
 		number++
 		n.Parents, n.Children = parents[number], children[number]
 		chunk.Nodes = append(chunk.Nodes, n)
-		if size += proto.Size(n); size < chunkBytes {
+		size += proto.Size(n)
+		if size < chunkBytes {
 			return nil
 		}
 		full := chunk
@@ -223,7 +224,8 @@ func (g *Graph) eachNode(put func(part, *heddlev1.NodeSpec) error) error {
 		}
 		for i := 0; i < p.count && err == nil; i++ {
 			var n *heddlev1.NodeSpec
-			if n, err = next(); err == nil {
+			n, err = next()
+			if err == nil {
 				n.Container = p.container
 				err = put(p, n)
 			}

@@ -82,7 +82,8 @@ func (r *reader) err() error {
 
 // finite reports whether a node ends when its aliases are followed.
 func (r *reader) finite(n *yaml.Node, depth int) bool {
-	if r.visited++; r.visited > maxNodes || depth > 100 {
+	r.visited++
+	if r.visited > maxNodes || depth > 100 {
 		return false
 	}
 	return !slices.ContainsFunc(follow(n).Content, func(c *yaml.Node) bool { return !r.finite(c, depth+1) })
@@ -254,7 +255,8 @@ func (r *reader) choice(n *yaml.Node, what string, choices ...string) string {
 
 func (r *reader) boolean(n *yaml.Node, what string) bool {
 	s, ok := r.needed(n, what)
-	switch s = strings.ToLower(s); {
+	s = strings.ToLower(s)
+	switch {
 	case s == "true" || s == "yes":
 		return true
 	case ok && s != "false" && s != "no":

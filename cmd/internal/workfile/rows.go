@@ -188,7 +188,8 @@ func (l *listReader) take(from table.Row) error {
 		if len(line) <= maxRow {
 			l.seen[identity] = int32(row.Number)
 			l.noticeExceptedAddress(from)
-			if rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1; rows.Jobs <= samples {
+			rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1
+			if rows.Jobs <= samples {
 				rows.Samples = append(rows.Samples, row)
 			}
 			return rows.kept.add(line)
@@ -361,7 +362,8 @@ func (r *Rows) leaveOut(reason string, row Row) error {
 		line = placeholder.JSON(row)
 	}
 	r.pending = append(r.pending, line)
-	if r.pendingBytes += len(line); r.pendingBytes >= recordBytes {
+	r.pendingBytes += len(line)
+	if r.pendingBytes >= recordBytes {
 		return r.flush()
 	}
 	return nil

@@ -41,7 +41,8 @@ func (r *reader) limits(n *yaml.Node) []*heddlev1.Limit {
 			l.Rate, l.Per = int32(n), durationpb.New(per)
 		}
 		if weight, ok := r.needed(at["weight"], "weight"); ok {
-			if l.Weight, _ = strconv.ParseFloat(weight, 64); !(l.Weight >= 0.01 && l.Weight <= 100) {
+			l.Weight, _ = strconv.ParseFloat(weight, 64)
+			if !(l.Weight >= 0.01 && l.Weight <= 100) {
 				r.fault(at["weight"], "weight: %q is not a number from 0.01 to 100", weight)
 			}
 		}

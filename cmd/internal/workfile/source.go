@@ -52,7 +52,8 @@ func Decode(raw []byte) (string, error) {
 	}
 	if e := encodingOf(raw); e != nil {
 		var err error
-		if raw, err = e.NewDecoder().Bytes(raw); err != nil {
+		raw, err = e.NewDecoder().Bytes(raw)
+		if err != nil {
 			return "", err
 		}
 	}

@@ -110,7 +110,8 @@ func (r *reader) placeIn(n *yaml.Node, offset int) Mistake {
 			from = len(string(runes[:min(n.Column-1, len(runes))]))
 		}
 		for at := strings.Index(line[from:], "${"); at >= 0; at = strings.Index(line[from:], "${") {
-			if skip--; skip < 0 {
+			skip--
+			if skip < 0 {
 				return Mistake{File: r.path, Line: i + 1, Column: 1 + utf8.RuneCountInString(line[:from+at])}
 			}
 			from += at + 2

@@ -200,7 +200,8 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		to.URL.Scheme, to.URL.Host, to.URL.Path, to.Host = u.Scheme, u.Host, u.Path+path, ""
 		if tried > 1 && req.GetBody != nil {
 			var err error
-			if to.Body, err = req.GetBody(); err != nil {
+			to.Body, err = req.GetBody()
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -45,11 +45,13 @@ func TestFirstReached(t *testing.T) {
 	}
 
 	nobody := Target{Addrs: target.Addrs[:2]}
-	if e, err = nobody.Open(); err != nil {
+	e, err = nobody.Open()
+	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = e.Cluster.Status(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
-	if err = nobody.Explain(err); !NoAnswer(err) || !strings.HasPrefix(err.Error(), "http://127.0.0.1:1/, http://127.0.0.1:2/else: connection refused; check") {
+	err = nobody.Explain(err)
+	if !NoAnswer(err) || !strings.HasPrefix(err.Error(), "http://127.0.0.1:1/, http://127.0.0.1:2/else: connection refused; check") {
 		t.Errorf("nobody there: %v", err)
 	}
 }

@@ -72,7 +72,8 @@ func (s Screen) Messages(all []proto.Message) error {
 	texts := make([]json.RawMessage, len(all))
 	for i, m := range all {
 		var err error
-		if texts[i], err = (protojson.MarshalOptions{EmitDefaultValues: true}).Marshal(m); err != nil {
+		texts[i], err = (protojson.MarshalOptions{EmitDefaultValues: true}).Marshal(m)
+		if err != nil {
 			return err
 		}
 	}

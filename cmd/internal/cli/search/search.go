@@ -104,16 +104,19 @@ func split(word string) (name, value string) {
 func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 	switch name {
 	case "id":
-		if f.Id = &value; !IsID(value) {
+		f.Id = &value
+		if !IsID(value) {
 			return errors.New("is not the id of a job; write the id of its workflow, a slash and a number")
 		}
 	case "workflow":
-		if f.WorkflowId = &value; !IsID(value) || strings.Contains(value, "/") {
+		f.WorkflowId = &value
+		if !IsID(value) || strings.Contains(value, "/") {
 			return errors.New("is not a workflow id")
 		}
 	case "batch":
 		n, _ := strconv.ParseInt(value, 10, 32)
-		if f.Batch = new(int32(n)); !number.MatchString(value) {
+		f.Batch = new(int32(n))
+		if !number.MatchString(value) {
 			return errors.New("is not the number of a batch")
 		}
 	case "undo":
@@ -181,7 +184,8 @@ func span(name, text string, now time.Time) (from, to *timestamppb.Timestamp, er
 		wrong = wrong || err != nil || at.Unix() < 0
 		return timestamppb.New(at)
 	}
-	switch from, to = read(first), read(last); {
+	from, to = read(first), read(last)
+	switch {
 	case wrong:
 		return nil, nil, fmt.Errorf("is not a time; write %[1]s:2h, %[1]s:2026-11-20T14:00, or %[1]s:3d..2d for the time between", name)
 	case from != nil && to != nil && !from.AsTime().Before(to.AsTime()):

@@ -240,7 +240,8 @@ func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	}
 	line := Line{Job: job, Status: statusOf(job), Error: job.GetError()}
 	row, ok := workfile.RowOf(job.GetOptions().GetHeaders())
-	if line.Row = row; ok && list != nil && job.GetName() != "" { // a job that a row has added has its headers, but no name
+	line.Row = row
+	if ok && list != nil && job.GetName() != "" { // a job that a row has added has its headers, but no name
 		line.List = list
 		if err := s.enter(ctx, list); err != nil {
 			return err

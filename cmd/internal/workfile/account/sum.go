@@ -42,7 +42,8 @@ type Case struct {
 }
 
 func (g *Group) add(l Line) {
-	if g.Count++; g.Count <= Named {
+	g.Count++
+	if g.Count <= Named {
 		g.First = append(g.First, Case{cmp.Or(l.Row.ID, l.Job.GetName(), l.Job.GetId()), l.Job.GetId(), l.Error})
 	}
 }
@@ -89,7 +90,8 @@ func (r *Run) Account(ctx context.Context) (*Account, error) {
 		} else {
 			s.Read++
 		}
-		if s.Statuses[l.Status]++; l.Status == Failed {
+		s.Statuses[l.Status]++
+		if l.Status == Failed {
 			s.Failed.add(l)
 		}
 		if l.Status == LeftOut && l.Job != nil {
