@@ -1,15 +1,10 @@
 package model
 
 import (
-	"cmp"
-	"errors"
-	"time"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Round is what a round of a flow stores: see heddle.v1.Round.
@@ -87,60 +82,18 @@ type StoredRound struct {
 	Stopping, Paused bool
 }
 
-// Post is a message for a flow.
-type Post struct {
-	// To is the flow, unless Key is set. Node 0 is one that was submitted alone.
-	To uid.Job
-	// Key is the unique key that the flow holds.
-	Key string
-	// Start is a flow with that key, to start if no run holds it; nil: none is started.
-	Start  *Submission
-	Signal string
-	ID     string
-	Value  []byte
-	By     string
-	// Wait is how long the sender waits for a reply.
-	Wait time.Duration
-}
-
-// Posted is the answer to one Post.
-type Posted struct {
-	Run uid.Workflow
-	// Scope, with the signal and the id, finds the message again.
-	Scope           string
-	Stored, Started bool
-	// Unheard is set if the flow is not waiting for the signal, and has open calls that may be.
-	Unheard bool
-	Err     error
-}
-
-// UnreadMove drops or redirects unread messages.
-type UnreadMove struct {
-	From uid.Job
-	// Either Signal or Numbers says which messages.
-	Signal  string
-	Numbers []int64
-	// To is the flow that gets them. If it is nil, they are dropped.
-	To *uid.Job
-	// ToSignal is the signal that they get. If it is empty, they keep theirs.
-	ToSignal string
-}
-
-// SignalOf returns the signal that a message of this signal has after the move.
-func (m *UnreadMove) SignalOf(signal string) string { return cmp.Or(m.ToSignal, signal) }
-
-var (
-	// ErrFlowLocked: another transaction is keeping the row of a flow locked.
-	ErrFlowLocked = errors.New("another transaction has locked the flow; try again")
-	// ErrMailboxFull: a flow has too many unread messages.
-	ErrMailboxFull = errors.New("the mailbox is full")
-	// ErrNotStarted: no run holds the key of a Post, and the one that it brings has to be started.
-	ErrNotStarted = errors.New("no run holds the unique key")
-)
-
 // The flags of a job that its lease shows. Package tables describes them with the others.
 const (
 	FlagFlow  int32 = 1 << 12
 	FlagBegun int32 = 1 << 19
 	FlagNew   int32 = 1 << 29
 )
+
+// Rewind asks a flow to forget a call and all later ones, and to run again.
+type Rewind struct {
+	Call string
+	// Downstream also runs again what ran after the flow.
+	Downstream bool
+	// EvenOpen allows it for a flow that has not ended.
+	EvenOpen bool
+}

@@ -36,12 +36,3 @@ type OperationJob struct {
 	ID   uid.Job
 	Lone bool // it belongs to no graph
 }
-
-// Rewind asks a flow to forget a call and all later ones, and to run again.
-type Rewind struct {
-	Call string
-	// Downstream also runs again what ran after the flow.
-	Downstream bool
-	// EvenOpen allows it for a flow that has not ended.
-	EvenOpen bool
-}
