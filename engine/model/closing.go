@@ -2,13 +2,14 @@ package model
 
 import "time"
 
-// Closing is a resource that is closed.
+// Closing describes a closed resource. No job that uses it starts before Until.
 type Closing struct {
 	Resource     string
 	Since, Until time.Time
-	// Cause says who has closed it, or what it has answered. It is empty if that is no longer known.
+	// Cause names the person who has closed the resource, or has the error with which it turned a job away. It is
+	// empty if that is no longer known.
 	Cause    string
-	ByPerson bool
-	// Refusal is the error of the last attempt that it has turned away, if that job is still waiting.
+	ByPerson bool // a person has closed it, and not a job's report
+	// Refusal is the error of the last attempt that the resource has turned away, if that job is still waiting.
 	Refusal string
 }

@@ -5,32 +5,35 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// ReadyLimit bounds the rows a write hands back for direct dispatch.
+// ReadyLimit is how many ready jobs a write returns at most. The dispatcher reads further ones from the database.
 const ReadyLimit = 2000
 
-// Effects is what a committed transaction changed beyond its items.
+// Effects is what a committed transaction has changed that the dispatcher, the watchers and the leader's background
+// work need to know.
 type Effects struct {
-	Ready          []dispatch.Row          // rows now available (also in the future), at most ReadyLimit
-	Lanes          []dispatch.LanePriority // streams that got rows beyond those in Ready
-	Gone           []dispatch.JobTurn      // jobs that are no longer available (moved or blocked)
-	CancelRequests []uid.Job               // running jobs to tell of a cancel
-	Ended          []uid.Workflow          // workflows (and lone jobs) that ended
+	Ready          []dispatch.Row          // jobs that are no longer blocked, also if they are due later; at most ReadyLimit
+	Lanes          []dispatch.LanePriority // streams that have got more jobs than those in Ready
+	Gone           []dispatch.JobTurn      // rows that the dispatcher must drop, since they were moved or blocked
+	CancelRequests []uid.Job               // running jobs whose workers must be asked to cancel them
+	Ended          []uid.Workflow          // workflows and lone jobs that have ended
 	Succeeded      []Success               // those of Ended that are known to have succeeded
-	Touched        []uid.Workflow          // graphs whose state changed, for watchers
+	Touched        []uid.Workflow          // workflows in which anything has changed
 	Resumed        []uid.Workflow          // workflows whose pause was lifted by a cancel
-	Cascades       bool                    // cascades were started
-	Expires        int64                   // when the first timer of a parked flow is over, in microseconds; 0: none
+	Cascades       bool                    // the transaction has started cascades
+	// Expires is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.
+	// It is 0 if they have no timers.
+	Expires int64
 }
 
 // Success is the end of a run that has succeeded.
 type Success struct {
 	Run uid.Workflow
-	// HasResult: the run is a single job or flow, and Result is known.
+	// HasResult is true if the run is a single job or flow, and Result is its result.
 	HasResult bool
 	Result    []byte
 }
 
-// Expect notes a time for Expires; 0 is none.
+// Expect notes the time of a parked flow's timer, if it is the earliest so far. It ignores 0.
 func (e *Effects) Expect(at int64) {
 	if at != 0 && (e.Expires == 0 || at < e.Expires) {
 		e.Expires = at

@@ -5,27 +5,25 @@ import (
 	"fmt"
 )
 
-// The errors on which callers branch. They are wrapped with the names and
-// values at fault.
+// Callers branch on these errors. They are wrapped in errors that name the object or value at fault.
 var (
 	ErrNotFound      = errors.New("not found")
 	ErrAlreadyExists = errors.New("already exists")
-	// ErrKeyTaken: another run holds the unique key.
+	// ErrKeyTaken means that another run holds the unique key. It is also an ErrAlreadyExists.
 	ErrKeyTaken = fmt.Errorf("%w", ErrAlreadyExists)
-	// ErrInvalid: the input is at fault, whatever the state.
+	// ErrInvalid means that the input is wrong, whatever is stored.
 	ErrInvalid = errors.New("invalid")
-	// ErrRefused: the state of the graph does not allow it.
+	// ErrRefused means that the present state, such as that of the graph, does not allow the request.
 	ErrRefused = errors.New("refused")
-	// ErrChanged: somebody has changed it since the caller read it.
+	// ErrChanged means that somebody has changed the object since the caller read it.
 	ErrChanged = errors.New("changed meanwhile")
-	// ErrStale: the lease under which something was to be done is gone.
+	// ErrStale means that the request was made under a lease that no longer exists.
 	ErrStale = errors.New("stale lease")
-	// ErrOutdated: what was to be written rests on facts that the database has
-	// lost. Nothing was written; sent again, it rests on what there is.
+	// ErrOutdated means that the write relied on data that the database has lost, such as by a failover. Nothing was
+	// written, and the request can be repeated.
 	ErrOutdated = errors.New("the database has gone back to an earlier state")
-	// ErrKeyBusy: the submission is to be sent again when its unique key has changed hands.
+	// ErrKeyBusy means that a unique key is passing from one run to the next. The request can be repeated in a moment.
 	ErrKeyBusy = errors.New("the run that holds the unique key is just ending; try again")
-	// ErrDoubt: the COMMIT of a transaction is in doubt; it may or may not be
-	// durable.
+	// ErrDoubt means that a COMMIT was not confirmed, so the transaction may or may not be durable (C11).
 	ErrDoubt = errors.New("commit in doubt")
 )

@@ -6,36 +6,37 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Finish is one end of an attempt to write, under its lease (Turn).
+// Finish is the end of an attempt as the store writes it, after the retry policy has been applied.
 type Finish struct {
-	Job    uid.Job
-	Turn   int32 // of the lease: the row must have it
+	Job uid.Job
+	// Turn is the turn of the lease. The end is written only if the job's row still has this turn.
+	Turn   int32
 	Ending Ending
-	// WillRetry: the job waits again, until Delay is over, or for EndReleased at once at
-	// the front of its queue. Else it has ended: as the attempt did, or failed.
+	// WillRetry is true if the job returns to its queue: after Delay or, for EndReleased, at once and at the front.
+	// Otherwise the job ends. It succeeds or is cancelled if the attempt was, and fails in all other cases.
 	WillRetry bool
-	// Worker that ran the attempt. Empty: nobody did, the job expired in its
-	// queue; then a failure counts no attempt.
+	// Worker is the name of the worker that ran the attempt. It is empty if the job has expired in its queue. Such a
+	// failure does not count as an attempt.
 	Worker string
 	Result []byte
 	Error  string
 	Delay  time.Duration
-	// Wait is the job's wait timeout: it begins anew when the job waits again.
-	// 0: none.
+	// Wait is the job's limit on its time in the queue, which starts over with a retry. 0 means no limit.
 	Wait time.Duration
-	Ran  time.Duration // how long the attempt ran; negative: not known
+	Ran  time.Duration // how long the attempt ran; negative if that is not known
 	Ago  time.Duration // how long ago it ended
-	// Batch and Flags of the granted row, so that the flush knows what to load.
+	// Batch and Flags are those of the job's row at the grant. They tell the flush what it has to load.
 	Batch int32
 	Flags int32
-	// Route of the job and how long it waited for the attempt, for the statistics.
+	// Route and Waited are for the statistics. Waited is how long the job was due before it was granted.
 	Route  int32
 	Waited time.Duration
-	Steps  bool // the job has stored steps
-	// Then is the returned graph of a success: nodes are numbered -1, -2, ...
-	// in edges; ids >= 0 are existing nodes.
+	// Steps is true if the job may have stored steps.
+	Steps bool
+	// Then has the nodes that a successful handler adds to the graph. Its edges number the new nodes -1, -2 and so
+	// on. Numbers from 0 are existing nodes.
 	Then *Chunk
-	// Round is what the round of a flow stores; nil: nothing.
+	// Round is what the round of a flow stores, or nil.
 	Round *Round
 	// CutOff is true if nobody knows whether the attempt has done its work: it was lost, timed out or given up.
 	CutOff bool
@@ -44,14 +45,15 @@ type Finish struct {
 	Undos *int32
 }
 
-// Flushed is the answer to one Finish.
+// Flushed is the result of writing one Finish.
 type Flushed struct {
-	// Stale: the row is gone or has another turn, and the history does not
-	// hold this very end: the report is dropped.
+	// Stale is true if the end was dropped, because the job's row is gone or has another turn. A repeat of an end
+	// that is already in the history is not stale.
 	Stale bool
-	// Err of this item alone (a returned graph that is refused).
+	// Err says why this one end was refused, such as for the nodes that it adds. The others of its flush are not affected.
 	Err error
-	// Round is set for a flow. Parked: it has not ended, whatever the item says.
-	Round  *StoredRound
+	// Round is set for a flow.
+	Round *StoredRound
+	// Parked is true if the flow has not ended, whatever the Ending of its Finish says.
 	Parked bool
 }

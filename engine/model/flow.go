@@ -7,29 +7,34 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Round is what a round of a flow stores: see heddle.v1.Round.
+// Round is what a round of a flow asks to store. heddle.v1.Round describes the fields in detail.
 type Round struct {
-	Writes          int32
-	Calls           []Call
-	Nodes           []CallNodes
-	Abandoned       []dag.ID
-	Replies         []*heddlev1.Reply
-	Published       []byte           // nil: as before
-	Unreached       *heddlev1.Places // nil: as before
-	Stopping        bool
-	Awaited         *heddlev1.Awaited // nil: nothing
-	ContinueArgs    []byte            // nil: the flow does not begin anew
-	ContinueOptions *Job              // the options that change with Again, where an empty queue stays too; nil: none
-	Undos           *heddlev1.Undos   // nil: as before
-	Undoing         *heddlev1.Undoing // nil: the round does not end the flow, or its worker takes no notes
-	Size            int               // about how many bytes it keeps
+	// Writes is how many writes of its flow the round knows. If the flow has had more, the round is outdated.
+	Writes    int32
+	Calls     []Call
+	Nodes     []CallNodes
+	Abandoned []dag.ID // the nodes of calls that the flow no longer waits for
+	Replies   []*heddlev1.Reply
+	Published []byte           // the published state; if nil, the stored one stays
+	Unreached *heddlev1.Places // the stored calls that the round has not come to; if nil, the stored list stays
+	Stopping  bool
+	Awaited   *heddlev1.Awaited // what the flow waits for, or nil
+	// ContinueArgs are the arguments of the next run or lap. They are nil unless the function has returned Again.
+	ContinueArgs []byte
+	// ContinueOptions are the options that Again changes, or nil. An empty queue means that the queue stays.
+	ContinueOptions *Job
+	Undos           *heddlev1.Undos // the registered undo functions; if nil, the stored ones stay
+	// Undoing says how the undo functions have fared. It is nil if the round does not end the flow, or if its worker
+	// sends no notes.
+	Undoing *heddlev1.Undoing
+	Size    int // about how many bytes of memory the round takes
 }
 
 // Call is a new or changed call.
 type Call struct {
-	// Call has no node if it gets one with this round.
+	// Call is the message from the worker. Its node is not set if this round creates the node.
 	*heddlev1.Call
-	// Body is the encoded call without its notes, and EncodedNotes are those. If nil, the stored notes stay.
+	// Body is the encoded call without its notes. EncodedNotes has the notes; if it is nil, the stored notes stay.
 	Body, EncodedNotes []byte
 }
 
@@ -63,26 +68,27 @@ func (r *Round) CallMessages() []*heddlev1.Call {
 	return calls
 }
 
-// CallNodes are the node of a call with what is in it, or more jobs for its batch.
+// CallNodes are the nodes that a round creates for one call: the call's own node with its members, or further members
+// for a batch that an earlier write has created.
 type CallNodes struct {
-	Place int32
-	// Into counts from the node of the call to the batch that gets the chunk. -1: the chunk
-	// begins with the node of the call.
+	Place int32 // the place of the call
+	// Into says which batch gets the chunk, as an offset from the node of the call. It is -1 if the chunk begins with
+	// the node of the call itself.
 	Into  int32
 	Chunk Chunk
 }
 
-// StoredRound is what has become of a Round.
+// StoredRound is the result of writing a Round.
 type StoredRound struct {
-	// MustStop: the round must not go on. Either it does not know all writes of its flow, and nothing
-	// was stored, or the flow was cancelled with force.
+	// MustStop is true if the round must not continue. Either it has missed a write of its flow, and nothing was
+	// stored, or the flow was cancelled with force.
 	MustStop bool
-	// Nodes are those that calls have got, by their places.
+	// Nodes has the node that each new call has got, by the call's place.
 	Nodes            map[int32]int32
 	Stopping, Paused bool
 }
 
-// The flags of a job that its lease shows. Package tables describes them with the others.
+// These are the flags of a job's row that a worker learns with its lease. Package tables describes all flags.
 const (
 	FlagFlow  int32 = 1 << 12
 	FlagBegun int32 = 1 << 19
@@ -91,9 +97,10 @@ const (
 
 // Rewind asks a flow to forget a call and all later ones, and to run again.
 type Rewind struct {
+	// Call is the name of the first call to forget.
 	Call string
 	// Downstream also runs again what ran after the flow.
 	Downstream bool
-	// EvenOpen allows it for a flow that has not ended.
+	// EvenOpen allows the rewind of a flow that has not ended.
 	EvenOpen bool
 }

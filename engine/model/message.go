@@ -8,34 +8,36 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Post is a message for a flow.
+// Post asks to put a message into the mailbox of a flow.
 type Post struct {
-	// To is the flow, unless Key is set. Node 0 is one that was submitted alone.
+	// To is the flow, unless Key is set. Node 0 stands for a flow that was submitted alone.
 	To uid.Job
-	// Key is the unique key that the flow holds.
+	// Key addresses the flow by the unique key that it holds.
 	Key string
-	// Start is a flow with that key, to start if no run holds it; nil: none is started.
+	// Start is the flow to submit if no run holds that key. If it is nil, none is started.
 	Start  *Submission
 	Signal string
-	ID     string
+	ID     string // identifies the message, so that a repeated post stores nothing
 	Value  []byte
-	By     string
+	By     string // the name of the sender
 	// Wait is how long the sender waits for a reply.
 	Wait time.Duration
 }
 
-// Posted is the answer to one Post.
+// Posted is the result of one Post.
 type Posted struct {
-	Run uid.Workflow
-	// Scope, with the signal and the id, finds the message again.
-	Scope           string
-	Stored, Started bool
-	// Unheard is set if the flow is not waiting for the signal, and has open calls that may be.
+	Run uid.Workflow // the run that the message is for
+	// Scope identifies the mailbox. Together with the signal and the id, it finds the message again.
+	Scope   string
+	Stored  bool // this post has stored the message, and not an earlier one with the same id
+	Started bool // this post has started the run
+	// Unheard is true if the flow is not waiting for the signal, but has open calls. The sender may have meant one of
+	// those.
 	Unheard bool
 	Err     error
 }
 
-// UnreadMove drops or redirects unread messages.
+// UnreadMove asks to drop or redirect unread messages of the flow From.
 type UnreadMove struct {
 	From uid.Job
 	// Either Signal or Numbers says which messages.
@@ -51,10 +53,10 @@ type UnreadMove struct {
 func (m *UnreadMove) SignalOf(signal string) string { return cmp.Or(m.ToSignal, signal) }
 
 var (
-	// ErrFlowLocked: another transaction is keeping the row of a flow locked.
+	// ErrFlowLocked means that another transaction is keeping the row of a flow locked.
 	ErrFlowLocked = errors.New("another transaction has locked the flow; try again")
-	// ErrMailboxFull: a flow has too many unread messages.
+	// ErrMailboxFull means that a flow has too many unread messages.
 	ErrMailboxFull = errors.New("the mailbox is full")
-	// ErrNotStarted: no run holds the key of a Post, and the one that it brings has to be started.
+	// ErrNotStarted means that no run holds the key of a Post, so its Start has to be submitted.
 	ErrNotStarted = errors.New("no run holds the unique key")
 )

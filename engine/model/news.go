@@ -5,7 +5,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// News is what an attempt has told since the last time.
+// News is the progress and the log lines that a worker sends for one running job.
 type News struct {
 	Job uid.Job
 	*heddlev1.JobNews

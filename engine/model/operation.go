@@ -7,32 +7,32 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Operation is an operation on many jobs that has not ended, as its leader works
-// it off.
+// Operation is an operation that has not ended, with what the leader needs to continue it.
 type Operation struct {
-	ID     uid.Workflow
-	Author string
-	// Stop: it is to end.
-	Stop    bool
+	ID      uid.Workflow
+	Author  string
+	Stop    bool // somebody has asked to stop it
 	Request *heddlev1.OperationServiceStartRequest
-	At      time.Time // when it was started: what matches only since is not taken
-	Seen    string    // the transactions that it sees, as Postgres writes a snapshot
-	Cursor  string    // how far it has come
+	// At is when the operation was started. It leaves alone the jobs that have only begun to match since.
+	At time.Time
+	// Seen is the snapshot of Postgres at that moment, as text. It says which transactions had committed.
+	Seen string
+	// Cursor says where its next page begins.
+	Cursor string
 }
 
-// OperationPage is a part of an operation's jobs.
+// OperationPage is one page of the jobs of an operation.
 type OperationPage struct {
 	Jobs []OperationJob
-	// PassedOver are jobs that were named, and to which the action does not
-	// apply.
+	// PassedOver counts the jobs that the request names, but to which its action does not apply.
 	PassedOver int64
-	// Cursor is how far the operation has come with this page; Last: to its end.
+	// Cursor says where the next page begins.
 	Cursor string
-	Last   bool
+	Last   bool // there is no next page
 }
 
 // OperationJob is a job of an operation.
 type OperationJob struct {
 	ID   uid.Job
-	Lone bool // it belongs to no graph
+	Lone bool // the job is not part of a graph
 }

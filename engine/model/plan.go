@@ -13,14 +13,18 @@ import (
 
 // A plan names so many calls, and so many reasons for which jobs are passed over.
 const (
-	callsNamed   = 8
-	reasonsNamed = 5
+	// maxNamedCalls is how many of the repeated calls a plan names.
+	maxNamedCalls = 8
+	// maxPassedOverGroups is how many different reasons a plan gives for leaving jobs alone.
+	maxPassedOverGroups = 5
 )
 
-// Plan is what a command or an operation would do. The store fills it in, in place of doing the work.
+// Plan describes what a command or an operation would do. In a dry run, the store fills it in instead of doing the
+// work.
 type Plan struct {
-	// Jobs is how many jobs would change. If More is true, the work was too large to plan, and there are at least so many.
+	// Jobs is how many jobs would change.
 	Jobs int64
+	// More is true if the work was too large to plan in full, so that more jobs may change.
 	More bool
 	// Futile says why the command would change nothing, although it is not refused.
 	Futile string
@@ -28,44 +32,53 @@ type Plan struct {
 	// RepeatedJobs, RepeatedSteps and RepeatedCalls count work that has succeeded and would be done again.
 	// The steps are those of handlers; a step of a flow is a call.
 	RepeatedJobs, RepeatedSteps, RepeatedCalls int64
-	callNames                                  []string
+	callNames                                  []string // the distinct names of the repeated calls, up to one more than maxNamedCalls
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
-	// RepeatsUnseen is true if flows would forget more calls than were read.
+	// RepeatsUnseen is true if flows would forget more calls than the plan could read and count.
 	RepeatsUnseen bool
 	// ForgottenUndos counts the flows that would forget work for which they have an undo function.
 	ForgottenUndos int64
 	// ReceivedAgain counts the messages that would return to their mailboxes.
 	ReceivedAgain int64
-	// Undone counts the retried flows that have undone their work, and Undoing those that would go on with that.
-	Undone, Undoing int64
+	// Undone counts the retried flows that have already undone their work.
+	Undone int64
+	// Undoing counts the retried flows that would continue to undo their work.
+	Undoing int64
 
-	// Stopping counts the cancelled flows that would run their undo functions first. CancelWaits says why one of them cannot.
-	Stopping    int64
+	// Stopping counts the cancelled flows that would run their undo functions before they end.
+	Stopping int64
+	// CancelWaits says why one of those flows is stuck, and so would not end. It is empty if none is.
 	CancelWaits string
-	// SkippedUndos counts the flows whose undo functions force would skip, and SkippedCleanup the jobs that it would not spare.
-	// If SkipsUnseen is true, there may be more of both.
-	SkippedUndos, SkippedCleanup int64
-	SkipsUnseen                  bool
+	// SkippedUndos counts the flows whose undo functions force would skip.
+	SkippedUndos int64
+	// SkippedCleanup counts the cleanup jobs that force would cancel.
+	SkippedCleanup int64
+	// SkipsUnseen is true if there were too many jobs to count all that force would skip.
+	SkipsUnseen bool
 
-	// Runs counts the runs that a delete would remove, and OpenMarks their marks that are a problem.
-	Runs, OpenMarks int64
+	// Runs counts the runs that a delete would remove.
+	Runs int64
+	// OpenMarks counts the open marks that it would remove with them.
+	OpenMarks int64
 	// NotListening counts the flows that would get a message for which they are not waiting.
 	NotListening int64
-	// Unchecked counts the jobs of an operation about which the rules were not asked.
-	Unchecked int64
-	passed    []passedOver
-	// Changed are the jobs of an operation's latest step that would change. Reached, unless it is nil, gathers the nodes
-	// that its steps would end or bring back, and which later steps would therefore not find as they are.
+	// Unchecked counts the jobs of an operation for which there was no time to work out what would happen.
+	Unchecked  int64
+	passedOver []passedOver
+	// Changed has the jobs that the most recently planned transaction of an operation would change.
 	Changed []uid.Job
+	// Reached collects the nodes that the transactions planned so far would end or revive. Later transactions would
+	// not find them in their present state. If it is nil, nothing is collected.
 	Reached map[uid.Job]bool
 }
 
-// passedOver are the jobs that an operation would leave alone for one reason.
+// passedOver counts the jobs that an operation would leave alone for the same kind of reason.
 type passedOver struct {
-	group, why string
-	example    uid.Job
-	jobs       int64
+	group   string // identifies the kind of reason
+	why     string // the reason for the example
+	example uid.Job
+	jobs    int64
 }
 
 type planKey struct{}
@@ -81,10 +94,10 @@ func PlanOf(ctx context.Context) *Plan {
 	return p
 }
 
-// RepeatCall counts a call that a flow would make again. The name is without its number.
+// RepeatCall counts a call that a flow would make again. The caller strips the number from a numbered call's name.
 func (p *Plan) RepeatCall(name string) {
 	p.RepeatedCalls++
-	if len(p.callNames) <= callsNamed && !slices.Contains(p.callNames, name) {
+	if len(p.callNames) <= maxNamedCalls && !slices.Contains(p.callNames, name) {
 		p.callNames = append(p.callNames, name)
 	}
 }
@@ -94,58 +107,58 @@ func (p *Plan) Repeats() int64 { return p.RepeatedJobs + p.RepeatedSteps + p.Rep
 
 // PassOver notes why an operation would leave a job alone. Reasons of one group share a sentence.
 func (p *Plan) PassOver(job uid.Job, group, why string) {
-	i := slices.IndexFunc(p.passed, func(o passedOver) bool { return o.group == group })
+	i := slices.IndexFunc(p.passedOver, func(o passedOver) bool { return o.group == group })
 	switch {
 	case i >= 0:
-		p.passed[i].jobs++
-	case len(p.passed) < reasonsNamed:
-		p.passed = append(p.passed, passedOver{group: group, why: why, example: job, jobs: 1})
+		p.passedOver[i].jobs++
+	case len(p.passedOver) < maxPassedOverGroups:
+		p.passedOver = append(p.passedOver, passedOver{group: group, why: why, example: job, jobs: 1})
 	}
 }
 
 // Notes returns what people should know before the work starts, in sentences.
 func (p *Plan) Notes() []string {
 	var notes []string
-	note := func(n int64, noun, format string) {
+	noteCount := func(n int64, noun, format string) {
 		if n == 1 {
 			notes = append(notes, strings.Replace(format, "%s", "1 "+noun, 1))
 		} else if n > 1 {
 			notes = append(notes, strings.Replace(format, "%s", withCommas(n)+" "+noun+"s", 1))
 		}
 	}
-	note(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
+	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
 	if p.RepeatsUnseen {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
-	note(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
-	note(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
-	note(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
-	note(p.RepeatedSteps, "stored step", "%s would run again.")
-	note(p.ReceivedAgain, "message", "%s would be received again.")
-	note(p.Undone, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
-	note(p.Undoing, "flow", "%s would go on undoing the work, and then end without success.")
-	note(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
-	note(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")
+	noteCount(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
+	noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
+	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
+	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
+	noteCount(p.Undone, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
+	noteCount(p.Undoing, "flow", "%s would go on undoing the work, and then end without success.")
+	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
+	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")
 	if p.SkipsUnseen {
 		notes = append(notes, "Force skips all cleanup jobs and the undo functions of all flows; there are too many jobs to count those.")
 	}
-	note(p.Stopping, "flow", "%s would end only after running the undo functions.")
+	noteCount(p.Stopping, "flow", "%s would end only after running the undo functions.")
 	if p.CancelWaits != "" {
 		notes = append(notes, "A stuck flow would not end: "+p.CancelWaits+".")
 	}
 	if p.Runs > 1 {
-		note(p.Runs, "run", "This removes all %s of the flow.")
+		noteCount(p.Runs, "run", "This removes all %s of the flow.")
 	}
-	note(p.OpenMarks, "flow", "This removes %s with an open mark, which may have left work behind.")
-	note(p.NotListening, "flow", "The message would stay unread for now in %s that would not wake for this signal.")
-	for _, o := range p.passed {
+	noteCount(p.OpenMarks, "flow", "This removes %s with an open mark, which may have left work behind.")
+	noteCount(p.NotListening, "flow", "The message would stay unread for now in %s that would not wake for this signal.")
+	for _, o := range p.passedOver {
 		if o.jobs == 1 {
 			notes = append(notes, fmt.Sprintf("Job %s would be left alone: %s.", o.example, o.why))
 		} else {
 			notes = append(notes, fmt.Sprintf("%s jobs would be left alone, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
 		}
 	}
-	note(p.Unchecked, "job", "There was no time to check %s, so fewer may change, and these notes may be incomplete.")
+	noteCount(p.Unchecked, "job", "There was no time to check %s, so fewer may change, and these notes may be incomplete.")
 	return notes
 }
 
@@ -159,20 +172,22 @@ func withCommas(n int64) string {
 
 func (p *Plan) namesOfCalls() string {
 	var names []string
-	for _, name := range p.callNames[:min(len(p.callNames), callsNamed)] {
+	for _, name := range p.callNames[:min(len(p.callNames), maxNamedCalls)] {
 		names = append(names, strconv.Quote(name))
 	}
-	if len(p.callNames) > callsNamed {
+	if len(p.callNames) > maxNamedCalls {
 		names = append(names, "and others")
 	}
 	return strings.Join(names, ", ")
 }
 
-// Reason returns the text of a refusal without what says which command was refused.
+// Reason returns only the explanation from the text of an ErrRefused or ErrNotFound, without the name of the command
+// before it. Of any other error it returns the whole text.
 func Reason(refusal error) string {
 	text := refusal.Error()
-	for _, word := range []error{ErrRefused, ErrNotFound} {
-		if _, reason, found := strings.Cut(text, word.Error()+": "); found && errors.Is(refusal, word) {
+	for _, sentinel := range []error{ErrRefused, ErrNotFound} {
+		_, reason, found := strings.Cut(text, sentinel.Error()+": ")
+		if found && errors.Is(refusal, sentinel) {
 			return reason
 		}
 	}

@@ -17,7 +17,7 @@ type ProblemSearch struct {
 // Problems are what is wrong at one moment.
 type Problems struct {
 	At time.Time
-	// All are in the order of heddle.v1.Overview.
+	// All has every problem, in the order of heddle.v1.Overview.
 	All []*heddlev1.Problem
 	// Failures are all groups of failures, the most frequent first.
 	Failures []*heddlev1.FailureGroup

@@ -9,46 +9,46 @@ import (
 // Ending is how an attempt ended.
 type Ending int16
 
-// The endings. The first five and EndThrottled are recorded of attempts that were not
-// their job's last: their numbers are those of attempts.how.
+// The first five endings and EndThrottled are stored in the column attempts.how, so their numbers must not change.
 const (
 	EndFailed   Ending = iota + 1
-	EndLost            // its worker was lost
-	EndSnoozed         // the job shall run again later; not counted
-	EndReleased        // given back by a worker that stops; not counted
+	EndLost            // the worker was lost
+	EndSnoozed         // the handler asks to run again later
+	EndReleased        // a worker that is stopping has given the job back
 	EndTimeout
 	EndSucceeded
 	EndCancelled
-	EndThrottled // snoozed, because a resource turned the job away; not counted
-	EndParked    // the round of a flow is over; not counted
-	EndStored    // no end: the round of a flow stores something, and goes on
+	EndThrottled // the job was put off, because a resource has turned it away
+	EndParked    // the round of a flow is over, and the flow waits
+	EndStored    // the attempt has not ended: the round of a flow stores its calls, and continues
 )
 
-// Uncounted: if the job waits again, the attempt was none.
+// Uncounted reports whether an attempt with this ending does not count towards the job's limit, provided that the job
+// runs again.
 func (e Ending) Uncounted() bool { return e == EndSnoozed || e == EndReleased || e >= EndThrottled }
 
-// Report is how an attempt ended, as its worker tells it. What follows for the job
-// is for its retry policy to say.
+// Report is a worker's account of how an attempt has ended. The job's retry policy decides what follows from it.
 type Report struct {
 	Job    uid.Job
 	Lease  uint64
 	Ending Ending
-	Final  bool // of a failure: the job shall not be tried again
+	Final  bool // the failure must not be retried
 	Result []byte
 	Error  string
-	After  *time.Duration // until the next attempt; nil: as the policy says
-	Ran    time.Duration  // how long the attempt ran; negative: not known
+	After  *time.Duration // the delay before the next attempt; if nil, the retry policy decides
+	Ran    time.Duration  // how long the attempt ran; negative if that is not known
 	Ago    time.Duration  // how long ago it ended
-	// Throttled is a resource that turned the job away, and opens After.
+	// Throttled names the resource that has turned the job away, if any. The resource is closed for the delay above.
 	Throttled string
-	// Steps: the attempt has read or stored steps. Done: it may have finished the job in
-	// a transaction of its own.
-	Steps, Done bool
-	// Then is the returned graph of a success, as in Finish, or Fault what is wrong
-	// with it. The fault is told only if the lease stands.
-	Then  *Chunk
+	// Steps is true if the attempt has read or stored steps.
+	Steps bool
+	// Done is true if the handler may have finished the job in a database transaction of its own.
+	Done bool
+	// Then has the nodes that a successful handler adds to the graph. See Finish.Then.
+	Then *Chunk
+	// Fault says why those nodes are invalid. The worker gets this error only if its lease is still valid.
 	Fault error
-	// Round is what the round of a flow stores; nil: nothing.
+	// Round is what the round of a flow stores, or nil.
 	Round *Round
 	// CutOff is true if work was under way, and the worker does not know how it ended.
 	CutOff bool
@@ -56,20 +56,20 @@ type Report struct {
 	Undos *int32
 }
 
-// Reported is the answer to one Report.
+// Reported is the engine's response to one Report.
 type Reported struct {
 	Verdict Verdict
-	Reason  string // "" if the end is written
-	// Round is set if that of a flow was written.
+	Reason  string // why the report was not written; empty if it was
+	// Round is set if the round of a flow was written.
 	Round *StoredRound
 }
 
-// Verdict is what has become of a Report.
+// Verdict tells a worker what has become of a report or a step.
 type Verdict uint8
 
 const (
 	Written Verdict = iota + 1 // it is durable
 	Stale                      // the lease is gone for good
-	Resend                     // it is to be sent again
-	Invalid                    // it is at fault
+	Resend                     // the worker has to send it again
+	Invalid                    // it can never be written as it is
 )

@@ -6,25 +6,25 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Step is a part of a handler's work, whose result its next attempt shall find.
+// Step is the result of one step of a handler. It is stored so that later attempts do not repeat the step.
 type Step struct {
 	Job    uid.Job
 	Lease  uint64
 	Name   string
 	Result []byte
-	Ran    time.Duration
+	Ran    time.Duration // how long the step took
 }
 
-// StoredStep is the answer to one Step.
+// StoredStep is the engine's response to one Step.
 type StoredStep struct {
 	Reported
-	// Earlier is the result that counts, if it is another than that of the step.
+	// Earlier is set if a different result was already stored under the step's name. The handler must use that one.
 	Earlier []byte
 }
 
-// EarlierSteps are what a handler finds at its first step.
+// EarlierSteps is one page of the steps that earlier attempts of a job have stored.
 type EarlierSteps struct {
-	Steps []Step // Name and Result, in the order of the names
-	More  bool   // behind the last one
-	Life  int32  // of the job
+	Steps []Step // with Job, Name and Result, in the order of the names
+	More  bool   // further steps may follow the last one
+	Life  int32  // the present life of the job
 }

@@ -8,80 +8,80 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Job is a job to write.
+// Job describes a job that is to be created.
 type Job struct {
 	Kind, Queue string
-	// Key is that of the row, with the job's tenant and resources: see
-	// resource.Lane.
+	// Key is the column key: the job's key, packed together with its tenant and its resources. See resource.Lane.
 	Key         string
-	Priority    int16     // 0: inherit
-	RunAt       time.Time // zero: the database's now
+	Priority    int16     // if 0, the job inherits the priority of its batch
+	RunAt       time.Time // the earliest start; if zero, the database's present time is used
 	MaxAttempts int16
 	Args        []byte
-	Opts        []byte // encoded heddle.v1.JobOptions; nil: none
-	WaitTimeout time.Duration
-	Deadline    time.Duration
-	Delay       time.Duration
-	Flow        bool
+	Opts        []byte        // the encoded heddle.v1.JobOptions, or nil
+	WaitTimeout time.Duration // how long the job may wait in its queue; 0 means no limit
+	Deadline    time.Duration // how long all its attempts may take together (T3); 0 means no limit
+	Delay       time.Duration // how long after its release the job becomes due
+	Flow        bool          // the job is a flow
 }
 
-// NewNode is a node to write. Of Job and Batch one is set.
+// NewNode describes a node that is to be created. Exactly one of Job and Batch is set.
 type NewNode struct {
-	Name          string
-	Container     dag.ID
-	Join          int32
-	Parents       int32
-	Children      int32
-	Hold, Cleanup bool
-	Job           *Job
-	Batch         *NewBatch
+	Name      string
+	Container dag.ID // the batch that the node is a member of
+	Join      int32  // how many of the edges into the node must fire; 0 means all
+	Parents   int32  // the number of edges into the node
+	Children  int32  // the number of edges out of the node
+	Hold      bool   // the option HoldOnFailure is set
+	Cleanup   bool   // the node follows its edges even after a batch around it is cancelled
+	Job       *Job
+	Batch     *NewBatch
 }
 
-// NewBatch is a batch to write.
+// NewBatch describes a batch that is to be created.
 type NewBatch struct {
 	Tolerance dag.Tolerance
-	Open      bool
-	Priority  int16
+	Open      bool  // members can be added until the batch is sealed
+	Priority  int16 // the priority that its members inherit
 }
 
-// Submission is a workflow to write. Nodes are numbered from 1 in their order,
-// which is depth first; Lone submissions have exactly one job and no row in
-// workflows.
+// Submission describes a workflow, or a lone job, that is to be created.
 type Submission struct {
-	ID      uid.Workflow
-	Name    string
-	Root    NewBatch
-	Lone    bool
-	Repeat  bool   // sent before: skip the optimistic path
-	Tagged  bool   // the submission has tags of its own
-	Headers []byte // encoded heddle.v1.JobOptions, with the headers and tags of a graph
-	Nodes   []NewNode
+	ID   uid.Workflow
+	Name string
+	Root NewBatch
+	// Lone is true for a single job that gets no row in the table workflows.
+	Lone bool
+	// Repeat is true if the client may have sent the submission before. The store then skips the fast path, which
+	// assumes that the id is new.
+	Repeat  bool
+	Tagged  bool      // the submission itself has tags, apart from those of its jobs
+	Headers []byte    // the headers and tags of a graph, as encoded heddle.v1.JobOptions
+	Nodes   []NewNode // in depth-first order, in which they are numbered from 1
 	Edges   []dag.Edge
-	Unique  *Unique // nil: it is one of many
+	Unique  *Unique // nil if the submission has no unique key
 }
 
-// Chunk is a part of a streamed submission.
+// Chunk is a part of a graph: a piece of a streamed submission, or the nodes that are added to a workflow.
 type Chunk struct {
 	Nodes []NewNode
 	Edges []dag.Edge
 }
 
-// Submitted is the answer to one Submission.
+// Submitted is the result of writing one Submission.
 type Submitted struct {
 	ID      uid.Workflow
-	Created bool
-	Nodes   int32
-	Err     error // of this submission alone: ErrInvalid, ErrAlreadyExists
-	// Ready rows, at most ReadyLimit; Lanes are streams that got rows beyond
-	// those.
+	Created bool  // this request has created the run, and not an earlier one
+	Nodes   int32 // the number of its nodes
+	Err     error // why this submission has failed, such as ErrInvalid or ErrAlreadyExists
+	// Ready has the jobs that can start, up to ReadyLimit. Lanes names the streams that have got further ones.
 	Ready []dispatch.Row
 	Lanes []dispatch.LanePriority
-	// Cascades were started by it (an empty batch that ended at once).
+	// Cascades is true if the submission has started a cascade, such as through an empty batch that ended at once.
 	Cascades bool
-	// Open: it was created, and has not ended at once.
+	// Open is true if the run was created and has not ended at once.
 	Open bool
-	// How and Run, with a unique key: the run that does the work, which may be an
-	// earlier one.
+	// How and Run are set for a submission with a unique key. Run is the run that does the work, which may be an
+	// earlier one. How says how that came about, such as HowJoined.
 	How string
 	Run uid.Workflow
 }

@@ -8,38 +8,39 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Unique is the key of a submission: while a run holds it, no second one starts.
+// Unique is the unique key of a submission, with its options. While a run holds the key, no second one starts.
 type Unique struct {
 	Key string
-	// Work is what joins the holder: "workflow" and its name, or "job" and its kind.
+	// Work names what was submitted: "workflow" and its name, or "job" and its kind. Only a submission of the same
+	// work can join the holder.
 	Work string
-	// For is how long it is held at least; 0: until the run's last job has stopped.
+	// For is the shortest time for which the key is held. If it is 0, the key is held until the run's last job has
+	// stopped.
 	For      time.Duration
-	Conflict heddlev1.OnConflict
-	// FreeOnFailure: a failure or cancel of the run ends For.
+	Conflict heddlev1.OnConflict // what to do if another run holds the key
+	// FreeOnFailure frees the key before that time is over if the run fails or is cancelled.
 	FreeOnFailure bool
-	// From is the run of the job that has submitted it; zero: none. If that run holds the
-	// key, this is its successor.
+	// From is the run whose job has made the submission, or zero. If that run holds the key, the submission is its
+	// successor.
 	From uid.Workflow
 	// Body is the encoded submission, if Conflict asks to replace the holder or to run again.
 	Body []byte
-	// Message is the submission, in case it has to wait for the holder's end all the same;
-	// nil: it comes in a stream.
+	// Message is the submission as it arrived. It is stored if the submission has to wait for the end of the holder
+	// after all. It is nil for a streamed submission.
 	Message *heddlev1.Submission
-	// Imported: it comes from the inbox, so nothing behind it there is imported until it has its run.
+	// Imported is true if the submission comes from the inbox. Later ones there are not imported until it has its run.
 	Imported bool
 }
 
-// How a submission with a unique key got its run, in the words of the API.
+// These are the values of Submitted.How. The API passes them on as they are.
 const (
-	HowCreated  = "created"
-	HowJoined   = "joined"
-	HowReplaced = "replaced"
-	HowWaits    = "waits"
+	HowCreated  = "created"  // a new run was created
+	HowJoined   = "joined"   // the run that holds the key does the work
+	HowReplaced = "replaced" // the submission has taken the place of the holder
+	HowWaits    = "waits"    // the run starts when the holder has ended
 )
 
-// JoinedError: a submission has no run of its own, because another run held its
-// unique key. That run answers for it.
+// JoinedError says that the submission ID has no run of its own. It has joined Run, which held its unique key.
 type JoinedError struct{ ID, Run uid.Workflow }
 
 func (e *JoinedError) Error() string {
@@ -48,8 +49,7 @@ func (e *JoinedError) Error() string {
 
 func (e *JoinedError) Unwrap() error { return ErrNotFound }
 
-// WaitsError: a run does not exist yet, because it waits for the one that holds its
-// unique key.
+// WaitsError says that the run ID does not exist yet, because it waits for the end of the holder of its unique key.
 type WaitsError struct {
 	ID, Holder uid.Workflow
 	Key        string

@@ -6,50 +6,52 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// A node that waits for a signal, a decision or a time is a job that no worker gets: its route
-// stands before all others, where the dispatcher does not look. It is due when its time is
-// over, and ends then.
+// A wait for a signal, a decision or a time is stored as a job that no worker gets. Its route is negative, and the
+// dispatcher does not read those. The job is due when its time is over, and the leader ends it then.
 const (
-	// WaitQueue is in no list of queues.
+	// WaitQueue is the queue of all waits. Lists of queues do not show it.
 	WaitQueue = "heddle.wait"
 	// KindSignal waits for a signal, whose name is in its arguments.
 	KindSignal = "heddle.signal"
 	// KindApproval waits for somebody's decision. Its arguments are the question, as JSON.
 	KindApproval = "heddle.approval"
-	// KindSleep waits for its time.
+	// KindSleep waits for a time.
 	KindSleep = "heddle.sleep"
 
+	// These are the routes of the three kinds.
 	RouteSignal   = -1
 	RouteSleep    = -2
 	RouteApproval = -3
 
-	// WaitPriority is that of all waits, so that the ready index has them by their time.
+	// WaitPriority is the priority of all waits. As they all have the same, the index of ready jobs sorts them by
+	// time.
 	WaitPriority = 1
 )
 
 // AwaitsSignal reports whether the jobs of a route are ended by signals. Decisions are signals.
 func AwaitsSignal(route int32) bool { return route == RouteSignal || route == RouteApproval }
 
-// Never is when a wait without a limit is due.
+// Never is the time at which a wait without a time limit is due.
 var Never = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 
 // Signalled is what has become of the node that a signal was sent to.
 type Signalled struct {
-	State heddlev1.State // blocked: it has not been reached, and will take the signal
-	Error string
-	// NotTaken: another signal counts, or none.
+	// State is the state of the wait afterwards. If it is blocked, the signal is kept until the wait is reached.
+	State heddlev1.State
+	Error string // why the wait has failed, if it has
+	// NotTaken is true if the signal had no effect, because an earlier one counts or the wait has ended without one.
 	NotTaken bool
 }
 
 // Signal is what ends a wait.
 type Signal struct {
-	// Name of the signal; empty: any.
+	// Name must be the signal that the wait is for. If it is empty, it fits any wait.
 	Name  string
 	Value []byte
-	// Reject is why the node fails; empty: it succeeds.
+	// Reject is the error with which the wait fails. If it is empty, the wait succeeds.
 	Reject string
-	// Decided: Value answers the question of an approval.
+	// Decided is true if Value is a decision on the question of an approval.
 	Decided bool
-	// Link is the hash of the link by which somebody decided; nil: none.
+	// Link is the hash of the link through which somebody has decided, or nil.
 	Link []byte
 }
