@@ -29,15 +29,15 @@ import (
 )
 
 const (
-	// flushLimit is the most ends of attempts that one transaction takes, and
+	// maxFlushItems is the most ends of attempts that one transaction takes, and
 	// flushBytes about the most results and texts: the server takes a gigabyte in
 	// a message, and ends the connection of who sends more.
-	flushLimit = 2000
-	flushBytes = 32 << 20
-	// pendingLimit and pendingBytes bound the reports that wait in one lane; what
+	maxFlushItems = 2000
+	maxFlushBytes = 32 << 20
+	// maxPendingItems and pendingBytes bound the reports that wait in one lane; what
 	// comes beyond is asked to come again.
-	pendingLimit = 100_000
-	pendingBytes = 256 << 20
+	maxPendingItems = 100_000
+	maxPendingBytes = 256 << 20
 )
 
 // Store is what ends are written to.
@@ -98,91 +98,91 @@ type Config struct {
 // workflow among a few flushers, so that two flushers never meet on a row. Each
 // flusher writes one group at a time; what comes meanwhile is its next group.
 type Completer struct {
-	cfg   Config
-	sched Scheduler
-	held  heldJobs
+	cfg    Config
+	sched  Scheduler
+	leased leaseCache
 
-	overrun logthrottle.Log
+	overrunLog logthrottle.Log
 
 	seed     maphash.Seed
 	flushers []*flusher
 	finished atomic.Int64 // attempts ended, for the vacuum
 	givenUp  atomic.Int64 // ends of attempts that the stop left unwritten, or in doubt
 
-	found struct { // ends that the scheduler found
+	unreported struct { // ends that the scheduler found
 		sync.Mutex
 		ends []raftsched.End
 		wake chan struct{}
 	}
-	ctx    context.Context // ends when the completer is to give up
-	cancel context.CancelFunc
-	closed chan struct{} // no more reports are taken
-	once   sync.Once
-	wg     sync.WaitGroup
+	ctx      context.Context // ends when the completer is to give up
+	cancel   context.CancelFunc
+	stopping chan struct{} // no more reports are taken
+	stopOnce sync.Once
+	wg       sync.WaitGroup
 }
 
 // item is one end of an attempt on its way: it goes from hand to hand, and who
 // has it may change it.
 type item struct {
-	finish model.Finish
-	lease  fsm.Lease // ID 0: not leased (expired)
-	end    attemptEnd
-	job    heldJob
-	raw    bool // finish is decided already (expiry)
-	call   *reportCall
-	index  int
-	size   int // bytes that it keeps
+	finish    model.Finish
+	lease     fsm.Lease // ID 0: not leased (expired)
+	end       attemptEnd
+	job       leasedJob
+	isDecided bool // finish is decided already (expiry)
+	call      *reportCall
+	index     int
+	size      int // bytes that it keeps
 }
 
 // reportCall collects the answers to the reports of one call.
 type reportCall struct {
-	mu      sync.Mutex
-	left    int
-	results []model.Reported
-	over    bool // the caller has gone; the answers are nobody's
-	done    chan struct{}
+	mu          sync.Mutex
+	unanswered  int
+	results     []model.Reported
+	isAbandoned bool // the caller has gone; the answers are nobody's
+	done        chan struct{}
 }
 
-// answer gives the answer to one report. Nobody may be waiting for it any more.
-func (c *reportCall) answer(i int, r model.Reported) {
+// respond gives the answer to one report. Nobody may be waiting for it any more.
+func (c *reportCall) respond(i int, r model.Reported) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over || c.results[i].Verdict != 0 {
+	if c.isAbandoned || c.results[i].Verdict != 0 {
 		return
 	}
 	c.results[i] = r
-	c.left--
-	if c.left == 0 {
+	c.unanswered--
+	if c.unanswered == 0 {
 		close(c.done)
 	}
 }
 
-// take ends the call: what has no answer yet is to be sent again.
-func (c *reportCall) take(why string) []model.Reported {
+// abandon ends the call: what has no answer yet is to be sent again.
+func (c *reportCall) abandon(why string) []model.Reported {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = true
+	c.isAbandoned = true
 	for i := range c.results {
 		if c.results[i].Verdict == 0 {
-			c.results[i] = again(why)
+			c.results[i] = resend(why)
 		}
 	}
 	return c.results
 }
 
-func (c *reportCall) abandoned() bool {
+func (c *reportCall) hasNoCaller() bool {
 	if c == nil {
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.over
+	return c.isAbandoned
 }
 
-func again(why string) model.Reported { return model.Reported{Verdict: model.Resend, Reason: why} }
+func resend(why string) model.Reported { return model.Reported{Verdict: model.Resend, Reason: why} }
 
 func invalid(why string) model.Reported {
 	return model.Reported{Verdict: model.Invalid, Reason: why}
@@ -194,9 +194,9 @@ var (
 
 // New makes a completer; nothing runs before Start.
 func New(config Config) *Completer {
-	c := &Completer{cfg: config, closed: make(chan struct{}), seed: maphash.MakeSeed()}
+	c := &Completer{cfg: config, stopping: make(chan struct{}), seed: maphash.MakeSeed()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.found.wake = make(chan struct{}, 1)
+	c.unreported.wake = make(chan struct{}, 1)
 	return c
 }
 
@@ -208,14 +208,14 @@ func (c *Completer) Start(sched Scheduler, flushers int) {
 		c.flushers = append(c.flushers, f)
 		c.wg.Go(f.run)
 	}
-	c.wg.Go(c.runFound)
+	c.wg.Go(c.runUnreported)
 }
 
 // Stop takes no more reports, writes what waits, and returns when all is
 // written or ctx has ended. It tells how many ends were given up then. A flush
 // that waits for the database must be broken off by whoever ends ctx.
-func (c *Completer) Stop(ctx context.Context) (left int) {
-	c.once.Do(func() { close(c.closed) })
+func (c *Completer) Stop(ctx context.Context) (unwritten int) {
+	c.stopOnce.Do(func() { close(c.stopping) })
 	drained := make(chan struct{})
 	go func() {
 		c.wg.Wait()
@@ -227,25 +227,25 @@ func (c *Completer) Stop(ctx context.Context) (left int) {
 	}
 	c.cancel()
 	<-drained
-	left = int(c.givenUp.Load())
+	unwritten = int(c.givenUp.Load())
 	for _, f := range c.flushers {
 		f.mu.Lock() // a report that was not turned away in time may still come
-		left += len(f.pending)
+		unwritten += len(f.pending)
 		f.mu.Unlock()
 	}
-	return left
+	return unwritten
 }
 
 // Granted notes the rows of new leases, so that their reports read nothing. Call
 // it before the worker learns of them.
-func (c *Completer) Granted(grants []raftsched.Grant) { c.held.granted(grants) }
+func (c *Completer) Granted(grants []raftsched.Grant) { c.leased.addGrants(grants) }
 
 // Told notes jobs whose holders were told to cancel.
-func (c *Completer) Told(jobs []uid.Job) { c.held.tell(jobs) }
+func (c *Completer) Told(jobs []uid.Job) { c.leased.markCancelRequested(jobs) }
 
 // Sweep forgets the rows of leases that ended without a report.
 func (c *Completer) Sweep() {
-	c.held.sweep(func(job uid.Job) (uint64, bool) {
+	c.leased.sweep(func(job uid.Job) (uint64, bool) {
 		lease, _, ok := c.sched.LeaseOf(job)
 		return lease.ID, ok
 	})
@@ -256,33 +256,33 @@ func (c *Completer) Finished() int64 { return c.finished.Load() }
 
 // Report implements api.Completer.
 func (c *Completer) Report(ctx context.Context, session uint64, reports []model.Report) []model.Reported {
-	call := &reportCall{left: len(reports), results: make([]model.Reported, len(reports)), done: make(chan struct{})}
+	call := &reportCall{unanswered: len(reports), results: make([]model.Reported, len(reports)), done: make(chan struct{})}
 	if len(reports) == 0 {
 		return call.results
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Wait)
 	defer cancel()
 	if err := c.enqueue(ctx, session, reports, call); err != nil {
-		return call.take(err.Error())
+		return call.abandon(err.Error())
 	}
 	select {
 	case <-call.done:
 		return call.results
 	case <-ctx.Done():
-		return call.take("not yet durable")
+		return call.abandon("not yet durable")
 	case <-c.ctx.Done():
-		return call.take("the engine is stopping")
+		return call.abandon("the engine is stopping")
 	}
 }
 
 // enqueue checks the leases of reports and hands the admitted ones to their
 // flushers; the others are answered.
 func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model.Report, call *reportCall) error {
-	named := make([]raftsched.HeldLease, len(reports))
+	claimed := make([]raftsched.HeldLease, len(reports))
 	for i := range reports {
-		named[i] = raftsched.HeldLease{Job: reports[i].Job, ID: reports[i].Lease}
+		claimed[i] = raftsched.HeldLease{Job: reports[i].Job, ID: reports[i].Lease}
 	}
-	admissions, leases := c.sched.Admit(session, named)
+	admissions, leases := c.sched.Admit(session, claimed)
 	all := make([]item, len(reports)) // in one allocation
 	items := make([]*item, 0, len(reports))
 	admitted := make([]fsm.Lease, 0, len(reports))
@@ -291,29 +291,29 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 		r := &reports[i]
 		switch {
 		case admissions[i] == raftsched.Stale:
-			call.answer(i, reportStale)
+			call.respond(i, reportStale)
 			continue
 		case admissions[i] != raftsched.Admitted:
-			call.answer(i, again("this node is not the leader"))
+			call.respond(i, resend("this node is not the leader"))
 			continue
 		case r.Fault != nil:
-			call.answer(i, invalid(r.Fault.Error()))
+			call.respond(i, invalid(r.Fault.Error()))
 			continue
 		}
 		it := &all[i]
 		it.finish.Job, it.finish.Turn, it.finish.Worker, it.finish.Steps = leases[i].Job, leases[i].Turn, worker, r.Steps
-		it.lease, it.end.Report, it.call, it.index, it.size = leases[i], *r, call, i, sizeOf(r)
+		it.lease, it.end.Report, it.call, it.index, it.size = leases[i], *r, call, i, reportSize(r)
 		items = append(items, it)
 		admitted = append(admitted, leases[i])
 	}
 	if len(items) == 0 {
 		return nil
 	}
-	if err := c.know(ctx, items, admitted); err != nil {
+	if err := c.loadJobs(ctx, items, admitted); err != nil {
 		return err
 	}
 	for _, it := range items {
-		if err := c.throttle(ctx, it); err != nil {
+		if err := c.applyThrottle(ctx, it); err != nil {
 			return err
 		}
 	}
@@ -321,8 +321,8 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 	return nil
 }
 
-// sizeOf is how many bytes a report keeps.
-func sizeOf(r *model.Report) int {
+// reportSize is how many bytes a report keeps.
+func reportSize(r *model.Report) int {
 	size := len(r.Result) + len(r.Error)
 	if r.Round != nil {
 		size += r.Round.Size
@@ -338,9 +338,9 @@ func sizeOf(r *model.Report) int {
 	return size
 }
 
-// know fills in what is known of the items' jobs.
-func (c *Completer) know(ctx context.Context, items []*item, leases []fsm.Lease) error {
-	jobs, err := c.rows(ctx, leases)
+// loadJobs fills in what is known of the items' jobs.
+func (c *Completer) loadJobs(ctx context.Context, items []*item, leases []fsm.Lease) error {
+	jobs, err := c.leasedJobs(ctx, leases)
 	if err != nil {
 		return errors.New("cannot read the database")
 	}
@@ -353,26 +353,26 @@ func (c *Completer) know(ctx context.Context, items []*item, leases []fsm.Lease)
 	return nil
 }
 
-// rows gives what is known of leased jobs; rows that this node did not grant
+// leasedJobs gives what is known of leased jobs; rows that this node did not grant
 // itself are read. A job whose row is gone has the zero lease and batch -1.
-func (c *Completer) rows(ctx context.Context, leases []fsm.Lease) ([]heldJob, error) {
-	jobs := make([]heldJob, len(leases))
-	missing := c.held.find(leases, jobs)
+func (c *Completer) leasedJobs(ctx context.Context, leases []fsm.Lease) ([]leasedJob, error) {
+	jobs := make([]leasedJob, len(leases))
+	missing := c.leased.find(leases, jobs)
 	if len(missing) == 0 {
 		return jobs, nil
 	}
-	ask := make([]fsm.Lease, len(missing))
+	toRead := make([]fsm.Lease, len(missing))
 	for k, i := range missing {
-		ask[k] = leases[i]
+		toRead[k] = leases[i]
 	}
-	facts, err := c.cfg.Store.Leases(ctx, ask)
+	facts, err := c.cfg.Store.Leases(ctx, toRead)
 	if err != nil {
 		return nil, err
 	}
 	for k, i := range missing {
 		if row := facts[k].Row; facts[k].Held && row != nil {
-			jobs[i] = heldFromRow(leases[i].ID, row)
-			c.held.put(leases[i].Job, jobs[i])
+			jobs[i] = newLeasedJob(leases[i].ID, row)
+			c.leased.put(leases[i].Job, jobs[i])
 			continue
 		}
 		// The flush will find out whether this very end is written already.
@@ -405,44 +405,44 @@ func (c *Completer) flusherFor(id uid.Workflow) int {
 
 // End implements raftsched.Sink.
 func (c *Completer) End(ends []raftsched.End) {
-	c.found.Lock()
-	c.found.ends = append(c.found.ends, ends...)
-	c.found.Unlock()
-	pace.Wake(c.found.wake)
+	c.unreported.Lock()
+	c.unreported.ends = append(c.unreported.ends, ends...)
+	c.unreported.Unlock()
+	pace.Wake(c.unreported.wake)
 }
 
-// runFound turns the ends that the scheduler found into items. Their rows may
+// runUnreported turns the ends that the scheduler found into items. Their rows may
 // have to be read, which End must not wait for.
-func (c *Completer) runFound() {
-	pause := pace.NewBackoff(100*time.Millisecond, 5*time.Second)
+func (c *Completer) runUnreported() {
+	backoff := pace.NewBackoff(100*time.Millisecond, 5*time.Second)
 	for {
 		select {
-		case <-c.closed:
+		case <-c.stopping:
 			return
-		case <-c.found.wake:
+		case <-c.unreported.wake:
 		}
-		c.found.Lock()
-		ends := c.found.ends
-		c.found.ends = nil
-		c.found.Unlock()
+		c.unreported.Lock()
+		ends := c.unreported.ends
+		c.unreported.ends = nil
+		c.unreported.Unlock()
 		now := c.cfg.Now() // also if the rows cannot be read for a while
 		for len(ends) > 0 {
-			n := min(len(ends), flushLimit)
-			if err := c.takeFound(ends[:n], now); err != nil {
-				if !pause.Sleep(c.closed) {
+			n := min(len(ends), maxFlushItems)
+			if err := c.enqueueUnreported(ends[:n], now); err != nil {
+				if !backoff.Sleep(c.stopping) {
 					return
 				}
 				continue
 			}
-			pause.Reset()
+			backoff.Reset()
 			ends = ends[n:]
 		}
 	}
 }
 
-// withoutOverrun leaves out the attempts that have overrun their time limit and have a place. Their handlers still
+// postponeBlockingTimeouts leaves out the attempts that have overrun their time limit and have a place. Their handlers still
 // run: the leader would have taken back a lease that heartbeats do not name. The scheduler asks again for each.
-func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, err error) {
+func (c *Completer) postponeBlockingTimeouts(ends []raftsched.End) (rest []raftsched.End, err error) {
 	for _, e := range ends {
 		stays := false
 		if e.Reason == raftsched.EndTimeout {
@@ -455,16 +455,16 @@ func (c *Completer) withoutOverrun(ends []raftsched.End) (rest []raftsched.End, 
 			rest = append(rest, e)
 			continue
 		}
-		c.held.overran(e.Lease)
-		if c.overrun.News(e.Worker) {
+		c.leased.markOverrun(e.Lease)
+		if c.overrunLog.News(e.Worker) {
 			c.cfg.Logger.Warn("a handler has overrun its time limit, and keeps other jobs from starting until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
 		}
 	}
 	return rest, nil
 }
 
-func (c *Completer) takeFound(ends []raftsched.End, now int64) error {
-	ends, err := c.withoutOverrun(ends)
+func (c *Completer) enqueueUnreported(ends []raftsched.End, now int64) error {
+	ends, err := c.postponeBlockingTimeouts(ends)
 	if err != nil {
 		return err
 	}
@@ -474,10 +474,10 @@ func (c *Completer) takeFound(ends []raftsched.End, now int64) error {
 		leases[i] = e.Lease
 		items[i] = &item{
 			finish: model.Finish{Job: e.Lease.Job, Turn: e.Lease.Turn, Worker: e.Worker},
-			lease:  e.Lease, end: lostEnd(e, now),
+			lease:  e.Lease, end: unreportedEnd(e, now),
 		}
 	}
-	if err := c.know(c.ctx, items, leases); err != nil {
+	if err := c.loadJobs(c.ctx, items, leases); err != nil {
 		return err
 	}
 	c.push(items)

@@ -261,8 +261,8 @@ func TestReportOfAGrantedJobReadsNothing(t *testing.T) {
 		if groups[0][0].WillRetry || !groups[1][0].WillRetry {
 			t.Errorf("again: %t and %t, want the second only", groups[0][0].WillRetry, groups[1][0].WillRetry)
 		}
-		if c.held.jobs.Len() != 0 {
-			t.Errorf("%d rows are kept after their end", c.held.jobs.Len())
+		if c.leased.jobs.Len() != 0 {
+			t.Errorf("%d rows are kept after their end", c.leased.jobs.Len())
 		}
 	})
 }

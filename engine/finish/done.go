@@ -7,16 +7,16 @@ import (
 
 // flush writes the ends of a group, once it is known which jobs are done already.
 func (f *flusher) flush(reign model.Reign, group []*item, finishes []model.Finish) ([]model.Flushed, model.Effects, error) {
-	if err := f.acceptDone(group, finishes); err != nil {
+	if err := f.applyDoneInTx(group, finishes); err != nil {
 		return nil, model.Effects{}, err
 	}
 	return f.c.cfg.Store.Flush(f.c.ctx, reign, finishes)
 }
 
-// acceptDone looks for jobs that a handler has finished in a transaction of its own. They
+// applyDoneInTx looks for jobs that a handler has finished in a transaction of its own. They
 // have succeeded with the result from there, whatever the present attempt came to. Only
 // workers that do such things, lost ones and jobs that would fail are worth a look.
-func (f *flusher) acceptDone(group []*item, finishes []model.Finish) error {
+func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 	var jobs []uid.Job
 	for i := range finishes {
 		e := &finishes[i]

@@ -13,73 +13,73 @@ import (
 // worker's report, or what the scheduler found.
 type attemptEnd struct {
 	model.Report
-	found int64 // when the scheduler found it, by the database's clock in microseconds; 0: Ago tells
+	foundAt int64 // when the scheduler found it, by the database's clock in microseconds; 0: Ago tells
 }
 
-// lostEnd is the end that the scheduler found at now for a leased job. The
+// unreportedEnd is the end that the scheduler found at now for a leased job. The
 // attempt began with its lease.
-func lostEnd(e raftsched.End, now int64) attemptEnd {
-	end := attemptEnd{Report: model.Report{Job: e.Lease.Job, Lease: e.Lease.ID, Ran: -1}, found: now}
-	if e.Lease.GrantedAt > 0 {
-		end.Ran = time.Duration(max(now-e.Lease.GrantedAt, 0)) * time.Microsecond
+func unreportedEnd(found raftsched.End, now int64) attemptEnd {
+	end := attemptEnd{Report: model.Report{Job: found.Lease.Job, Lease: found.Lease.ID, Ran: -1}, foundAt: now}
+	if found.Lease.GrantedAt > 0 {
+		end.Ran = time.Duration(max(now-found.Lease.GrantedAt, 0)) * time.Microsecond
 	}
-	if e.Reason == raftsched.EndTimeout {
+	if found.Reason == raftsched.EndTimeout {
 		end.Ending, end.Error = model.EndTimeout, "the attempt overran its time limit, and its worker did not report it"
 		return end
 	}
-	if e.Reason == raftsched.EndUnreported {
+	if found.Reason == raftsched.EndUnreported {
 		end.Ending = model.EndLost
-		end.Error = fmt.Sprintf("the job was handed out %d times in a row and never reported, last to the worker %q; look in that worker's log for polls or reports that failed", raftsched.Unreported, e.Worker)
+		end.Error = fmt.Sprintf("the job was handed out %d times in a row and never reported, last to the worker %q; look in that worker's log for polls or reports that failed", raftsched.Unreported, found.Worker)
 		return end
 	}
 	end.Ending, end.Error = model.EndLost, "the worker was lost"
-	if e.Worker != "" {
-		end.Error = fmt.Sprintf("the worker %q was lost", e.Worker)
+	if found.Worker != "" {
+		end.Error = fmt.Sprintf("the worker %q was lost", found.Worker)
 	}
 	end.After = new(time.Duration) // the job is not to blame: it starts elsewhere at once
 	return end
 }
 
-// decide applies the job's policy to the end of an attempt. The order of
+// applyPolicy applies the job's policy to the end of an attempt. The order of
 // precedence is success, cancel, deadline, not retryable, retry (T5). now is
 // the database's clock in microseconds; rnd in [0, 1) places the jitter.
-func decide(f *model.Finish, e attemptEnd, j heldJob, now int64, rnd float64) {
-	if e.Ending == model.EndReleased && j.overrun { // or it would take its place again, for ever
-		e.Ending, e.Error = model.EndTimeout, "the attempt overran its time limit, and its handler had not returned when the worker stopped"
+func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64, jitter float64) {
+	if end.Ending == model.EndReleased && job.hasOverrun { // or it would take its place again, for ever
+		end.Ending, end.Error = model.EndTimeout, "the attempt overran its time limit, and its handler had not returned when the worker stopped"
 	}
-	f.Batch, f.Flags = j.batch, j.flags
-	f.Ending, f.Error, f.Ran, f.Ago = e.Ending, e.Error, e.Ran, e.Ago
-	f.WillRetry, f.Delay, f.Wait = false, 0, 0 // an earlier try may have decided otherwise
-	f.CutOff = e.CutOff || e.Ending == model.EndLost || e.Ending == model.EndTimeout
-	if e.found != 0 {
-		f.Ago = time.Duration(max(now-e.found, 0)) * time.Microsecond
+	finish.Batch, finish.Flags = job.batch, job.flags
+	finish.Ending, finish.Error, finish.Ran, finish.Ago = end.Ending, end.Error, end.Ran, end.Ago
+	finish.WillRetry, finish.Delay, finish.Wait = false, 0, 0 // an earlier try may have decided otherwise
+	finish.CutOff = end.CutOff || end.Ending == model.EndLost || end.Ending == model.EndTimeout
+	if end.foundAt != 0 {
+		finish.Ago = time.Duration(max(now-end.foundAt, 0)) * time.Microsecond
 	}
 	switch {
-	case ofFlow(&e, &j):
-		decideFlow(f, &e, &j, rnd)
+	case isFlowRound(&end, &job):
+		applyFlowPolicy(finish, &end, &job, jitter)
 		return
-	case e.Ending == model.EndSucceeded:
-		f.Result, f.Then = e.Result, e.Then
+	case end.Ending == model.EndSucceeded:
+		finish.Result, finish.Then = end.Result, end.Then
 		return
-	case e.Ending == model.EndCancelled:
+	case end.Ending == model.EndCancelled:
 		return
-	case j.told:
-		f.Ending = model.EndCancelled
+	case job.cancelRequested:
+		finish.Ending = model.EndCancelled
 		return
-	case e.Final:
+	case end.Final:
 		return
 	}
-	options := retry.Decode(j.opts)
-	if e.Ending == model.EndReleased {
-		f.WillRetry, f.Wait = true, options.Wait
+	options := retry.Decode(job.opts)
+	if end.Ending == model.EndReleased {
+		finish.WillRetry, finish.Wait = true, options.Wait
 		return
 	}
 	next := retry.Follow(retry.Unfinished{
-		Counts: !e.Ending.Uncounted(), After: e.After, Error: e.Error, Before: int(j.attempt), Most: int(j.maxAttempts), Retry: options.Retry,
-		Left: time.Duration(j.deadlineAt-now) * time.Microsecond, HasDeadline: j.deadlineAt != 0,
-	}, rnd)
-	f.WillRetry, f.Delay, f.Error = next.Again, next.Delay, next.Error
+		Counts: !end.Ending.Uncounted(), After: end.After, Error: end.Error, Before: int(job.attempt), Most: int(job.maxAttempts), Retry: options.Retry,
+		Left: time.Duration(job.deadlineAt-now) * time.Microsecond, HasDeadline: job.deadlineAt != 0,
+	}, jitter)
+	finish.WillRetry, finish.Delay, finish.Error = next.Again, next.Delay, next.Error
 	if next.Again {
-		f.Wait = options.Wait
+		finish.Wait = options.Wait
 	}
 }

@@ -31,8 +31,8 @@ func TestDecide(t *testing.T) {
 	const now = int64(1_000_000_000)
 	minute, hour := time.Minute, time.Hour
 	soon, late := now+int64(30*time.Second/time.Microsecond), now+int64(time.Hour/time.Microsecond)
-	job := func(change func(*heldJob)) heldJob {
-		j := heldJob{attempt: 0, maxAttempts: 3, opts: fixedPolicy(t, 3, minute), batch: 4, flags: 2}
+	job := func(change func(*leasedJob)) leasedJob {
+		j := leasedJob{attempt: 0, maxAttempts: 3, opts: fixedPolicy(t, 3, minute), batch: 4, flags: 2}
 		if change != nil {
 			change(&j)
 		}
@@ -42,38 +42,38 @@ func TestDecide(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		end   attemptEnd
-		job   heldJob
+		job   leasedJob
 		want  model.Ending
 		again bool
 		delay time.Duration
 		text  string
 	}{
 		{name: "success", end: told(model.Report{Ending: model.EndSucceeded}), job: job(nil), want: model.EndSucceeded},
-		{name: "success after a cancel request", end: told(model.Report{Ending: model.EndSucceeded}), job: job(func(j *heldJob) { j.told = true }), want: model.EndSucceeded},
-		{name: "success after the deadline", end: told(model.Report{Ending: model.EndSucceeded}), job: job(func(j *heldJob) { j.deadlineAt = 1 }), want: model.EndSucceeded},
+		{name: "success after a cancel request", end: told(model.Report{Ending: model.EndSucceeded}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndSucceeded},
+		{name: "success after the deadline", end: told(model.Report{Ending: model.EndSucceeded}), job: job(func(j *leasedJob) { j.deadlineAt = 1 }), want: model.EndSucceeded},
 		{name: "failure with attempts left", end: told(model.Report{Ending: model.EndFailed}), job: job(nil), want: model.EndFailed, again: true, delay: minute},
-		{name: "failure, last attempt", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *heldJob) { j.attempt = 2 }), want: model.EndFailed},
-		{name: "failure after a cancel request", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *heldJob) { j.told = true }), want: model.EndCancelled},
+		{name: "failure, last attempt", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndFailed},
+		{name: "failure after a cancel request", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
 		{name: "failure says when", end: told(model.Report{Ending: model.EndFailed, After: &hour}), job: job(nil), want: model.EndFailed, again: true, delay: hour},
 		{name: "not retryable", end: told(model.Report{Ending: model.EndFailed, Final: true}), job: job(nil), want: model.EndFailed},
-		{name: "not retryable after a cancel request", end: told(model.Report{Ending: model.EndFailed, Final: true}), job: job(func(j *heldJob) { j.told = true }), want: model.EndCancelled},
+		{name: "not retryable after a cancel request", end: told(model.Report{Ending: model.EndFailed, Final: true}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
 		{name: "timeout", end: told(model.Report{Ending: model.EndTimeout}), job: job(nil), want: model.EndTimeout, again: true, delay: minute},
-		{name: "lost", end: lostEnd(raftsched.End{Reason: raftsched.EndLost, Worker: "w"}, now), job: job(nil), want: model.EndLost, again: true, delay: 0, text: `"w"`},
-		{name: "lost, last attempt", end: lostEnd(raftsched.End{Reason: raftsched.EndLost}, now), job: job(func(j *heldJob) { j.attempt = 2 }), want: model.EndLost},
-		{name: "silent", end: lostEnd(raftsched.End{Reason: raftsched.EndTimeout}, now), job: job(nil), want: model.EndTimeout, again: true, delay: minute},
-		{name: "snoozed", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *heldJob) { j.attempt = 2 }), want: model.EndSnoozed, again: true, delay: hour},
-		{name: "snoozed after a cancel request", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *heldJob) { j.told = true }), want: model.EndCancelled},
-		{name: "snoozed past the deadline", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *heldJob) { j.deadlineAt = late }), want: model.EndSnoozed, text: "deadline"},
-		{name: "given back", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *heldJob) { j.attempt = 2 }), want: model.EndReleased, again: true},
-		{name: "given back after a cancel request", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *heldJob) { j.told = true }), want: model.EndCancelled},
+		{name: "lost", end: unreportedEnd(raftsched.End{Reason: raftsched.EndLost, Worker: "w"}, now), job: job(nil), want: model.EndLost, again: true, delay: 0, text: `"w"`},
+		{name: "lost, last attempt", end: unreportedEnd(raftsched.End{Reason: raftsched.EndLost}, now), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndLost},
+		{name: "silent", end: unreportedEnd(raftsched.End{Reason: raftsched.EndTimeout}, now), job: job(nil), want: model.EndTimeout, again: true, delay: minute},
+		{name: "snoozed", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndSnoozed, again: true, delay: hour},
+		{name: "snoozed after a cancel request", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
+		{name: "snoozed past the deadline", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.deadlineAt = late }), want: model.EndSnoozed, text: "deadline"},
+		{name: "given back", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndReleased, again: true},
+		{name: "given back after a cancel request", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
 		{name: "cancelled itself", end: told(model.Report{Ending: model.EndCancelled}), job: job(nil), want: model.EndCancelled},
-		{name: "next start behind the deadline", end: told(model.Report{Ending: model.EndFailed, Error: "boom"}), job: job(func(j *heldJob) { j.deadlineAt = soon }), want: model.EndFailed, text: "boom"},
-		{name: "next start before the deadline", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *heldJob) { j.deadlineAt = late }), want: model.EndFailed, again: true, delay: minute},
-		{name: "deadline before not retryable", end: told(model.Report{Ending: model.EndFailed, Final: true, Error: "boom"}), job: job(func(j *heldJob) { j.deadlineAt = 1 }), want: model.EndFailed, text: "boom"},
+		{name: "next start behind the deadline", end: told(model.Report{Ending: model.EndFailed, Error: "boom"}), job: job(func(j *leasedJob) { j.deadlineAt = soon }), want: model.EndFailed, text: "boom"},
+		{name: "next start before the deadline", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *leasedJob) { j.deadlineAt = late }), want: model.EndFailed, again: true, delay: minute},
+		{name: "deadline before not retryable", end: told(model.Report{Ending: model.EndFailed, Final: true, Error: "boom"}), job: job(func(j *leasedJob) { j.deadlineAt = 1 }), want: model.EndFailed, text: "boom"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := model.Finish{Ending: model.EndFailed, WillRetry: true, Delay: hour} // of an earlier try
-			decide(&f, c.end, c.job, now, 0.5)
+			applyPolicy(&f, c.end, c.job, now, 0.5)
 			if f.Ending != c.want || f.WillRetry != c.again || f.Delay != c.delay {
 				t.Errorf("ending %d, again %t, delay %s; want %d, %t, %s", f.Ending, f.WillRetry, f.Delay, c.want, c.again, c.delay)
 			}
@@ -93,11 +93,11 @@ func TestLostAttemptsLast(t *testing.T) {
 	const granted, found, written = int64(1e9), int64(16e9), int64(20e9)
 	for _, reason := range []raftsched.EndReason{raftsched.EndLost, raftsched.EndTimeout} {
 		var f model.Finish
-		decide(&f, lostEnd(raftsched.End{Reason: reason, Lease: fsm.Lease{GrantedAt: granted}}, found), heldJob{maxAttempts: 3}, written, 0.5)
+		applyPolicy(&f, unreportedEnd(raftsched.End{Reason: reason, Lease: fsm.Lease{GrantedAt: granted}}, found), leasedJob{maxAttempts: 3}, written, 0.5)
 		if f.Ran != 15_000*time.Second || f.Ago != 4000*time.Second {
 			t.Errorf("reason %d: ran %v, %v ago", reason, f.Ran, f.Ago)
 		}
-		decide(&f, lostEnd(raftsched.End{Reason: reason}, found), heldJob{maxAttempts: 3}, written, 0.5)
+		applyPolicy(&f, unreportedEnd(raftsched.End{Reason: reason}, found), leasedJob{maxAttempts: 3}, written, 0.5)
 		if f.Ran >= 0 {
 			t.Errorf("reason %d: ran %v, though nobody knows since when", reason, f.Ran)
 		}
@@ -120,7 +120,7 @@ func TestWaitBeginsAnew(t *testing.T) {
 		{model.Report{Ending: model.EndFailed, Final: true}, 0}, {model.Report{Ending: model.EndSucceeded}, 0}, {model.Report{Ending: model.EndCancelled}, 0},
 	} {
 		var f model.Finish
-		decide(&f, attemptEnd{Report: c.end}, heldJob{maxAttempts: 3, opts: opts}, 0, 0)
+		applyPolicy(&f, attemptEnd{Report: c.end}, leasedJob{maxAttempts: 3, opts: opts}, 0, 0)
 		if f.Wait != c.want {
 			t.Errorf("%+v: waits %s, want %s", c.end, f.Wait, c.want)
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// expiryLimit is how many expired jobs are looked for at once.
-	expiryLimit = 1000
+	// expiryPageSize is how many expired jobs are looked for at once.
+	expiryPageSize = 1000
 	// deadlineGrace is how long after its job's deadline a worker's own report is
 	// awaited.
 	deadlineGrace = 10 * time.Second
@@ -26,53 +26,53 @@ const (
 // nothing in their rows says so; they end here only if their worker is silent
 // about a deadline that is over.
 func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
-	left := 0 // of those found before: leased, or not to be written
+	stillExpired := 0 // of those found before: leased, or not to be written
 	for {
-		limit := expiryLimit + 2*left // however many these are, they are read a few times only
-		due, next, err := c.cfg.Store.Expired(ctx, limit)
+		limit := expiryPageSize + 2*stillExpired // however many these are, they are read a few times only
+		expired, next, err := c.cfg.Store.Expired(ctx, limit)
 		if err != nil {
 			return time.Time{}, err
 		}
-		rest, err := c.expireFlows(ctx, due)
+		rest, err := c.expireFlows(ctx, expired)
 		if err != nil {
 			return time.Time{}, err
 		}
-		ended, leased, release, err := c.holdDue(ctx, rest)
+		toEnd, leased, release, err := c.holdExpired(ctx, rest)
 		if err != nil {
 			return time.Time{}, err
 		}
 		refused := 0
-		if len(ended) > 0 {
-			refused, err = c.writeExpired(ctx, ended)
+		if len(toEnd) > 0 {
+			refused, err = c.writeExpired(ctx, toEnd)
 		}
 		release()
 		if err == nil {
 			err = c.endOverdue(ctx, leased)
 		}
-		if err != nil || len(due) < limit {
+		if err != nil || len(expired) < limit {
 			return next, err
 		}
-		left = len(leased) + refused
+		stillExpired = len(leased) + refused
 		pace.Progress(ctx)
 	}
 }
 
-// holdDue holds the jobs that no worker holds, to end them, and lists the leases
+// holdExpired holds the jobs that no worker holds, to end them, and lists the leases
 // of the others.
-func (c *Completer) holdDue(ctx context.Context, due []takeover.ExpiredJob) (ended []*item, leased []fsm.Lease, release func(), err error) {
+func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJob) (toEnd []*item, leased []fsm.Lease, release func(), err error) {
 	var releases []func()
 	release = func() {
 		for _, r := range releases {
 			r()
 		}
 	}
-	why := map[dispatch.LanePriority]string{}
-	for _, d := range due {
-		if lease, _, ok := c.sched.LeaseOf(d.Job); ok {
+	whyBlocked := map[dispatch.LanePriority]string{}
+	for _, job := range expired {
+		if lease, _, ok := c.sched.LeaseOf(job.Job); ok {
 			leased = append(leased, lease)
 			continue
 		}
-		r, leases, err := c.sched.HoldJob(ctx, d.Job)
+		r, leases, err := c.sched.HoldJob(ctx, job.Job)
 		if err != nil {
 			release()
 			return nil, nil, nil, err
@@ -82,8 +82,8 @@ func (c *Completer) holdDue(ctx context.Context, due []takeover.ExpiredJob) (end
 			leased = append(leased, leases...)
 			continue
 		}
-		f := model.Finish{Job: d.Job, Turn: d.Turn, Ending: model.EndFailed, Error: d.Reason, Batch: d.Batch, Flags: d.Flags, Route: d.Lane.Route}
-		switch d.Lane.Route {
+		f := model.Finish{Job: job.Job, Turn: job.Turn, Ending: model.EndFailed, Error: job.Reason, Batch: job.Batch, Flags: job.Flags, Route: job.Lane.Route}
+		switch job.Lane.Route {
 		case model.RouteSleep:
 			f.Ending, f.Error = model.EndSucceeded, ""
 		case model.RouteSignal:
@@ -91,32 +91,32 @@ func (c *Completer) holdDue(ctx context.Context, due []takeover.ExpiredJob) (end
 		case model.RouteApproval:
 			f.Error = "nobody decided in time"
 		default:
-			full, asked := why[d.Lane]
+			full, asked := whyBlocked[job.Lane]
 			if !asked {
-				full = c.cfg.KeptBack(d.Lane)
-				why[d.Lane] = full
+				full = c.cfg.KeptBack(job.Lane)
+				whyBlocked[job.Lane] = full
 			}
 			if full != "" {
 				f.Error += "; " + full
 			}
 		}
-		ended = append(ended, &item{finish: f})
+		toEnd = append(toEnd, &item{finish: f})
 	}
-	return ended, leased, release, nil
+	return toEnd, leased, release, nil
 }
 
 // writeExpired writes ends of jobs that nobody runs. It returns when they are
 // written, or ctx has ended, and tells how many no transaction takes.
 func (c *Completer) writeExpired(ctx context.Context, items []*item) (refused int, err error) {
-	call := &reportCall{left: len(items), results: make([]model.Reported, len(items)), done: make(chan struct{})}
+	call := &reportCall{unanswered: len(items), results: make([]model.Reported, len(items)), done: make(chan struct{})}
 	for i, it := range items {
-		it.lease, it.raw, it.call, it.index = fsm.Lease{Job: it.finish.Job, Turn: it.finish.Turn}, true, call, i
+		it.lease, it.isDecided, it.call, it.index = fsm.Lease{Job: it.finish.Job, Turn: it.finish.Turn}, true, call, i
 	}
 	c.push(items)
 	select {
 	case <-call.done:
 	case <-ctx.Done():
-		call.take("over")
+		call.abandon("over")
 		return 0, ctx.Err()
 	case <-c.ctx.Done():
 		return 0, c.ctx.Err()
@@ -139,14 +139,14 @@ func (c *Completer) endOverdue(ctx context.Context, leased []fsm.Lease) error {
 	if len(leased) == 0 {
 		return nil
 	}
-	jobs, err := c.rows(ctx, leased)
+	jobs, err := c.leasedJobs(ctx, leased)
 	if err != nil {
 		return err
 	}
-	limit := c.cfg.Now() - deadlineGrace.Microseconds()
+	cutoff := c.cfg.Now() - deadlineGrace.Microseconds()
 	var ends []raftsched.End
 	for i, j := range jobs {
-		if j.deadlineAt != 0 && j.deadlineAt <= limit && j.flags&tables.FlagFlow == 0 {
+		if j.deadlineAt != 0 && j.deadlineAt <= cutoff && j.flags&tables.FlagFlow == 0 {
 			_, worker, _ := c.sched.LeaseOf(leased[i].Job)
 			ends = append(ends, raftsched.End{Lease: leased[i], Reason: raftsched.EndTimeout, Worker: worker})
 		}

@@ -22,29 +22,29 @@ type flusher struct {
 	c    *Completer
 	wake chan struct{}
 
-	mu      sync.Mutex
-	pending []*item
-	bytes   int     // that they keep
-	buffer  []*item // where pending begins again when it is empty
+	mu           sync.Mutex
+	pending      []*item
+	pendingBytes int     // that they keep
+	buffer       []*item // where pending begins again when it is empty
 }
 
 // push appends items to the next group.
 func (f *flusher) push(items []*item) {
 	f.mu.Lock()
-	size := cap(f.pending)
+	oldCap := cap(f.pending)
 	for _, it := range items {
 		// Only reports can be refused: nobody else would come again. One that is
 		// alone is taken, whatever its size.
-		if it.call == nil || len(f.pending) == 0 || len(f.pending) < pendingLimit && f.bytes+it.size <= pendingBytes {
+		if it.call == nil || len(f.pending) == 0 || len(f.pending) < maxPendingItems && f.pendingBytes+it.size <= maxPendingBytes {
 			f.pending = append(f.pending, it)
-			f.bytes += it.size
+			f.pendingBytes += it.size
 			continue
 		}
-		it.call.answer(it.index, again("too many reports are waiting"))
+		it.call.respond(it.index, resend("too many reports are waiting"))
 	}
-	if cap(f.pending) != size { // it has moved; a huge one is not kept
+	if cap(f.pending) != oldCap { // it has moved; a huge one is not kept
 		f.buffer = f.pending[:0]
-		if cap(f.buffer) > 4*flushLimit {
+		if cap(f.buffer) > 4*maxFlushItems {
 			f.buffer = nil
 		}
 	}
@@ -58,7 +58,7 @@ func (f *flusher) run() {
 	for {
 		select {
 		case <-f.wake:
-		case <-f.c.closed:
+		case <-f.c.stopping:
 			// What came before the end is still written.
 			select {
 			case <-f.wake:
@@ -69,7 +69,7 @@ func (f *flusher) run() {
 			return
 		}
 		for {
-			group = f.gather(group[:0], &seen)
+			group = f.nextGroup(group[:0], &seen)
 			if len(group) == 0 {
 				break
 			}
@@ -82,38 +82,38 @@ func (f *flusher) run() {
 	}
 }
 
-// gather takes the next group: each job at most once, so that a report sent
+// nextGroup takes the next group: each job at most once, so that a report sent
 // twice meets its own fact in a later transaction. What nobody waits for any
 // more is left out.
-func (f *flusher) gather(group []*item, seen *fsm.JobMap[bool]) []*item {
+func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 	seen.Clear()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next, twice := 0, 0 // what is behind next stays; before it, the repeats
-	room := flushBytes
-	for ; next < len(f.pending) && len(group) < flushLimit; next++ {
+	next, repeats := 0, 0 // what is behind next stays; before it, the repeats
+	bytesLeft := maxFlushBytes
+	for ; next < len(f.pending) && len(group) < maxFlushItems; next++ {
 		it := f.pending[next]
-		if len(group) > 0 && it.size > room {
+		if len(group) > 0 && it.size > bytesLeft {
 			break
 		}
-		f.bytes -= it.size
-		if it.call.abandoned() {
+		f.pendingBytes -= it.size
+		if it.call.hasNoCaller() {
 			continue
 		}
-		before := seen.At(it.lease.Job)
-		if *before {
-			f.pending[twice] = it
-			f.bytes += it.size
-			twice++
+		isInGroup := seen.At(it.lease.Job)
+		if *isInGroup {
+			f.pending[repeats] = it
+			f.pendingBytes += it.size
+			repeats++
 			continue
 		}
-		*before = true
+		*isInGroup = true
 		group = append(group, it)
-		room -= it.size
+		bytesLeft -= it.size
 	}
-	copy(f.pending[next-twice:next], f.pending[:twice])
-	clear(f.pending[:next-twice]) // let go of results
-	f.pending = f.pending[next-twice:]
+	copy(f.pending[next-repeats:next], f.pending[:repeats])
+	clear(f.pending[:next-repeats]) // let go of results
+	f.pending = f.pending[next-repeats:]
 	if len(f.pending) == 0 {
 		f.pending = f.buffer[:0]
 	}
@@ -123,27 +123,27 @@ func (f *flusher) gather(group []*item, seen *fsm.JobMap[bool]) []*item {
 // write writes a group until its fate is known or nobody waits for it.
 func (f *flusher) write(group []*item) {
 	c := f.c
-	pause := pace.NewBackoff(50*time.Millisecond, 2*time.Second)
-	doubted := false
+	backoff := pace.NewBackoff(50*time.Millisecond, 2*time.Second)
+	wasInDoubt := false
 	for len(group) > 0 {
 		reign, leading := c.cfg.Reign()
 		if !leading {
 			// Reports are sent again; what the scheduler found, the next reign
 			// finds anew.
-			f.answer(group, "this node is not the leader")
+			f.askToResend(group, "this node is not the leader")
 			return
 		}
-		finishes := f.decide(group)
+		finishes := f.applyPolicies(group)
 		mark := c.sched.Begin()
 		flushed, effects, err := f.flush(reign, group, finishes)
-		doubted = doubted || errors.Is(err, model.ErrDoubt)
+		wasInDoubt = wasInDoubt || errors.Is(err, model.ErrDoubt)
 		for tries := 0; errors.Is(err, model.ErrDoubt); tries++ {
 			// The very same flush, until a COMMIT answers: the turn makes it
 			// idempotent, and only a later COMMIT proves the earlier one.
 			if tries == 0 {
 				c.cfg.Logger.Warn("flush may or may not have succeeded, repeating it", "reports", len(group), "error", err)
 			}
-			if !pause.Sleep(c.ctx.Done()) {
+			if !backoff.Sleep(c.ctx.Done()) {
 				c.sched.End(mark)
 				f.giveUp(group, "not yet durable")
 				return
@@ -152,28 +152,28 @@ func (f *flusher) write(group []*item) {
 		}
 		switch {
 		case err == nil:
-			if n := pause.Tries(); n > 0 {
+			if n := backoff.Tries(); n > 0 {
 				c.cfg.Logger.Info("flush succeeded after failures", "reports", len(group), "tries", n+1)
 			}
 			// What a try in doubt had written is not told again.
-			effects.Cascades = effects.Cascades || doubted
-			f.done(group, finishes, flushed, &effects, mark)
+			effects.Cascades = effects.Cascades || wasInDoubt
+			f.afterCommit(group, finishes, flushed, &effects, mark)
 			return
 		case errors.Is(err, takeover.ErrFenced):
 			c.sched.End(mark)
 			c.sched.Fenced(reign.Epoch)
-			f.answer(group, "this node is no longer the leader")
+			f.askToResend(group, "this node is no longer the leader")
 			return
 		case store.Transient(err):
 			c.sched.End(mark)
-			if pause.Tries() == 0 {
+			if backoff.Tries() == 0 {
 				c.cfg.Logger.Warn("flush failed, trying again", "reports", len(group), "error", err)
 			}
-			if !pause.Sleep(c.ctx.Done()) {
+			if !backoff.Sleep(c.ctx.Done()) {
 				f.giveUp(group, "the engine is stopping")
 				return
 			}
-			group = f.waiting(group)
+			group = f.withoutAbandoned(group)
 		case len(group) > 1:
 			// One of them is at fault: halves find it.
 			c.sched.End(mark)
@@ -183,30 +183,30 @@ func (f *flusher) write(group []*item) {
 			return
 		default:
 			c.sched.End(mark)
-			f.poison(group[0], err)
+			f.handleUnwritable(group[0], err)
 			return
 		}
 	}
 }
 
-// decide applies the policies of a group.
-func (f *flusher) decide(group []*item) []model.Finish {
+// applyPolicies applies the policies of a group.
+func (f *flusher) applyPolicies(group []*item) []model.Finish {
 	finishes := make([]model.Finish, len(group))
 	now := f.c.cfg.Now()
 	for i, it := range group {
-		if !it.raw {
+		if !it.isDecided {
 			if it.end.Ending != model.EndSucceeded { // else nobody asks
-				it.job.told = it.job.told || f.c.held.isTold(it.lease)
+				it.job.cancelRequested = it.job.cancelRequested || f.c.leased.isCancelRequested(it.lease)
 			}
-			decide(&it.finish, it.end, it.job, now, rand.Float64())
+			applyPolicy(&it.finish, it.end, it.job, now, rand.Float64())
 		}
 		finishes[i] = it.finish
 	}
 	return finishes
 }
 
-// done hands on what a committed flush changed, and then answers.
-func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.Flushed, effects *model.Effects, mark raftsched.Mark) {
+// afterCommit hands on what a committed flush changed, and then answers.
+func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []model.Flushed, effects *model.Effects, mark raftsched.Mark) {
 	c := f.c
 	ended := make([]fsm.Lease, 0, len(group))
 	gone := effects.Gone
@@ -223,7 +223,7 @@ func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.F
 		}
 	}
 	c.sched.Done(raftsched.Done{Ended: ended, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
-	c.held.ended(ended)
+	c.leased.remove(ended)
 	c.finished.Add(int64(len(ended) + len(gone)))
 	c.cfg.Written(finishes, flushed)
 	for i, it := range group {
@@ -231,9 +231,9 @@ func (f *flusher) done(group []*item, finishes []model.Finish, flushed []model.F
 		case flushed[i].Err != nil:
 			f.refuse(it, flushed[i].Err)
 		case flushed[i].Stale:
-			it.call.answer(it.index, reportStale)
+			it.call.respond(it.index, reportStale)
 		default:
-			it.call.answer(it.index, model.Reported{Verdict: model.Written, Round: flushed[i].Round})
+			it.call.respond(it.index, model.Reported{Verdict: model.Written, Round: flushed[i].Round})
 		}
 	}
 	c.cfg.Effects(effects)
@@ -244,28 +244,28 @@ func (f *flusher) refuse(it *item, err error) {
 	if it.call == nil {
 		f.c.cfg.Logger.Error("cannot record how an attempt ended", "job", it.lease.Job.String(), "error", err)
 	}
-	it.call.answer(it.index, invalid(err.Error()))
+	it.call.respond(it.index, invalid(err.Error()))
 }
 
-// poison ends the way of an item that no transaction takes. A worker is told,
+// handleUnwritable ends the way of an item that no transaction takes. A worker is told,
 // and sends another report. What the scheduler found must come to an end all
 // the same: it is tried as a failure without any text, once.
-func (f *flusher) poison(it *item, err error) {
+func (f *flusher) handleUnwritable(it *item, err error) {
 	f.refuse(it, err)
-	if it.call != nil || it.raw {
+	if it.call != nil || it.isDecided {
 		return
 	}
-	it.raw = true
+	it.isDecided = true
 	it.size = 0
 	it.finish.Ending, it.finish.WillRetry, it.finish.Error, it.finish.Result, it.finish.Then = model.EndFailed, false, "the attempt was lost, and how it ended could not be recorded", nil, nil
 	f.push([]*item{it})
 }
 
-// waiting keeps the items somebody waits for.
-func (f *flusher) waiting(group []*item) []*item {
+// withoutAbandoned keeps the items somebody waits for.
+func (f *flusher) withoutAbandoned(group []*item) []*item {
 	kept := group[:0]
 	for _, it := range group {
-		if !it.call.abandoned() {
+		if !it.call.hasNoCaller() {
 			kept = append(kept, it)
 		}
 	}
@@ -275,11 +275,11 @@ func (f *flusher) waiting(group []*item) []*item {
 // giveUp a group, for the engine stops.
 func (f *flusher) giveUp(group []*item, why string) {
 	f.c.givenUp.Add(int64(len(group)))
-	f.answer(group, why)
+	f.askToResend(group, why)
 }
 
-func (f *flusher) answer(group []*item, why string) {
+func (f *flusher) askToResend(group []*item, why string) {
 	for _, it := range group {
-		it.call.answer(it.index, again(why))
+		it.call.respond(it.index, resend(why))
 	}
 }

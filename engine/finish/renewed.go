@@ -7,17 +7,17 @@ import (
 
 // Renewed notes that the row of a leased job now allows so many attempts, because it has stored a step.
 func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
-	c.held.mu.Lock()
-	defer c.held.mu.Unlock()
-	if j := c.held.jobs.Find(lease.Job); j != nil && j.lease == lease.ID {
+	c.leased.mu.Lock()
+	defer c.leased.mu.Unlock()
+	if j := c.leased.jobs.Find(lease.Job); j != nil && j.leaseID == lease.ID {
 		j.maxAttempts = max(j.maxAttempts, maxAttempts)
 	}
 }
 
 // IsNew reports whether the job of a lease had stored nothing when it was granted.
 func (c *Completer) IsNew(lease fsm.Lease) bool {
-	c.held.mu.RLock()
-	defer c.held.mu.RUnlock()
-	j := c.held.jobs.Find(lease.Job)
-	return j != nil && j.lease == lease.ID && j.flags&tables.FlagNew != 0
+	c.leased.mu.RLock()
+	defer c.leased.mu.RUnlock()
+	j := c.leased.jobs.Find(lease.Job)
+	return j != nil && j.leaseID == lease.ID && j.flags&tables.FlagNew != 0
 }

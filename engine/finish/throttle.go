@@ -9,20 +9,20 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// throttle closes the resource that turned a job away, before the job is ready again. The
+// applyThrottle closes the resource that turned a job away, before the job is ready again. The
 // job then waits behind the others.
-func (c *Completer) throttle(ctx context.Context, it *item) error {
-	e := &it.end
-	if e.Throttled == "" || e.After == nil {
+func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
+	end := &it.end
+	if end.Throttled == "" || end.After == nil {
 		return nil
 	}
-	used, err := c.cfg.Throttled(ctx, it.lease.Job, it.job.lane, e.Throttled, *e.After-e.Ago)
+	used, err := c.cfg.Throttled(ctx, it.lease.Job, it.job.lane, end.Throttled, *end.After-end.Ago)
 	if err != nil {
-		return fmt.Errorf("cannot close %s yet: %w", e.Throttled, err)
+		return fmt.Errorf("cannot close %s yet: %w", end.Throttled, err)
 	}
-	e.Ending = model.EndThrottled
+	end.Ending = model.EndThrottled
 	if used {
-		e.After = new(time.Duration)
+		end.After = new(time.Duration)
 	}
 	if it.lease.Turn < retry.ThrottledTimes-1 { // each time has raised it
 		return nil
@@ -31,8 +31,8 @@ func (c *Completer) throttle(ctx context.Context, it *item) error {
 	if err != nil {
 		return fmt.Errorf("cannot tell how often %s was throttled: %w", it.lease.Job, err)
 	}
-	if failure, fails := retry.Throttled(e.Throttled, times+1, since, time.UnixMicro(c.cfg.Now()), e.Error); fails {
-		e.Ending, e.Final, e.Error = model.EndFailed, true, failure
+	if failure, fails := retry.Throttled(end.Throttled, times+1, since, time.UnixMicro(c.cfg.Now()), end.Error); fails {
+		end.Ending, end.Final, end.Error = model.EndFailed, true, failure
 	}
 	return nil
 }

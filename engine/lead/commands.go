@@ -17,14 +17,14 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// commandTime bounds a command's transaction: its caller's hanging up must not
+// commandTimeout bounds a command's transaction: its caller's hanging up must not
 // leave a COMMIT in doubt.
-const commandTime = 30 * time.Second
+const commandTimeout = 30 * time.Second
 
 // commander carries out what people ask for. Commands run on the leader: the
 // workflow is held, so that nothing of it is granted meanwhile, what is leased
 // is told, and the rest is changed in one fenced transaction.
-type commander struct{ w *Leader }
+type commander struct{ leader *Leader }
 
 var _ api.Commander = commander{}
 
@@ -32,46 +32,46 @@ func done(mark raftsched.Mark, eff *model.Effects) raftsched.Done {
 	return raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone}
 }
 
-// command runs one fenced transaction under a hold of the workflow.
-func (w *Leader) command(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+// runCommand runs one fenced transaction under a hold of the workflow.
+func (l *Leader) runCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	_, err := Find(ctx, w, id, func() (none struct{}, err error) { return none, w.tryCommand(ctx, id, run) })
+	_, err := Find(ctx, l, id, func() (none struct{}, err error) { return none, l.runCommandOnce(ctx, id, run) })
 	return err
 }
 
-func (w *Leader) tryCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+func (l *Leader) runCommandOnce(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
 	if model.PlanOf(ctx) != nil { // it writes nothing, so it needs no reign and no hold
-		_, err := run(ctx, model.Reign{}, w.node.Leased(id))
+		_, err := run(ctx, model.Reign{}, l.node.Leased(id))
 		return err
 	}
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	release, leases, err := w.node.HoldWorkflow(ctx, id)
+	release, leases, err := l.node.HoldWorkflow(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer release()
-	mark := w.node.Begin()
+	mark := l.node.Begin()
 	eff, err := run(ctx, reign, leases)
-	w.settle(mark, &eff, err)
-	return w.commandError(reign, err)
+	l.afterTx(mark, &eff, err)
+	return l.commandError(reign, err)
 }
 
 // commandError gives a failed transaction its name for the API.
-func (w *Leader) commandError(reign model.Reign, err error) error {
+func (l *Leader) commandError(reign model.Reign, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, takeover.ErrFenced):
-		w.node.Fenced(reign.Epoch)
+		l.node.Fenced(reign.Epoch)
 		return fmt.Errorf("%w: %w", api.ErrNotLeader, err)
 	case errors.Is(err, model.ErrDoubt):
 		// It may commit yet, and what it changes would be dispatched as it was.
 		// The next reign begins when its fate is known, and knows nothing else.
-		w.node.Fenced(reign.Epoch)
+		l.node.Fenced(reign.Epoch)
 		return fmt.Errorf("%w: %w", model.Explain(api.ErrUnavailable, "the call may or may not have taken effect"), err)
 	}
 	return err
@@ -79,30 +79,30 @@ func (w *Leader) commandError(reign model.Reign, err error) error {
 
 // Append implements api.Commander.
 func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n int32, created bool, err error) {
-	w := c.w
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	l := c.leader
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return 0, 0, false, api.ErrNotLeader
 	}
-	if err := w.mayAdd(ctx, req.Chunk.Nodes); err != nil {
+	if err := l.requireFeaturesOfNodes(ctx, req.Chunk.Nodes); err != nil {
 		return 0, 0, false, err
 	}
-	ask := store.AppendRequest{Reign: &reign, ID: req.ID, Batch: req.Batch, Chunk: req.Chunk, Key: req.Key}
+	request := store.AppendRequest{Reign: &reign, ID: req.ID, Batch: req.Batch, Chunk: req.Chunk, Key: req.Key}
 	if req.Lease != nil {
-		lease, err := w.Admit(*req.Lease)
+		lease, err := l.Admit(*req.Lease)
 		if err != nil {
 			return 0, 0, false, err
 		}
-		ask.Lease = &lease
+		request.Lease = &lease
 	}
-	first, err = Find(ctx, w, req.ID, func() (first dag.ID, err error) {
-		mark := w.node.Begin()
+	first, err = Find(ctx, l, req.ID, func() (first dag.ID, err error) {
+		mark := l.node.Begin()
 		var eff model.Effects
-		first, n, created, eff, err = w.store.Append(ctx, ask)
-		w.settle(mark, &eff, err)
-		return first, w.commandError(reign, err)
+		first, n, created, eff, err = l.store.Append(ctx, request)
+		l.afterTx(mark, &eff, err)
+		return first, l.commandError(reign, err)
 	})
 	return first, n, created, err
 }
@@ -110,24 +110,24 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 // Cancel implements api.Commander.
 func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error {
 	cancel := func(id uid.Workflow) error {
-		return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-			return c.w.store.Cancel(ctx, reign, id, node, force, leased)
+		return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+			return c.leader.store.Cancel(ctx, reign, id, node, force, leased)
 		})
 	}
 	if node > 1 {
 		return cancel(id)
 	}
-	return c.w.onLastRun(ctx, id, cancel)
+	return c.leader.onLiveRun(ctx, id, cancel)
 }
 
 // Retry implements api.Commander.
 func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error) {
-	id, err = c.w.runOf(ctx, id, node)
+	id, err = c.leader.liveRunOf(ctx, id, node)
 	if err != nil {
 		return 0, err
 	}
-	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.w.store.Retry(ctx, reign, id, node, downstream, fresh, leased)
+	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
+		jobs, eff, err = c.leader.store.Retry(ctx, reign, id, node, downstream, fresh, leased)
 		return eff, err
 	})
 	return jobs, err
@@ -135,8 +135,8 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 
 // RetryExcept implements api.Commander. It stays on the run that it names, because the numbers are of that run.
 func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {
-	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.w.store.RetryExcept(ctx, reign, id, node, except, leased)
+	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
+		jobs, eff, err = c.leader.store.RetryExcept(ctx, reign, id, node, except, leased)
 		return eff, err
 	})
 	return jobs, err
@@ -144,73 +144,73 @@ func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID
 
 // RetryWith implements api.Commander.
 func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) (err error) {
-	job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node))
+	job.Workflow, err = c.leader.liveRunOf(ctx, job.Workflow, dag.ID(job.Node))
 	if err != nil {
 		return err
 	}
-	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		return c.w.store.RetryWith(ctx, reign, job, args, fresh, leased)
+	return c.leader.runCommand(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+		return c.leader.store.RetryWith(ctx, reign, job, args, fresh, leased)
 	})
 }
 
 // Dismiss implements api.Commander.
 func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) (err error) {
 	if inside == "" { // the name of a step is that of one run's step
-		id, err = c.w.runOf(ctx, id, node)
+		id, err = c.leader.liveRunOf(ctx, id, node)
 		if err != nil {
 			return err
 		}
 	}
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		return c.w.store.DismissInside(ctx, reign, id, node, inside, result, leased)
+	return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+		return c.leader.store.DismissInside(ctx, reign, id, node, inside, result, leased)
 	})
 }
 
 // DismissMark implements api.Commander.
 func (c commander) DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error {
-	id, err := c.w.runOf(ctx, id, node)
+	id, err := c.leader.liveRunOf(ctx, id, node)
 	if err != nil {
 		return err
 	}
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
-		return c.w.store.DismissMark(ctx, reign, id, node)
+	return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
+		return c.leader.store.DismissMark(ctx, reign, id, node)
 	})
 }
 
-// runOf returns the run that has a node. A flow that was submitted alone goes on in the last run that Again has started.
-func (w *Leader) runOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
+// liveRunOf returns the run that has a node. A flow that was submitted alone goes on in the last run that Again has started.
+func (l *Leader) liveRunOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
 	if node > 1 {
 		return id, nil
 	}
-	return w.store.LastRun(ctx, id)
+	return l.store.LastRun(ctx, id)
 }
 
 // GiveUp implements api.Commander.
 func (c commander) GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error {
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
-		return c.w.store.GiveUp(ctx, reign, id, node)
+	return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
+		return c.leader.store.GiveUp(ctx, reign, id, node)
 	})
 }
 
 // Seal implements api.Commander.
 func (c commander) Seal(ctx context.Context, id uid.Workflow, node dag.ID) error {
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
-		return c.w.store.Seal(ctx, reign, id, node)
+	return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
+		return c.leader.store.Seal(ctx, reign, id, node)
 	})
 }
 
 // SetPaused implements api.Commander.
 func (c commander) SetPaused(ctx context.Context, id uid.Workflow, paused bool) error {
-	return c.w.onLastRun(ctx, id, func(id uid.Workflow) error { return c.setPaused(ctx, id, paused) })
+	return c.leader.onLiveRun(ctx, id, func(id uid.Workflow) error { return c.setPaused(ctx, id, paused) })
 }
 
 func (c commander) setPaused(ctx context.Context, id uid.Workflow, paused bool) error {
-	return c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
-		c.w.pauses.Lock()
-		defer c.w.pauses.Unlock()
-		eff, err := c.w.store.SetPaused(ctx, reign, id, paused)
+	return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
+		c.leader.pauseMu.Lock()
+		defer c.leader.pauseMu.Unlock()
+		eff, err := c.leader.store.SetPaused(ctx, reign, id, paused)
 		if err == nil {
-			c.w.node.SetWorkflowPaused(id, paused)
+			c.leader.node.SetWorkflowPaused(id, paused)
 		}
 		return eff, err
 	})
@@ -218,45 +218,45 @@ func (c commander) setPaused(ctx context.Context, id uid.Workflow, paused bool) 
 
 // SetQueuePaused implements api.Commander.
 func (c commander) SetQueuePaused(ctx context.Context, queue string, paused bool) error {
-	reign, leading := c.w.cfg.Reign()
+	reign, leading := c.leader.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	c.w.pauses.Lock()
-	defer c.w.pauses.Unlock()
-	err := c.w.store.SetQueuePaused(ctx, reign, queue, paused)
+	c.leader.pauseMu.Lock()
+	defer c.leader.pauseMu.Unlock()
+	err := c.leader.store.SetQueuePaused(ctx, reign, queue, paused)
 	if err == nil {
-		c.w.node.SetQueuePaused(queue, paused)
+		c.leader.node.SetQueuePaused(queue, paused)
 	}
-	return c.w.commandError(reign, err)
+	return c.leader.commandError(reign, err)
 }
 
 // RunNow implements api.Commander.
 func (c commander) RunNow(ctx context.Context, job uid.Job) (err error) {
-	job.Workflow, err = c.w.runOf(ctx, job.Workflow, dag.ID(job.Node))
+	job.Workflow, err = c.leader.liveRunOf(ctx, job.Workflow, dag.ID(job.Node))
 	if err != nil {
 		return err
 	}
-	return c.w.command(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		return c.w.store.RunNow(ctx, reign, job, leased)
+	return c.leader.runCommand(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+		return c.leader.store.RunNow(ctx, reign, job, leased)
 	})
 }
 
 // Drain implements api.Commander. It is noted in the audit before it is done:
 // it needs no transaction that could carry both.
 func (c commander) Drain(ctx context.Context, session uint64) error {
-	if _, leading := c.w.cfg.Reign(); !leading {
+	if _, leading := c.leader.cfg.Reign(); !leading {
 		return api.ErrNotLeader
 	}
-	if !slices.ContainsFunc(c.w.node.Sessions(), func(s raftsched.SessionInfo) bool { return s.ID == session && !s.Closing }) {
+	if !slices.ContainsFunc(c.leader.node.Sessions(), func(s raftsched.SessionInfo) bool { return s.ID == session && !s.Closing }) {
 		return fmt.Errorf("%w: session %d", model.ErrNotFound, session)
 	}
-	if err := c.w.store.Audit(ctx, "drain", fmt.Sprintf("session %d, worker %s", session, c.w.cfg.Workers.Name(session))); err != nil {
+	if err := c.leader.store.Audit(ctx, "drain", fmt.Sprintf("session %d, worker %s", session, c.leader.cfg.Workers.Name(session))); err != nil {
 		return err
 	}
-	if !c.w.node.Drain(session) {
+	if !c.leader.node.Drain(session) {
 		return fmt.Errorf("%w: session %d", model.ErrNotFound, session)
 	}
 	return nil
@@ -264,11 +264,11 @@ func (c commander) Drain(ctx context.Context, session uint64) error {
 
 // Delete implements api.Commander.
 func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	_, err := Find(ctx, c.w, id, func() (none struct{}, err error) { return none, c.w.store.Delete(ctx, id) })
+	_, err := Find(ctx, c.leader, id, func() (none struct{}, err error) { return none, c.leader.store.Delete(ctx, id) })
 	if err == nil {
-		c.w.Effects(&model.Effects{Touched: []uid.Workflow{id}})
+		c.leader.Effects(&model.Effects{Touched: []uid.Workflow{id}})
 	}
 	return err
 }
@@ -279,9 +279,9 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 		if err := ctx.Err(); err != nil {
 			return runs, err
 		}
-		partCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
-		removed, err := Find(partCtx, c.w, id, func() (removed []uid.Workflow, err error) {
-			removed, done, err = c.w.store.DeleteRuns(partCtx, id)
+		partCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+		removed, err := Find(partCtx, c.leader, id, func() (removed []uid.Workflow, err error) {
+			removed, done, err = c.leader.store.DeleteRuns(partCtx, id)
 			return removed, err
 		})
 		cancel()
@@ -289,44 +289,44 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 			return runs, err
 		}
 		runs += len(removed)
-		c.w.Effects(&model.Effects{Touched: removed})
+		c.leader.Effects(&model.Effects{Touched: removed})
 	}
 	return runs, nil
 }
 
-// settle tells everyone what a transaction of the leader changed, if it
+// afterTx tells everyone what a transaction of the leader changed, if it
 // committed, and ends its mark.
-func (w *Leader) settle(mark raftsched.Mark, eff *model.Effects, err error) {
+func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
 	if err != nil {
-		w.node.End(mark)
+		l.node.End(mark)
 		return
 	}
-	w.node.Done(done(mark, eff))
-	w.Effects(eff)
+	l.node.Done(done(mark, eff))
+	l.Effects(eff)
 }
 
 // Effects hands on what a committed transaction changed beyond what the
 // scheduler was told in its Done.
-func (w *Leader) Effects(eff *model.Effects) {
+func (l *Leader) Effects(eff *model.Effects) {
 	if len(eff.Lanes) > 0 {
-		w.node.Hint(eff.Lanes)
+		l.node.Hint(eff.Lanes)
 	}
 	if len(eff.CancelRequests) > 0 {
-		w.cfg.Completer.Told(eff.CancelRequests)
-		w.node.Tell(eff.CancelRequests)
+		l.cfg.Completer.Told(eff.CancelRequests)
+		l.node.Tell(eff.CancelRequests)
 	}
 	for _, id := range eff.Resumed {
-		w.node.SetWorkflowPaused(id, false)
+		l.node.SetWorkflowPaused(id, false)
 	}
 	if len(eff.Touched)+len(eff.Ended) > 0 {
-		w.cfg.Watchers.Notify(eff.Touched, eff.Ended)
+		l.cfg.Watchers.Notify(eff.Touched, eff.Ended)
 	}
-	w.ends.Note(eff)
-	w.awaited.end(eff.Ended)
+	l.ends.Note(eff)
+	l.awaitedRuns.noteEnded(eff.Ended)
 	if eff.Cascades {
-		pace.Wake(w.wakes.cascades)
+		pace.Wake(l.wakes.cascades)
 	}
-	w.wakes.expect(eff.Ready)
-	w.wakes.expectAt(eff.Expires)
-	w.waiting.add(eff)
+	l.wakes.noteExpiryOf(eff.Ready)
+	l.wakes.noteExpiry(eff.Expires)
+	l.newWaits.add(eff)
 }

@@ -14,166 +14,168 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// raiseTime is how long a call waits for a feature that all members understand to come
+// featureTimeout is how long a call waits for a feature that all members understand to come
 // into use: a new cluster needs a moment for it.
-const raiseTime = 2 * time.Second
+const featureTimeout = 2 * time.Second
 
 // feature is what a leader of an earlier release would not do: it may only be asked for
 // once all members understand it.
 type feature struct {
-	name string // as members tell it
-	what string // for people
-	used atomic.Bool
+	name        string // as members tell it
+	description string // for people
+	inUse       atomic.Bool
 }
 
-// freeOnFailure names the option for people.
-const freeOnFailure = "unique keys that a failure frees"
+// freeOnFailureDescription names the option for people.
+const freeOnFailureDescription = "unique keys that a failure frees"
 
 // features of this release.
 type features struct {
 	unique, schedules, limits, steps, waits feature
-	// flows says that flows are in use, with whatever they may call.
-	flows atomic.Bool
+	// flowsInUse says that flows are in use, with whatever they may call.
+	flowsInUse atomic.Bool
 }
 
 func (f *features) init() {
-	f.unique.name, f.unique.what = fsm.FeatureUnique, "unique keys"
-	f.schedules.name, f.schedules.what = fsm.FeatureSchedules, "schedules"
-	f.limits.name, f.limits.what = fsm.FeatureLimits, "limits"
-	f.steps.name, f.steps.what = fsm.FeatureSteps, "steps"
-	f.waits.name, f.waits.what = fsm.FeatureWaits, "waits"
+	f.unique.name, f.unique.description = fsm.FeatureUnique, "unique keys"
+	f.schedules.name, f.schedules.description = fsm.FeatureSchedules, "schedules"
+	f.limits.name, f.limits.description = fsm.FeatureLimits, "limits"
+	f.steps.name, f.steps.description = fsm.FeatureSteps, "steps"
+	f.waits.name, f.waits.description = fsm.FeatureWaits, "waits"
 }
 
-// newer reports whether a submission has what a leader of an earlier release would not
+// needsCheck reports whether a submission has what a leader of an earlier release would not
 // do, unless the cluster is known to use it.
-func (f *features) newer(sub *model.Submission) bool {
-	return sub.Tagged || sub.Unique != nil && (!f.unique.used.Load() || sub.Unique.FreeOnFailure) || f.newerNodes(sub.Nodes)
+func (f *features) needsCheck(sub *model.Submission) bool {
+	return sub.Tagged || sub.Unique != nil && (!f.unique.inUse.Load() || sub.Unique.FreeOnFailure) || f.nodesNeedCheck(sub.Nodes)
 }
 
-// may answers nil if the cluster uses what a submission has.
-func (w *Leader) may(ctx context.Context, sub *model.Submission) error {
+// requireFeaturesOf answers nil if the cluster uses what a submission has.
+func (l *Leader) requireFeaturesOf(ctx context.Context, sub *model.Submission) error {
 	if sub.Unique != nil {
-		if err := w.uses(ctx, &w.features.unique); err != nil {
+		if err := l.requireFeature(ctx, &l.features.unique); err != nil {
 			return err
 		}
 	}
 	if sub.Unique != nil && sub.Unique.FreeOnFailure {
-		if err := w.allCan(ctx, freeOnFailure); err != nil {
+		if err := l.requireFirstLevel(ctx, freeOnFailureDescription); err != nil {
 			return err
 		}
 	}
 	if sub.Tagged {
-		if err := w.mayTag(ctx); err != nil {
+		if err := l.requireTags(ctx); err != nil {
 			return err
 		}
 	}
-	return w.mayAdd(ctx, sub.Nodes)
+	return l.requireFeaturesOfNodes(ctx, sub.Nodes)
 }
 
-// mayAdd answers nil if the cluster uses what nodes have.
-func (w *Leader) mayAdd(ctx context.Context, nodes []model.NewNode) error {
-	if !w.features.newerNodes(nodes) {
+// requireFeaturesOfNodes answers nil if the cluster uses what nodes have.
+func (l *Leader) requireFeaturesOfNodes(ctx context.Context, nodes []model.NewNode) error {
+	if !l.features.nodesNeedCheck(nodes) {
 		return nil
 	}
 	if slices.ContainsFunc(nodes, isFlow) {
-		if err := w.mayFlows(ctx); err != nil {
+		if err := l.requireFlows(ctx); err != nil {
 			return err
 		}
 	}
-	if slices.ContainsFunc(nodes, limited) {
-		if err := w.uses(ctx, &w.features.limits); err != nil {
+	if slices.ContainsFunc(nodes, usesLimits) {
+		if err := l.requireFeature(ctx, &l.features.limits); err != nil {
 			return err
 		}
 	}
 	if slices.ContainsFunc(nodes, isWait) {
-		return w.uses(ctx, &w.features.waits)
+		return l.requireFeature(ctx, &l.features.waits)
 	}
 	return nil
 }
 
 // MaySteps answers nil if the cluster uses steps.
-func (w *Leader) MaySteps(ctx context.Context) error { return w.uses(ctx, &w.features.steps) }
+func (l *Leader) MaySteps(ctx context.Context) error { return l.requireFeature(ctx, &l.features.steps) }
 
-func (f *features) newerNodes(nodes []model.NewNode) bool {
-	return !f.limits.used.Load() && slices.ContainsFunc(nodes, limited) || !f.waits.used.Load() && slices.ContainsFunc(nodes, isWait) ||
-		!f.flows.Load() && slices.ContainsFunc(nodes, isFlow)
+func (f *features) nodesNeedCheck(nodes []model.NewNode) bool {
+	return !f.limits.inUse.Load() && slices.ContainsFunc(nodes, usesLimits) || !f.waits.inUse.Load() && slices.ContainsFunc(nodes, isWait) ||
+		!f.flowsInUse.Load() && slices.ContainsFunc(nodes, isFlow)
 }
 
-// limited: the job has a tenant or names resources.
-func limited(n model.NewNode) bool { return n.Job != nil && resource.Packed(n.Job.Key) }
+// usesLimits: the job has a tenant or names resources.
+func usesLimits(n model.NewNode) bool { return n.Job != nil && resource.Packed(n.Job.Key) }
 
 func isWait(n model.NewNode) bool { return n.Job != nil && n.Job.Queue == model.WaitQueue }
 
 func isFlow(n model.NewNode) bool { return n.Job != nil && n.Job.Flow }
 
-// mayFlows answers nil if every leader will run flows, with whatever those may call.
-func (w *Leader) mayFlows(ctx context.Context) error {
-	if err := w.mayUse(ctx, fsm.AbilitiesFlows, "flows"); err != nil {
+// requireFlows answers nil if every leader will run flows, with whatever those may call.
+func (l *Leader) requireFlows(ctx context.Context) error {
+	if err := l.requireLevel(ctx, fsm.AbilitiesFlows, "flows"); err != nil {
 		return err
 	}
-	if err := w.uses(ctx, &w.features.limits); err != nil {
+	if err := l.requireFeature(ctx, &l.features.limits); err != nil {
 		return err
 	}
-	if err := w.uses(ctx, &w.features.waits); err != nil {
+	if err := l.requireFeature(ctx, &l.features.waits); err != nil {
 		return err
 	}
-	w.features.flows.Store(true)
+	l.features.flowsInUse.Store(true)
 	return nil
 }
 
 // KeepsFlowNotes reports whether workers may send the notes of flows, which an earlier release refuses. It is true once
 // no such release can lead, and does no I/O.
-func (w *Leader) KeepsFlowNotes() bool { return w.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
+func (l *Leader) KeepsFlowNotes() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
 
-// uses answers nil if the cluster uses a feature.
-func (w *Leader) uses(ctx context.Context, f *feature) error {
-	for until := time.Now().Add(raiseTime); !f.used.Load(); {
-		status := w.node.Status()
+// requireFeature answers nil if the cluster uses a feature.
+func (l *Leader) requireFeature(ctx context.Context, f *feature) error {
+	for until := time.Now().Add(featureTimeout); !f.inUse.Load(); {
+		status := l.node.Status()
 		if status.Features[f.name] > 0 {
-			f.used.Store(true) // levels never fall
+			f.inUse.Store(true) // levels never fall
 			break
 		}
 		for _, m := range status.Members {
 			if m.Version != "" && m.Features[f.name] == 0 {
-				return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, f.what)
+				return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, f.description)
 			}
 		}
 		if time.Now().After(until) || !pace.Wait(ctx, nil, 20*time.Millisecond) {
-			return model.Explain(api.ErrUnavailable, "the engines do not use "+f.what+" yet; try again in a moment")
+			return model.Explain(api.ErrUnavailable, "the engines do not use "+f.description+" yet; try again in a moment")
 		}
 	}
 	return nil
 }
 
-// allCan answers nil if no engine that cannot do what will lead. It is for what is stored for whoever leads later.
-func (w *Leader) allCan(ctx context.Context, what string) error { return w.mayUse(ctx, 1, what) }
+// requireFirstLevel answers nil if no engine that cannot do what will lead. It is for what is stored for whoever leads later.
+func (l *Leader) requireFirstLevel(ctx context.Context, description string) error {
+	return l.requireLevel(ctx, 1, description)
+}
 
-// mayUse answers nil once the database refuses leaders below a level of fsm.Abilities.
-func (w *Leader) mayUse(ctx context.Context, level uint64, what string) error {
-	abilities := w.cfg.Abilities
-	for until := time.Now().Add(raiseTime); abilities.InUse() < level; {
+// requireLevel answers nil once the database refuses leaders below a level of fsm.Abilities.
+func (l *Leader) requireLevel(ctx context.Context, level uint64, description string) error {
+	abilities := l.cfg.Abilities
+	for until := time.Now().Add(featureTimeout); abilities.InUse() < level; {
 		if err := abilities.Refresh(ctx); err != nil {
 			return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 		}
 		if abilities.InUse() >= level {
 			break
 		}
-		if err := w.allHave(level, what); err != nil {
+		if err := l.checkMembersAtLevel(level, description); err != nil {
 			return err
 		}
 		if time.Now().After(until) || !pace.Wait(ctx, nil, 50*time.Millisecond) {
-			return model.Explain(api.ErrUnavailable, "the engines do not use "+what+" yet; try again in a moment")
+			return model.Explain(api.ErrUnavailable, "the engines do not use "+description+" yet; try again in a moment")
 		}
 	}
 	return nil
 }
 
-// allHave answers nil if no member is known to be below a level of fsm.Abilities. One may come later, so work that
+// checkMembersAtLevel answers nil if no member is known to be below a level of fsm.Abilities. One may come later, so work that
 // needs the level asks mayUse.
-func (w *Leader) allHave(level uint64, what string) error {
-	for _, m := range w.node.Status().Members {
+func (l *Leader) checkMembersAtLevel(level uint64, description string) error {
+	for _, m := range l.node.Status().Members {
 		if m.Below(level) {
-			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, what)
+			return fmt.Errorf("%w: engine %s (version %s) does not support %s; upgrade it", model.ErrRefused, m.ID, m.Version, description)
 		}
 	}
 	return nil

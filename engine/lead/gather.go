@@ -13,9 +13,9 @@ const (
 	groupBytes = 8 << 20
 )
 
-// gathering collects what callers send while a group commits. Whoever finds nobody writing starts a goroutine
+// sharedWriter collects what callers send while a group commits. Whoever finds nobody writing starts a goroutine
 // that writes group after group, and ends when none is left. Callers wait for their answers.
-type gathering[Q, A any] struct {
+type sharedWriter[Q, A any] struct {
 	mu      sync.Mutex
 	pending []*groupMember[Q, A]
 	writing bool
@@ -29,8 +29,8 @@ type groupMember[Q, A any] struct {
 	done   chan struct{}
 }
 
-// do writes one thing with whatever others there are. All callers pass the same write, which answers for each thing.
-func (q *gathering[Q, A]) do(asked Q, size int, write func([]Q) ([]A, error)) (A, error) {
+// write writes one thing with whatever others there are. All callers pass the same write, which answers for each thing.
+func (q *sharedWriter[Q, A]) write(asked Q, size int, write func([]Q) ([]A, error)) (A, error) {
 	mine := &groupMember[Q, A]{asked: asked, size: size, done: make(chan struct{})}
 	q.mu.Lock()
 	q.pending = append(q.pending, mine)
@@ -47,7 +47,7 @@ func (q *gathering[Q, A]) do(asked Q, size int, write func([]Q) ([]A, error)) (A
 	return mine.answer, mine.err
 }
 
-func (q *gathering[Q, A]) take() []*groupMember[Q, A] {
+func (q *sharedWriter[Q, A]) take() []*groupMember[Q, A] {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, bytes := 0, 0

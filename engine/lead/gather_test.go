@@ -13,7 +13,7 @@ import (
 func TestGatheringSharesWrites(t *testing.T) {
 	for _, c := range []struct{ bad, writes int }{{bad: -1, writes: 2}, {bad: 5, writes: 2 + 2*6}} {
 		synctest.Test(t, func(t *testing.T) {
-			var q gathering[int, int]
+			var q sharedWriter[int, int]
 			writes, slow := 0, make(chan struct{})
 			write := func(asked []int) (answers []int, err error) {
 				writes++
@@ -29,7 +29,7 @@ func TestGatheringSharesWrites(t *testing.T) {
 			var callers sync.WaitGroup
 			for n := range 1 + 64 {
 				callers.Go(func() {
-					if got, err := q.do(n, 1, write); (err != nil) != (n == c.bad) || err == nil && got != -n {
+					if got, err := q.write(n, 1, write); (err != nil) != (n == c.bad) || err == nil && got != -n {
 						t.Errorf("%d got %d, %v", n, got, err)
 					}
 				})

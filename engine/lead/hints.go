@@ -12,49 +12,49 @@ import (
 )
 
 const (
-	// hintTime bounds one hint: later than that the leader has found the rows by
+	// hintTimeout bounds one hint: later than that the leader has found the rows by
 	// itself.
-	hintTime = 2 * time.Second
-	// hintLanes bounds how many lanes are gathered for the next hint; what they
+	hintTimeout = 2 * time.Second
+	// maxHintLanes bounds how many lanes are gathered for the next hint; what they
 	// are too many for is found by itself as well.
-	hintLanes = 10_000
+	maxHintLanes = 10_000
 )
 
-// hints tell the leader of what this node has committed while another one leads.
+// hintSender tell the leader of what this node has committed while another one leads.
 // They are wake-ups and nothing more: what the leader is not told of, it finds
 // within two seconds (I10). One is on its way at a time; what comes meanwhile
 // goes with the next one, so that nobody waits for it and none piles up. Its
 // goroutine is run, which waits for the one that tells.
-type hints struct {
-	leadership api.Leadership
-	tell       func(ctx context.Context, leader string, hint api.Hint) error
-	own        func(api.Hint) // this node leads meanwhile
-	log        *slog.Logger
-	wake       chan struct{} // holds one
+type hintSender struct {
+	leadership   api.Leadership
+	sendHint     func(ctx context.Context, leader string, hint api.Hint) error
+	applyLocally func(api.Hint) // this node leads meanwhile
+	log          *slog.Logger
+	wake         chan struct{} // holds one
 
-	mu   sync.Mutex
-	next gathered
+	mu      sync.Mutex
+	pending pendingHint
 }
 
-// gathered is a hint that grows.
-type gathered struct {
+// pendingHint is a hint that grows.
+type pendingHint struct {
 	lanes map[dispatch.LanePriority]struct{}
 	rest  api.Hint // without lanes
 }
 
 // add has the leader told.
-func (h *hints) add(hint api.Hint) {
+func (h *hintSender) add(hint api.Hint) {
 	h.mu.Lock()
-	if h.next.lanes == nil {
-		h.next.lanes = make(map[dispatch.LanePriority]struct{})
+	if h.pending.lanes == nil {
+		h.pending.lanes = make(map[dispatch.LanePriority]struct{})
 	}
 	for _, lane := range hint.Lanes {
-		if len(h.next.lanes) >= hintLanes {
+		if len(h.pending.lanes) >= maxHintLanes {
 			break
 		}
-		h.next.lanes[lane] = struct{}{}
+		h.pending.lanes[lane] = struct{}{}
 	}
-	r := &h.next.rest
+	r := &h.pending.rest
 	r.Cascades = r.Cascades || hint.Cascades
 	if hint.Expires != 0 && (r.Expires == 0 || hint.Expires < r.Expires) {
 		r.Expires = hint.Expires
@@ -63,41 +63,41 @@ func (h *hints) add(hint api.Hint) {
 	pace.Wake(h.wake)
 }
 
-// none: there is nothing to tell.
-func (h *hints) none() bool {
+// isEmpty: there is nothing to tell.
+func (h *hintSender) isEmpty() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return len(h.next.lanes) == 0 && !h.next.rest.Cascades && h.next.rest.Expires == 0
+	return len(h.pending.lanes) == 0 && !h.pending.rest.Cascades && h.pending.rest.Expires == 0
 }
 
-// take gives what was gathered.
-func (h *hints) take() api.Hint {
+// takePending gives what was gathered.
+func (h *hintSender) takePending() api.Hint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	hint := h.next.rest
-	for lane := range h.next.lanes {
+	hint := h.pending.rest
+	for lane := range h.pending.lanes {
 		hint.Lanes = append(hint.Lanes, lane)
 	}
-	h.next = gathered{}
+	h.pending = pendingHint{}
 	return hint
 }
 
 // run sends until ctx ends.
-func (h *hints) run(ctx context.Context) {
+func (h *hintSender) run(ctx context.Context) {
 	for {
 		select {
 		case <-h.wake:
 		case <-ctx.Done():
 			return
 		}
-		for sent := h.none(); !sent; {
-			place, changed := h.leadership.Leader()
+		for sent := h.isEmpty(); !sent; {
+			location, changed := h.leadership.Leader()
 			switch {
-			case place.Leads:
-				h.own(h.take())
+			case location.Leads:
+				h.applyLocally(h.takePending())
 				sent = true
-			case place.ForwardURL() != "":
-				sent = h.send(ctx, place.ForwardURL(), changed)
+			case location.ForwardURL() != "":
+				sent = h.sendPending(ctx, location.ForwardURL(), changed)
 			default:
 				select {
 				case <-changed:
@@ -109,29 +109,29 @@ func (h *hints) run(ctx context.Context) {
 	}
 }
 
-// send tells the leader once, as long as it leads: one that stops may leave the
+// sendPending tells the leader once, as long as it leads: one that stops may leave the
 // call unanswered, while its successor knows nothing of the rows. It reports
 // whether that is all there is to do. A leader that stays and cannot be reached
 // finds the rows by itself.
-func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}) bool {
-	ctx, cancel := context.WithTimeout(ctx, hintTime)
+func (h *hintSender) sendPending(ctx context.Context, leader string, changed <-chan struct{}) bool {
+	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
-	hint, told := h.take(), make(chan error, 1)
-	go func() { told <- h.tell(ctx, leader, hint) }()
+	hint, sendErr := h.takePending(), make(chan error, 1)
+	go func() { sendErr <- h.sendHint(ctx, leader, hint) }()
 	for {
 		select {
 		case <-changed:
-			var place *api.LeaderLocation
-			place, changed = h.leadership.Leader()
-			if !leads(place, leader) {
+			var location *api.LeaderLocation
+			location, changed = h.leadership.Leader()
+			if !isRemoteLeader(location, leader) {
 				cancel()
 			}
-		case err := <-told:
+		case err := <-sendErr:
 			if err == nil {
 				return true
 			}
 			h.log.Debug("cannot tell the leader about new rows", "leader", leader, "error", err)
-			if place, _ := h.leadership.Leader(); leads(place, leader) {
+			if location, _ := h.leadership.Leader(); isRemoteLeader(location, leader) {
 				return true
 			}
 			h.add(hint)
@@ -140,16 +140,16 @@ func (h *hints) send(ctx context.Context, leader string, changed <-chan struct{}
 	}
 }
 
-// leads: the node at this address is still taken for the leader.
-func leads(place *api.LeaderLocation, leader string) bool {
-	return !place.Leads && place.ForwardURL() == leader
+// isRemoteLeader: the node at this address is still taken for the leader.
+func isRemoteLeader(location *api.LeaderLocation, leader string) bool {
+	return !location.Leads && location.ForwardURL() == leader
 }
 
 // Hint takes a hint of another node, as the leader.
-func (w *Leader) Hint(hint api.Hint) {
-	w.node.Hint(hint.Lanes)
+func (l *Leader) Hint(hint api.Hint) {
+	l.node.Hint(hint.Lanes)
 	if hint.Cascades {
-		pace.Wake(w.wakes.cascades)
+		pace.Wake(l.wakes.cascades)
 	}
-	w.wakes.expectAt(hint.Expires)
+	l.wakes.noteExpiry(hint.Expires)
 }

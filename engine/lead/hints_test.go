@@ -52,10 +52,10 @@ func TestHintsAreGathered(t *testing.T) {
 		var got []told
 		var own []api.Hint
 		p := &placed{changed: make(chan struct{})}
-		h := hints{
+		h := hintSender{
 			leadership: p, log: slog.New(slog.DiscardHandler), wake: make(chan struct{}, 1),
-			own: func(hint api.Hint) { own = append(own, hint) },
-			tell: func(ctx context.Context, leader string, hint api.Hint) error {
+			applyLocally: func(hint api.Hint) { own = append(own, hint) },
+			sendHint: func(ctx context.Context, leader string, hint api.Hint) error {
 				got = append(got, told{leader, hint, time.Since(began)})
 				if leader == "http://mute" {
 					<-ctx.Done()
@@ -90,13 +90,13 @@ func TestHintsAreGathered(t *testing.T) {
 		// A leader that hangs does not pile up memory here, and when another one
 		// leads that one is told at once, also of what the first was asked to hear.
 		p.set(api.LeaderLocation{API: "http://mute"})
-		h.add(api.Hint{Lanes: laneOf(3 * hintLanes)})
+		h.add(api.Hint{Lanes: laneOf(3 * maxHintLanes)})
 		synctest.Wait()
-		for i := range int32(2 * hintLanes) {
+		for i := range int32(2 * maxHintLanes) {
 			h.add(api.Hint{Lanes: laneOf(i)})
 		}
-		if n := len(h.take().Lanes); n != hintLanes {
-			t.Fatalf("%d lanes are kept for the next hint, want %d", n, hintLanes)
+		if n := len(h.takePending().Lanes); n != maxHintLanes {
+			t.Fatalf("%d lanes are kept for the next hint, want %d", n, maxHintLanes)
 		}
 		p.set(api.LeaderLocation{API: "http://b"})
 		synctest.Wait()

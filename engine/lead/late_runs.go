@@ -17,42 +17,42 @@ import (
 // dropLateRuns cancels the runs of schedules of which no job has begun within start_within,
 // and returns when to look again. A new leader has taken all that were overdue for paused,
 // so that no worker gets one first; that ends here.
-func (w *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) (next time.Time, err error) {
-	overdue, next, err := w.schedules.Overdue(ctx, now)
-	var looked []uid.Workflow
+func (l *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) (next time.Time, err error) {
+	overdue, next, err := l.schedules.Overdue(ctx, now)
+	var checked []uid.Workflow
 	for _, o := range overdue {
-		if failed := w.dropLate(ctx, o); failed != nil {
-			err = cmp.Or(err, failed)
+		if stepErr := l.dropLateRun(ctx, o); stepErr != nil {
+			err = cmp.Or(err, stepErr)
 			continue
 		}
-		looked = append(looked, o.Run)
+		checked = append(checked, o.Run)
 		pace.Progress(ctx)
 	}
-	if len(looked) == 0 {
+	if len(checked) == 0 {
 		return next, err
 	}
-	w.pauses.Lock()
-	defer w.pauses.Unlock()
-	unpaused, failed := w.schedules.Looked(ctx, reign, looked)
-	if failed != nil {
-		return next, w.commandError(reign, failed)
+	l.pauseMu.Lock()
+	defer l.pauseMu.Unlock()
+	unpaused, stepErr := l.schedules.Looked(ctx, reign, checked)
+	if stepErr != nil {
+		return next, l.commandError(reign, stepErr)
 	}
 	for _, id := range unpaused {
-		w.node.SetWorkflowPaused(id, false)
+		l.node.SetWorkflowPaused(id, false)
 	}
 	return next, err
 }
 
-func (w *Leader) dropLate(ctx context.Context, o schedule.Overdue) error {
+func (l *Leader) dropLateRun(ctx context.Context, o schedule.Overdue) error {
 	if o.Begun {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(access.WithNote(ctx, o.Reason)), commandTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(access.WithNote(ctx, o.Reason)), commandTimeout)
 	defer cancel()
-	return w.tryCommand(ctx, o.Run, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		dropped, eff, err := w.store.DropLateRun(ctx, reign, o.Run, leased)
+	return l.runCommandOnce(ctx, o.Run, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+		dropped, eff, err := l.store.DropLateRun(ctx, reign, o.Run, leased)
 		if dropped {
-			w.cfg.Fired(&schedule.Turned{Fates: map[heddlev1.Fate]int64{heddlev1.Fate_FATE_MISSED: 1}})
+			l.cfg.Fired(&schedule.Turned{Fates: map[heddlev1.Fate]int64{heddlev1.Fate_FATE_MISSED: 1}})
 		}
 		return eff, err
 	})

@@ -40,15 +40,15 @@ const (
 	// InboxPoll is how often the inbox is looked into that nobody told of.
 	InboxPoll = 10 * time.Second
 
-	cascadePoll   = 30 * time.Second
-	expiryPoll    = 10 * time.Second // whoever sets a time limit tells the leader, too
-	inboxLimit    = 1000
-	partitionPoll = time.Hour
-	retainPoll    = time.Hour
-	heldSweep     = time.Minute
-	vacuumCheck   = 2 * time.Second
-	vacuumEvery   = 500_000 // attempts ended
-	vacuumPause   = 10 * time.Minute
+	cascadePoll         = 30 * time.Second
+	expiryPoll          = 10 * time.Second // whoever sets a time limit tells the leader, too
+	importBatchSize     = 1000
+	partitionInterval   = time.Hour
+	retentionInterval   = time.Hour
+	cacheSweepInterval  = time.Minute
+	vacuumCheckInterval = 2 * time.Second
+	vacuumAfterAttempts = 500_000 // attempts ended
+	maxVacuumInterval   = 10 * time.Minute
 )
 
 // Workers are those who have a session.
@@ -108,109 +108,109 @@ type Leader struct {
 	node  *raftsched.Current
 	log   *slog.Logger
 	wakes *wakes
-	hints *hints
+	hints *hintSender
 
-	schedules *schedule.Keeper
-	awaited   *awaited
-	waiting   waiting
+	schedules   *schedule.Keeper
+	awaitedRuns *awaitedRuns
+	newWaits    newWaits
 
-	posts     gathering[model.Post, model.Posted]
-	signals   gathering[store.FirstSignal, heddlev1.State]
-	ends      live.Ends
-	loops     loops
-	features  features
-	unkept    unkept
-	importing sync.Mutex       // one import of the inbox at a time
-	pauses    sync.Mutex       // a pause or its end, until the dispatcher has been told
-	turn      chan struct{}    // of what begins with a reign
-	limiting  sync.Mutex       // a change of limits, until the dispatcher has been told
-	closed    map[string]int64 // until when, as jobs said and this node has written; under limiting
+	posts          sharedWriter[model.Post, model.Posted]
+	signals        sharedWriter[store.FirstSignal, heddlev1.State]
+	ends           live.Ends
+	loops          loops
+	features       features
+	unsavedStarts  unsavedStarts
+	importMu       sync.Mutex       // one import of the inbox at a time
+	pauseMu        sync.Mutex       // a pause or its end, until the dispatcher has been told
+	startSemaphore chan struct{}    // of what begins with a reign
+	limitsMu       sync.Mutex       // a change of limits, until the dispatcher has been told
+	closedUntil    map[string]int64 // until when, as jobs said and this node has written; under limiting
 }
 
 // New makes the work of a node that has not started yet.
 func New(cfg Config) *Leader {
-	w := &Leader{cfg: cfg, store: cfg.Store, views: cfg.Views, node: cfg.Node, log: cfg.Logger, wakes: newWakes(), schedules: cfg.Schedules, awaited: newAwaited(), waiting: waiting{wake: make(chan struct{}, 1)}, turn: make(chan struct{}, 1), closed: map[string]int64{}}
-	w.store.Keys.Replace = w.replace
-	w.features.init()
-	w.hints = &hints{leadership: cfg.Leadership, tell: cfg.Tell, own: w.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
-	return w
+	l := &Leader{cfg: cfg, store: cfg.Store, views: cfg.Views, node: cfg.Node, log: cfg.Logger, wakes: newWakes(), schedules: cfg.Schedules, awaitedRuns: newAwaitedRuns(), newWaits: newWaits{wake: make(chan struct{}, 1)}, startSemaphore: make(chan struct{}, 1), closedUntil: map[string]int64{}}
+	l.store.Keys.Replace = l.replaceHolder
+	l.features.init()
+	l.hints = &hintSender{leadership: cfg.Leadership, sendHint: cfg.Tell, applyLocally: l.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
+	return l
 }
 
 // Run tells the leader what this node has committed while another one leads,
 // until ctx ends.
-func (w *Leader) Run(ctx context.Context) { w.hints.run(ctx) }
+func (l *Leader) Run(ctx context.Context) { l.hints.run(ctx) }
 
 // Submitter writes workflows.
-func (w *Leader) Submitter() api.Submitter { return submitter{w} }
+func (l *Leader) Submitter() api.Submitter { return submitter{l} }
 
 // Commander carries out what people ask for.
-func (w *Leader) Commander() api.Commander { return commander{w} }
+func (l *Leader) Commander() api.Commander { return commander{l} }
 
 // Ends knows how runs have ended lately.
-func (w *Leader) Ends() api.Ends { return &w.ends }
+func (l *Leader) Ends() api.Ends { return &l.ends }
 
 // Operations do one thing to many jobs.
-func (w *Leader) Operations() api.Operations { return operations{w} }
+func (l *Leader) Operations() api.Operations { return operations{l} }
 
 // Schedules starts recurring work.
-func (w *Leader) Schedules() api.Schedules { return schedules{w} }
+func (l *Leader) Schedules() api.Schedules { return schedules{l} }
 
 // Limits are the rules about what jobs use together.
-func (w *Leader) Limits() api.Limits { return limitRules{w} }
+func (l *Leader) Limits() api.Limits { return limits{l} }
 
 // Lead does the work of this node's reign. It returns when ctx has ended and all
 // of it has stopped.
-func (w *Leader) Lead(ctx context.Context, epoch uint64) {
-	w.log.Info("leading", "epoch", epoch)
-	w.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
-	w.ends.Forget()
-	defer w.ends.Forget()
-	w.limiting.Lock()
-	clear(w.closed) // others may have led meanwhile
-	w.limiting.Unlock()
+func (l *Leader) Lead(ctx context.Context, epoch uint64) {
+	l.log.Info("leading", "epoch", epoch)
+	l.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
+	l.ends.Forget()
+	defer l.ends.Forget()
+	l.limitsMu.Lock()
+	clear(l.closedUntil) // others may have led meanwhile
+	l.limitsMu.Unlock()
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
-		w.moveCascades, w.workOff, w.expireJobs, w.importInbox, w.listenInbox,
-		w.keepSchedules, w.takeSignals, w.keepStarts, w.makePartitions, w.retain, w.vacuum, w.sweepHeld, w.watchUnserved, w.allowNewer, w.indexTags, w.watchLoops, w.tellProblems,
-		w.workOutStandings, w.watchMailWorkers,
+		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox,
+		l.runSchedules, l.deliverEarlySignals, l.saveStartsPeriodically, l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches, l.watchUnserved, l.publishFeatures, l.indexTags, l.watchLoops, l.watchProblems,
+		l.backfillStandings, l.watchMailWorkers,
 	} {
 		wg.Go(func() { work(ctx) })
 	}
 	wg.Wait()
-	w.loops.forget()
-	w.log.Info("no longer the leader", "epoch", epoch)
+	l.loops.removeAll()
+	l.log.Info("no longer the leader", "epoch", epoch)
 }
 
 // expireJobs fails the jobs whose wait in the queue or deadline is over.
-func (w *Leader) expireJobs(ctx context.Context) {
-	loop := w.begin(ctx, "expiry of jobs")
+func (l *Leader) expireJobs(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "expiry of jobs")
 	for {
-		w.wakes.heard()
+		l.wakes.takeEarliestExpiry()
 		var next time.Time
-		again, stop := loop.try(ctx, func() (err error) {
-			next, err = w.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
+		failed, stop := loop.try(ctx, func() (err error) {
+			next, err = l.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
 			return err
 		})
 		if stop {
 			return
 		}
-		if again {
+		if failed {
 			continue
 		}
 		pause := expiryPoll
 		if !next.IsZero() {
-			pause = time.Duration(next.UnixMicro()-w.cfg.Now()) * time.Microsecond
+			pause = time.Duration(next.UnixMicro()-l.cfg.Now()) * time.Microsecond
 		}
 		// Woken early for rows that expire later: wait for them, not a round.
 		for {
 			pause = min(max(pause, 10*time.Millisecond), expiryPoll)
 			begin := time.Now()
-			if !pace.Wait(ctx, w.wakes.expiry, pause) {
+			if !pace.Wait(ctx, l.wakes.expiry, pause) {
 				return
 			}
 			pause -= time.Since(begin)
-			if x := w.wakes.heard(); x != 0 {
-				pause = min(pause, time.Duration(x-w.cfg.Now())*time.Microsecond)
+			if x := l.wakes.takeEarliestExpiry(); x != 0 {
+				pause = min(pause, time.Duration(x-l.cfg.Now())*time.Microsecond)
 			}
 			if pause <= 0 {
 				break
@@ -219,39 +219,39 @@ func (w *Leader) expireJobs(ctx context.Context) {
 	}
 }
 
-// makePartitions creates the partitions of the coming days.
-func (w *Leader) makePartitions(ctx context.Context) {
-	every(ctx, w.begin(ctx, "creation of partitions").asChore(), partitionPoll, w.store.EnsurePartitions)
+// createPartitions creates the partitions of the coming days.
+func (l *Leader) createPartitions(ctx context.Context) {
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "creation of partitions").asChore(), partitionInterval, l.store.EnsurePartitions)
 }
 
-// retainAfter is how long a new leader leaves what is old alone: at first it has more urgent work.
-const retainAfter = 5 * time.Second
+// retentionStartDelay is how long a new leader leaves what is old alone: at first it has more urgent work.
+const retentionStartDelay = 5 * time.Second
 
-// retain removes what ended long ago, and statistics older still.
-func (w *Leader) retain(ctx context.Context) {
-	if !pace.Wait(ctx, nil, retainAfter) {
+// runRetention removes what ended long ago, and statistics older still.
+func (l *Leader) runRetention(ctx context.Context) {
+	if !pace.Wait(ctx, nil, retentionStartDelay) {
 		return
 	}
-	every(ctx, w.begin(ctx, "retention").asChore(), retainPoll, func(ctx context.Context) error {
-		if err := errors.Join(w.store.RetainMinutes(ctx), w.store.Keys.FreeOld(ctx), w.cfg.Rules.ForgetStarts(ctx)); err != nil || w.cfg.Retention == 0 {
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, func(ctx context.Context) error {
+		if err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeOld(ctx), l.cfg.Rules.ForgetStarts(ctx)); err != nil || l.cfg.Retention == 0 {
 			return err
 		}
-		if err := w.schedules.Retain(ctx, w.now().Add(-w.cfg.Retention)); err != nil {
+		if err := l.schedules.Retain(ctx, l.now().Add(-l.cfg.Retention)); err != nil {
 			return err
 		}
-		removed, err := w.store.Retain(ctx, w.cfg.Retention)
+		removed, err := l.store.Retain(ctx, l.cfg.Retention)
 		if removed > 0 {
-			w.log.Info("retention removed old rows", "rows", removed)
+			l.log.Info("retention removed old rows", "rows", removed)
 		}
-		if !oneVersion(w.node.Status().Members) { // the views of an earlier release could miss rows that move
+		if !allRunSameVersion(l.node.Status().Members) { // the views of an earlier release could miss rows that move
 			return err
 		}
-		return errors.Join(err, w.store.MergeOldDays(ctx, w.cfg.Retention))
+		return errors.Join(err, l.store.MergeOldDays(ctx, l.cfg.Retention))
 	})
 }
 
-// oneVersion reports whether all members that have told their version run the same one.
-func oneVersion(members []raftsched.MemberStatus) bool {
+// allRunSameVersion reports whether all members that have told their version run the same one.
+func allRunSameVersion(members []raftsched.MemberStatus) bool {
 	version := ""
 	for _, m := range members {
 		version = cmp.Or(version, m.Version)
@@ -262,15 +262,15 @@ func oneVersion(members []raftsched.MemberStatus) bool {
 	return true
 }
 
-// every does a work at once and then at its pace.
-func every(ctx context.Context, loop *loop, every time.Duration, work func(context.Context) error) {
+// repeatEvery does a work at once and then at its pace.
+func repeatEvery(ctx context.Context, loop *loop, interval time.Duration, work func(context.Context) error) {
 	for {
-		again, stop := loop.try(ctx, func() error { return work(ctx) })
+		failed, stop := loop.try(ctx, func() error { return work(ctx) })
 		switch {
 		case stop:
 			return
-		case again:
-		case !pace.Wait(ctx, nil, pace.Jitter(every)):
+		case failed:
+		case !pace.Wait(ctx, nil, pace.Jitter(interval)):
 			return
 		}
 	}
@@ -278,30 +278,30 @@ func every(ctx context.Context, loop *loop, every time.Duration, work func(conte
 
 // vacuum keeps the hot table small under load: the server's own pace is too
 // slow for it.
-func (w *Leader) vacuum(ctx context.Context) {
-	loop := w.loop("vacuum of jobs").asChore()
-	done, last := w.cfg.Completer.Finished(), time.Now()
-	for pace.Wait(ctx, nil, vacuumCheck) {
-		ended := w.cfg.Completer.Finished() - done
-		if ended < vacuumEvery && (ended == 0 || time.Since(last) < vacuumPause) {
+func (l *Leader) vacuum(ctx context.Context) {
+	loop := l.newLoop("vacuum of jobs").asChore()
+	done, last := l.cfg.Completer.Finished(), time.Now()
+	for pace.Wait(ctx, nil, vacuumCheckInterval) {
+		ended := l.cfg.Completer.Finished() - done
+		if ended < vacuumAfterAttempts && (ended == 0 || time.Since(last) < maxVacuumInterval) {
 			continue
 		}
 		began := time.Now()
-		again, stop := loop.try(ctx, func() error { return w.store.VacuumJobs(ctx) })
+		failed, stop := loop.try(ctx, func() error { return l.store.VacuumJobs(ctx) })
 		if stop {
 			return
 		}
-		if !again {
+		if !failed {
 			done, last = done+ended, began
 		}
 	}
 }
 
-// sweepHeld forgets the rows of leases that ended without a report, and the
+// sweepCaches forgets the rows of leases that ended without a report, and the
 // names of sessions that are gone.
-func (w *Leader) sweepHeld(ctx context.Context) {
-	for pace.Wait(ctx, nil, heldSweep) {
-		w.cfg.Completer.Sweep()
-		w.cfg.Workers.Forget()
+func (l *Leader) sweepCaches(ctx context.Context) {
+	for pace.Wait(ctx, nil, cacheSweepInterval) {
+		l.cfg.Completer.Sweep()
+		l.cfg.Workers.Forget()
 	}
 }

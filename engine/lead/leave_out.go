@@ -11,11 +11,11 @@ import (
 
 // LeaveOut implements api.Commander.
 func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (answer model.LeftOut, err error) {
-	if err := c.w.mayUse(ctx, fsm.AbilitiesLeaveOut, "jobs that are left out"); err != nil {
+	if err := c.leader.requireLevel(ctx, fsm.AbilitiesLeaveOut, "jobs that are left out"); err != nil {
 		return answer, err
 	}
-	err = c.w.command(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		answer, eff, err = c.w.store.LeaveOut(ctx, reign, id, req, leased)
+	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
+		answer, eff, err = c.leader.store.LeaveOut(ctx, reign, id, req, leased)
 		return eff, err
 	})
 	return answer, err
@@ -23,5 +23,5 @@ func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.Leav
 
 // LeftOutKeys implements api.Commander.
 func (c commander) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error) {
-	return c.w.store.LeftOutKeys(ctx, id, keys)
+	return c.leader.store.LeftOutKeys(ctx, id, keys)
 }

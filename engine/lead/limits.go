@@ -17,55 +17,55 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// limitRules changes and shows the limits.
-type limitRules struct{ w *Leader }
+// limits changes and shows the limits.
+type limits struct{ leader *Leader }
 
-var _ api.Limits = limitRules{}
+var _ api.Limits = limits{}
 
 // List implements api.Limits.
-func (l limitRules) List(ctx context.Context) ([]dispatch.Limit, error) {
-	return l.w.cfg.Rules.All(ctx)
+func (s limits) List(ctx context.Context) ([]dispatch.Limit, error) {
+	return s.leader.cfg.Rules.All(ctx)
 }
 
 // Closed implements api.Limits.
-func (l limitRules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
-	return l.w.cfg.Rules.Closed(ctx)
+func (s limits) Closed(ctx context.Context) ([]dispatch.Closed, error) {
+	return s.leader.cfg.Rules.Closed(ctx)
 }
 
 // Close implements api.Limits.
-func (l limitRules) Close(ctx context.Context, resource string, d time.Duration) error {
-	return l.command(ctx, func(ctx context.Context, reign model.Reign) error {
-		if err := l.w.cfg.Rules.Close(ctx, reign, resource, time.UnixMicro(l.w.cfg.Now()).Add(d), true); err != nil {
+func (s limits) Close(ctx context.Context, resource string, d time.Duration) error {
+	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
+		if err := s.leader.cfg.Rules.Close(ctx, reign, resource, time.UnixMicro(s.leader.cfg.Now()).Add(d), true); err != nil {
 			return err
 		}
-		_, err := l.w.node.CloseResource(resource, d, uid.Job{})
+		_, err := s.leader.node.CloseResource(resource, d, uid.Job{})
 		return err
 	})
 }
 
 // Open implements api.Limits.
-func (l limitRules) Open(ctx context.Context, resource string) error {
-	return l.command(ctx, func(ctx context.Context, reign model.Reign) error {
-		err := l.w.cfg.Rules.Open(ctx, reign, resource)
+func (s limits) Open(ctx context.Context, resource string) error {
+	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
+		err := s.leader.cfg.Rules.Open(ctx, reign, resource)
 		if err == nil {
-			delete(l.w.closed, resource)
-			l.w.node.OpenResource(resource)
+			delete(s.leader.closedUntil, resource)
+			s.leader.node.OpenResource(resource)
 		}
 		return err
 	})
 }
 
 // Resources implements api.Limits.
-func (l limitRules) Resources(ctx context.Context, prefix string, most int) ([]dispatch.Resource, error) {
-	return l.w.node.Resources(ctx, prefix, most)
+func (s limits) Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error) {
+	return s.leader.node.Resources(ctx, prefix, limit)
 }
 
 // Use implements api.Limits.
-func (l limitRules) Use() []dispatch.LimitUse {
-	if len(l.w.cfg.Rules.Known()) == 0 {
+func (s limits) Use() []dispatch.LimitUse {
+	if len(s.leader.cfg.Rules.Known()) == 0 {
 		return nil
 	}
-	all, err := l.w.node.Limited()
+	all, err := s.leader.node.Limited()
 	if err != nil {
 		return nil
 	}
@@ -73,52 +73,52 @@ func (l limitRules) Use() []dispatch.LimitUse {
 }
 
 // Put implements api.Limits.
-func (l limitRules) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (counts dispatch.Limit, err error) {
-	err = l.change(ctx, func(ctx context.Context, reign model.Reign) (all []dispatch.Limit, err error) {
-		counts, all, err = l.w.cfg.Rules.Put(ctx, reign, limit, overwrite)
+func (s limits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (inEffect dispatch.Limit, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign) (all []dispatch.Limit, err error) {
+		inEffect, all, err = s.leader.cfg.Rules.Put(ctx, reign, limit, overwrite)
 		return all, err
 	})
-	return counts, err
+	return inEffect, err
 }
 
 // Delete implements api.Limits.
-func (l limitRules) Delete(ctx context.Context, match string) error {
-	return l.change(ctx, func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error) {
-		return l.w.cfg.Rules.Delete(ctx, reign, match)
+func (s limits) Delete(ctx context.Context, match string) error {
+	return s.change(ctx, func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error) {
+		return s.leader.cfg.Rules.Delete(ctx, reign, match)
 	})
 }
 
 // change writes, and tells the dispatcher of all rules.
-func (l limitRules) change(ctx context.Context, write func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error)) error {
-	return l.command(ctx, func(ctx context.Context, reign model.Reign) error {
+func (s limits) change(ctx context.Context, write func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error)) error {
+	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
 		all, err := write(ctx, reign)
 		if err == nil && all != nil {
-			l.w.node.SetLimits(all)
+			s.leader.node.SetLimits(all)
 		}
 		return err
 	})
 }
 
 // command does one at a time, so that the dispatcher hears of changes in their order.
-func (l limitRules) command(ctx context.Context, do func(ctx context.Context, reign model.Reign) error) error {
-	reign, leading := l.w.cfg.Reign()
+func (s limits) command(ctx context.Context, do func(ctx context.Context, reign model.Reign) error) error {
+	reign, leading := s.leader.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	if err := l.w.uses(ctx, &l.w.features.limits); err != nil {
+	if err := s.leader.requireFeature(ctx, &s.leader.features.limits); err != nil {
 		return err
 	}
-	l.w.limiting.Lock()
-	defer l.w.limiting.Unlock()
-	return l.w.commandError(reign, do(ctx, reign))
+	s.leader.limitsMu.Lock()
+	defer s.leader.limitsMu.Unlock()
+	return s.leader.commandError(reign, do(ctx, reign))
 }
 
 // Throttled closes a resource that turned a job away, for as long as wait. It returns false if
 // the job, whose lane is given, does not use the resource.
-func (w *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
-	route, err := w.store.Route(ctx, lane.Route)
+func (l *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
+	route, err := l.store.Route(ctx, lane.Route)
 	if err != nil {
 		return false, err
 	}
@@ -126,69 +126,69 @@ func (w *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane,
 	if !slices.Contains(used.Names(), name) && name != resource.Queue+route.Queue && name != resource.Kind+route.Kind {
 		return false, nil
 	}
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return true, api.ErrNotLeader
 	}
-	if news, err := w.node.CloseResource(name, wait, job); err != nil || !news {
+	if isExtended, err := l.node.CloseResource(name, wait, job); err != nil || !isExtended {
 		return true, err
 	}
-	until := w.cfg.Now() + wait.Microseconds()
+	until := l.cfg.Now() + wait.Microseconds()
 	// Many jobs may be told at once: one of them writes it.
-	w.limiting.Lock()
-	defer w.limiting.Unlock()
-	if until <= w.closed[name]+closingSlack {
+	l.limitsMu.Lock()
+	defer l.limitsMu.Unlock()
+	if until <= l.closedUntil[name]+closingSlackMicros {
 		return true, nil
 	}
-	if err := w.cfg.Rules.Close(ctx, reign, name, time.UnixMicro(until), false); err != nil {
+	if err := l.cfg.Rules.Close(ctx, reign, name, time.UnixMicro(until), false); err != nil {
 		return true, err
 	}
-	maps.DeleteFunc(w.closed, func(_ string, until int64) bool { return until < w.cfg.Now() })
-	w.closed[name] = until
+	maps.DeleteFunc(l.closedUntil, func(_ string, until int64) bool { return until < l.cfg.Now() })
+	l.closedUntil[name] = until
 	return true, nil
 }
 
-// closingSlack is by how much the next leader may open a resource too early, in
+// closingSlackMicros is by how much the next leader may open a resource too early, in
 // microseconds.
-const closingSlack = 1_000_000
+const closingSlackMicros = 1_000_000
 
-// mayRecur answers nil if the cluster uses what the schedules and their work have.
-func (w *Leader) mayRecur(ctx context.Context, all ...*heddlev1.Schedule) error {
+// requireFeaturesOfSchedules answers nil if the cluster uses what the schedules and their work have.
+func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev1.Schedule) error {
 	limited := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
 	for _, s := range all {
 		if cron.Newer(s.GetCron()) {
-			if err := w.allCan(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
+			if err := l.requireFirstLevel(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
 				return err
 			}
 		}
 		if s.GetRunOnCreate() {
-			if err := w.mayUse(ctx, fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
+			if err := l.requireLevel(ctx, fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
 				return err
 			}
 		}
 		if s.GetWork().GetFreeOnFailure() {
-			if err := w.allCan(ctx, freeOnFailure); err != nil {
+			if err := l.requireFirstLevel(ctx, freeOnFailureDescription); err != nil {
 				return err
 			}
 		}
 		if len(s.GetWork().GetTags()) > 0 {
-			if err := w.mayTag(ctx); err != nil {
+			if err := l.requireTags(ctx); err != nil {
 				return err
 			}
 		}
 		nodes := s.GetWork().GetGraph().GetNodes()
 		if s.GetWork().GetFlow() != nil || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetFlow() != nil }) {
-			if err := w.mayFlows(ctx); err != nil {
+			if err := l.requireFlows(ctx); err != nil {
 				return err
 			}
 		}
 		if limited(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return limited(n.GetJob()) }) {
-			if err := w.uses(ctx, &w.features.limits); err != nil {
+			if err := l.requireFeature(ctx, &l.features.limits); err != nil {
 				return err
 			}
 		}
 		if slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetWait() != nil }) {
-			if err := w.uses(ctx, &w.features.waits); err != nil {
+			if err := l.requireFeature(ctx, &l.features.waits); err != nil {
 				return err
 			}
 		}

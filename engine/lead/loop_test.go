@@ -22,13 +22,15 @@ func watched(t *testing.T, chore bool, work func(ctx context.Context, l *loop) e
 	t.Helper()
 	log := &logtest.Log{}
 	w := &Leader{log: slog.New(slog.NewTextHandler(log, nil))}
-	l := w.loop("cascade")
+	l := w.newLoop("cascade")
 	if chore {
 		l.asChore()
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { w.watchLoops(t.Context()) })
-	wg.Go(func() { every(t.Context(), l, time.Second, func(ctx context.Context) error { return work(ctx, l) }) })
+	wg.Go(func() {
+		repeatEvery(t.Context(), l, time.Second, func(ctx context.Context) error { return work(ctx, l) })
+	})
 	t.Cleanup(wg.Wait)
 	return w, log
 }
@@ -51,7 +53,7 @@ func TestStuckLoopIsTrouble(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cured := make(chan struct{})
 			w, log := watched(t, false, func(ctx context.Context, _ *loop) error { return work(ctx, cured) })
-			time.Sleep(failTime - time.Second)
+			time.Sleep(maxFailingTime - time.Second)
 			if got := w.Trouble(); got != "" {
 				t.Errorf("too early: %s", got)
 			}
@@ -83,13 +85,13 @@ func TestLongWorkIsNoTrouble(t *testing.T) {
 		}},
 		"a chore that a backup locks out": {true, func(context.Context, *loop) error { return &pgconn.PgError{Code: "55P03"} }},
 		"one try of many parts": {false, func(ctx context.Context, l *loop) error {
-			for ctx := pace.WithProgress(ctx, l.progress); pace.Wait(ctx, nil, commandTime); {
+			for ctx := pace.WithProgress(ctx, l.progress); pace.Wait(ctx, nil, commandTimeout); {
 				pace.Progress(ctx)
 			}
 			return nil
 		}},
 		"a huge import": {false, func(ctx context.Context, l *loop) error {
-			l.w.loops.allow(l.what, 1_000_000*nodeTime)
+			l.leader.loops.recordProgress(l.name, 1_000_000*importTimePerNode)
 			pace.Wait(ctx, nil, 10*time.Minute)
 			return nil
 		}},
@@ -113,7 +115,7 @@ func TestLongWorkIsNoTrouble(t *testing.T) {
 func TestChoreWithALastingErrorIsTrouble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := watched(t, true, func(context.Context, *loop) error { return &pgconn.PgError{Code: "42501"} })
-		time.Sleep(2 * failTime)
+		time.Sleep(2 * maxFailingTime)
 		if w.Trouble() == "" {
 			t.Error("a missing right is no trouble")
 		}

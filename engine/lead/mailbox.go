@@ -13,11 +13,11 @@ import (
 // MoveUnread implements api.Commander. It needs no hold, since it only makes parked flows due.
 func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved int, err error) {
 	// An older leader would let a round receive a message that is gone.
-	if err := c.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "changes of mailboxes"); err != nil {
+	if err := c.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "changes of mailboxes"); err != nil {
 		return 0, err
 	}
-	for range postTries {
-		moved, err = c.w.moveUnreadOfLiveRuns(ctx, move)
+	for range maxPostTries {
+		moved, err = c.leader.moveUnreadOfLiveRuns(ctx, move)
 		if !errors.Is(err, model.ErrKeyBusy) {
 			break
 		}
@@ -25,10 +25,10 @@ func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved
 	return moved, err
 }
 
-func (w *Leader) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+func (l *Leader) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return 0, api.ErrNotLeader
 	}
@@ -36,14 +36,14 @@ func (w *Leader) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove
 		if job == nil || job.Node != 1 {
 			continue
 		}
-		live, err := w.store.LastRun(ctx, job.Workflow)
+		live, err := l.store.LastRun(ctx, job.Workflow)
 		if err != nil {
 			return 0, err
 		}
 		job.Workflow = live
 	}
-	mark := w.node.Begin()
-	moved, eff, err := w.store.MoveUnread(ctx, reign, &move)
-	w.settle(mark, &eff, err)
-	return moved, w.repeatable(reign, err)
+	mark := l.node.Begin()
+	moved, eff, err := l.store.MoveUnread(ctx, reign, &move)
+	l.afterTx(mark, &eff, err)
+	return moved, l.repeatableError(reign, err)
 }

@@ -9,46 +9,46 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// refuseNewer answers the submissions with what the cluster does not use yet, and
+// refuseUnsupported answers the submissions with what the cluster does not use yet, and
 // returns the others with their places.
-func (w *Leader) refuseNewer(ctx context.Context, subs []model.Submission, out []model.Submitted) (rest []model.Submission, at []int) {
+func (l *Leader) refuseUnsupported(ctx context.Context, subs []model.Submission, results []model.Submitted) (accepted []model.Submission, indexes []int) {
 	for i := range subs {
-		if err := w.may(ctx, &subs[i]); err != nil {
-			out[i] = model.Submitted{ID: subs[i].ID, Err: err}
+		if err := l.requireFeaturesOf(ctx, &subs[i]); err != nil {
+			results[i] = model.Submitted{ID: subs[i].ID, Err: err}
 			continue
 		}
-		rest, at = append(rest, subs[i]), append(at, i)
+		accepted, indexes = append(accepted, subs[i]), append(indexes, i)
 	}
-	return rest, at
+	return accepted, indexes
 }
 
-// allowNewer lets programs that submit in their own transactions know what all engines
+// publishFeatures lets programs that submit in their own transactions know what all engines
 // understand.
-func (w *Leader) allowNewer(ctx context.Context) {
-	loop := w.loop("announcement of features")
-	said := bounds.Engine{MaxBody: w.cfg.Limits.MaxBody, MaxNodes: w.cfg.Limits.MaxNodes, LooksAgain: true}
-	used := func(f *feature) func() error { return func() error { return w.uses(ctx, f) } }
+func (l *Leader) publishFeatures(ctx context.Context) {
+	loop := l.newLoop("announcement of features")
+	said := bounds.Engine{MaxBody: l.cfg.Limits.MaxBody, MaxNodes: l.cfg.Limits.MaxNodes, LooksAgain: true}
+	used := func(f *feature) func() error { return func() error { return l.requireFeature(ctx, f) } }
 	for _, f := range []struct {
 		may  func() error
 		said *bool
 	}{
-		{used(&w.features.unique), &said.Unique}, {used(&w.features.limits), &said.Limits}, {used(&w.features.waits), &said.Waits},
-		{func() error { return w.allCan(ctx, freeOnFailure) }, &said.Frees}, {func() error { return w.mayFlows(ctx) }, &said.Flows},
-		{func() error { return w.mayTag(ctx) }, &said.Tags},
-		{func() error { return w.mayUse(ctx, fsm.AbilitiesJSON, "submissions from SQL") }, &said.JSON},
+		{used(&l.features.unique), &said.Unique}, {used(&l.features.limits), &said.Limits}, {used(&l.features.waits), &said.Waits},
+		{func() error { return l.requireFirstLevel(ctx, freeOnFailureDescription) }, &said.Frees}, {func() error { return l.requireFlows(ctx) }, &said.Flows},
+		{func() error { return l.requireTags(ctx) }, &said.Tags},
+		{func() error { return l.requireLevel(ctx, fsm.AbilitiesJSON, "submissions from SQL") }, &said.JSON},
 	} {
 		for f.may() != nil {
-			if !pace.Wait(ctx, nil, raiseTime) {
+			if !pace.Wait(ctx, nil, featureTimeout) {
 				return
 			}
 		}
 		*f.said = true
 		for {
-			again, stop := loop.try(ctx, func() error { return w.store.PublishLimits(ctx, said) })
+			failed, stop := loop.try(ctx, func() error { return l.store.PublishLimits(ctx, said) })
 			if stop {
 				return
 			}
-			if !again {
+			if !failed {
 				break
 			}
 		}

@@ -13,32 +13,32 @@ import (
 
 // postToAll posts the message of an operation to flows, and then moves its record on. If the leader changes in between,
 // the next one posts again. The id of the message is that of the operation, so each flow gets it once.
-func (w *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
-	matching, err := w.views.StillMatching(ctx, op, jobs)
+func (l *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
+	matching, err := l.views.StillMatching(ctx, op, jobs)
 	if err != nil {
 		return err
 	}
 	step.PassedOver += int64(len(jobs) - len(matching))
-	answers := make([]model.Posted, len(matching))
+	results := make([]model.Posted, len(matching))
 	var wg sync.WaitGroup
 	for i, j := range matching { // side by side, so that they share transactions
 		p := model.Post{To: j.ID, Signal: op.Request.GetSignal(), ID: op.ID.String(), Value: []byte(op.Request.GetValueJson()), By: op.Author}
-		wg.Go(func() { answers[i] = commander{w}.Post(ctx, p) })
+		wg.Go(func() { results[i] = commander{l}.Post(ctx, p) })
 	}
 	wg.Wait()
-	for i, a := range answers {
+	for i, posted := range results {
 		switch {
-		case a.Err == nil:
+		case posted.Err == nil:
 			step.Posted++
-		case errors.Is(a.Err, model.ErrRefused), errors.Is(a.Err, model.ErrNotFound):
+		case errors.Is(posted.Err, model.ErrRefused), errors.Is(posted.Err, model.ErrNotFound):
 			step.PassedOver++
-		case errors.Is(a.Err, model.ErrMailboxFull), errors.Is(a.Err, model.ErrKeyBusy):
+		case errors.Is(posted.Err, model.ErrMailboxFull), errors.Is(posted.Err, model.ErrKeyBusy):
 			step.Failed++
-			step.Fault = fmt.Sprintf("job %s: %v", matching[i].ID, a.Err)
+			step.Fault = fmt.Sprintf("job %s: %v", matching[i].ID, posted.Err)
 		default:
-			return a.Err
+			return posted.Err
 		}
 	}
-	_, err = w.store.Operate(ctx, reign, &op.Operation, &step)
-	return w.commandError(reign, err)
+	_, err = l.store.Operate(ctx, reign, &op.Operation, &step)
+	return l.commandError(reign, err)
 }

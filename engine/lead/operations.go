@@ -19,156 +19,156 @@ import (
 )
 
 const (
-	// operationsAtOnce is how many operations are worked off side by side, a part
+	// maxActiveOperations is how many operations are worked off side by side, a part
 	// of each in turn; the others wait.
-	operationsAtOnce = 4
+	maxActiveOperations = 4
 	// operationPoll is how often running operations are looked for that nobody
 	// told of.
 	operationPoll = cascadePoll
 	// trialPoll is how often an operation looks at the jobs that it has tried first.
 	trialPoll = 500 * time.Millisecond
-	// graphsAtOnce is how many graphs one transaction of an operation holds: while
+	// maxGraphsPerTx is how many graphs one transaction of an operation holds: while
 	// they are held, none of their jobs starts.
-	graphsAtOnce = 16
+	maxGraphsPerTx = 16
 )
 
 // operations starts and shows what is done to many jobs.
-type operations struct{ w *Leader }
+type operations struct{ leader *Leader }
 
 var _ api.Operations = operations{}
 
 // Count implements api.Operations.
 func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
-	return o.w.views.CountOperation(ctx, req, o.w.planStep)
+	return o.leader.views.CountOperation(ctx, req, o.leader.planStep)
 }
 
 // PlanDelete implements api.Operations.
 func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
-	return Find(ctx, o.w, id, func() (model.Plan, error) { return o.w.store.PlanDelete(ctx, id, wholeFlow) })
+	return Find(ctx, o.leader, id, func() (model.Plan, error) { return o.leader.store.PlanDelete(ctx, id, wholeFlow) })
 }
 
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
 	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
-		if err := o.w.mayUse(ctx, fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
+		if err := o.leader.requireLevel(ctx, fsm.AbilitiesFlowNotes, "the marks of flows"); err != nil {
 			return nil, err
 		}
 	}
 	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM { // the same
-		if err := o.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "posts to many flows, and their retries from a call"); err != nil {
+		if err := o.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "posts to many flows, and their retries from a call"); err != nil {
 			return nil, err
 		}
 	}
 	if req.GetSelection().GetWholeFlows() { // an earlier release would leave the earlier runs
-		if err := o.w.mayUse(ctx, fsm.AbilitiesWholeFlows, "deletes of whole flows"); err != nil {
+		if err := o.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "deletes of whole flows"); err != nil {
 			return nil, err
 		}
 	}
-	if err := o.w.mayKeepFilter(ctx, req.GetSelection().GetFilter()); err != nil {
+	if err := o.leader.requireFeaturesOfFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}
-	o.w.catchUp(ctx)
-	if _, err := o.w.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
+	o.leader.drainInbox(ctx)
+	if _, err := o.leader.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}
-	id, err := o.w.store.StartOperation(ctx, req, access.From(ctx).Name, o.w.views)
+	id, err := o.leader.store.StartOperation(ctx, req, access.From(ctx).Name, o.leader.views)
 	if err != nil {
 		return nil, err
 	}
-	pace.Wake(o.w.wakes.operations)
-	return o.w.views.Operation(ctx, id)
+	pace.Wake(o.leader.wakes.operations)
+	return o.leader.views.Operation(ctx, id)
 }
 
 // Get implements api.Operations.
 func (o operations) Get(ctx context.Context, id uid.Workflow) (*heddlev1.Operation, error) {
-	return o.w.views.Operation(ctx, id)
+	return o.leader.views.Operation(ctx, id)
 }
 
 // List implements api.Operations.
 func (o operations) List(ctx context.Context, req *heddlev1.OperationServiceListRequest) (*heddlev1.OperationServiceListResponse, error) {
-	return o.w.views.Operations(ctx, req)
+	return o.leader.views.Operations(ctx, req)
 }
 
 // Stop implements api.Operations.
 func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
-	err := o.w.store.StopOperation(ctx, id, access.From(ctx).Name)
+	err := o.leader.store.StopOperation(ctx, id, access.From(ctx).Name)
 	if err == nil {
-		pace.Wake(o.w.wakes.operations)
+		pace.Wake(o.leader.wakes.operations)
 	}
 	return err
 }
 
-// workOff works operations off, a part of each in turn.
-func (w *Leader) workOff(ctx context.Context) {
-	loop := w.begin(ctx, "work on operations")
+// runOperations works operations off, a part of each in turn.
+func (l *Leader) runOperations(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "work on operations")
 	for {
 		var more bool
-		again, stop := loop.try(ctx, func() (err error) {
-			more, err = w.workOffParts(pace.WithProgress(ctx, loop.progress))
+		failed, stop := loop.try(ctx, func() (err error) {
+			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress))
 			return err
 		})
 		switch {
 		case stop:
 			return
-		case again || more:
-		case !pace.Wait(ctx, w.wakes.operations, w.operationsRest(ctx)):
+		case failed || more:
+		case !pace.Wait(ctx, l.wakes.operations, l.operationsPause(ctx)):
 			return
 		}
 	}
 }
 
-// operationsRest is how long to wait when no operation can go on. Those that have not ended are waiting for their first jobs.
-func (w *Leader) operationsRest(ctx context.Context) time.Duration {
-	running, err := w.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
+// operationsPause is how long to wait when no operation can go on. Those that have not ended are waiting for their first jobs.
+func (l *Leader) operationsPause(ctx context.Context) time.Duration {
+	running, err := l.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
 	if err == nil && len(running.GetOperations()) > 0 {
 		return trialPoll
 	}
 	return operationPoll
 }
 
-func (w *Leader) workOffParts(ctx context.Context) (more bool, err error) {
-	ops, err := w.views.RunningOperations(ctx, operationsAtOnce)
+func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
+	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
 	for _, op := range ops { // one that cannot go on does not stop the others
-		err = errors.Join(err, w.workOffPage(ctx, op))
+		err = errors.Join(err, l.runOperationPage(ctx, op))
 		if op.Request.GetValueJson() != "" {
-			err = errors.Join(err, w.store.ErasePostedValue(ctx, op.ID))
+			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
 		}
 	}
 	return len(ops) > 0, err
 }
 
-// workOffPage does the next page of an operation, or ends it.
-func (w *Leader) workOffPage(ctx context.Context, op *views.RunningOperation) error {
+// runOperationPage does the next page of an operation, or ends it.
+func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
 	if op.Stop {
-		return w.operate(ctx, op, nil, nil)
+		return l.runOperationTx(ctx, op, nil, nil)
 	}
-	if why, err := w.views.FailedTrial(ctx, op); err != nil {
+	if why, err := l.views.FailedTrial(ctx, op); err != nil {
 		return err
 	} else if why != "" {
-		return w.store.FailTrial(ctx, op.ID, why)
+		return l.store.FailTrial(ctx, op.ID, why)
 	}
-	page, err := w.views.OperationPage(ctx, op)
+	page, err := l.views.OperationPage(ctx, op)
 	if err != nil {
 		return err
 	}
-	parts := partsOf(page.Jobs)
+	parts := splitPage(page.Jobs)
 	for i, part := range parts {
 		step := &store.OperationStep{}
 		if i == len(parts)-1 {
 			step.Page, step.PassedOver = page, page.PassedOver
 		}
-		if err := w.workOffPart(ctx, op, part, step); err != nil {
+		if err := l.runOperationPart(ctx, op, part, step); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// partsOf cuts a page into what one transaction takes. There is one at least.
-func partsOf(jobs []model.OperationJob) [][]model.OperationJob {
+// splitPage cuts a page into what one transaction takes. There is one at least.
+func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 	var parts [][]model.OperationJob
 	graphs := map[uid.Workflow]bool{}
 	from := 0
@@ -176,7 +176,7 @@ func partsOf(jobs []model.OperationJob) [][]model.OperationJob {
 		if j.Lone || graphs[j.ID.Workflow] {
 			continue
 		}
-		if len(graphs) == graphsAtOnce {
+		if len(graphs) == maxGraphsPerTx {
 			parts, from = append(parts, jobs[from:i]), i
 			clear(graphs)
 		}
@@ -185,82 +185,82 @@ func partsOf(jobs []model.OperationJob) [][]model.OperationJob {
 	return append(parts, jobs[from:])
 }
 
-// workOffPart does a part of a page. Where some data of it are at fault, it goes
+// runOperationPart does a part of a page. Where some data of it are at fault, it goes
 // on by halves, until the job at fault is alone and is counted as failed.
-func (w *Leader) workOffPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
-	err := w.operate(ctx, op, jobs, step)
+func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
+	err := l.runOperationTx(ctx, op, jobs, step)
 	pace.Progress(ctx)
 	switch {
-	case err == nil, ctx.Err() != nil, passes(err):
+	case err == nil, ctx.Err() != nil, isTemporary(err):
 		return err
 	case len(jobs) == 0:
 		return err
 	case len(jobs) == 1:
 		step.Failed, step.Fault = 1, fmt.Sprintf("job %s: %v", jobs[0].ID, err)
-		return w.operate(ctx, op, nil, step)
+		return l.runOperationTx(ctx, op, nil, step)
 	}
 	half := len(jobs) / 2
-	if err := w.workOffPart(ctx, op, jobs[:half], &store.OperationStep{}); err != nil {
+	if err := l.runOperationPart(ctx, op, jobs[:half], &store.OperationStep{}); err != nil {
 		return err
 	}
-	return w.workOffPart(ctx, op, jobs[half:], step)
+	return l.runOperationPart(ctx, op, jobs[half:], step)
 }
 
-// passes reports whether an error is nobody's fault in particular: the same may
+// isTemporary reports whether an error is nobody's fault in particular: the same may
 // succeed later, or under another leader.
-func passes(err error) bool {
+func isTemporary(err error) bool {
 	return store.Transient(err) || errors.Is(err, api.ErrNotLeader) || errors.Is(err, api.ErrUnavailable)
 }
 
-// operate runs one transaction of an operation, under holds of what it may
+// runOperationTx runs one transaction of an operation, under holds of what it may
 // change. Without a step it ends the operation.
-func (w *Leader) operate(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
 	if step == nil {
-		return w.commandError(reign, w.store.EndOperation(ctx, reign, &op.Operation))
+		return l.commandError(reign, l.store.EndOperation(ctx, reign, &op.Operation))
 	}
 	if op.Request.GetAction() == heddlev1.Action_ACTION_POST {
-		return w.postToAll(ctx, reign, op, jobs, *step)
+		return l.postToAll(ctx, reign, op, jobs, *step)
 	}
-	h := w.holdJobs(ctx, jobs)
-	defer h.release()
-	if h.err != nil {
-		return h.err
+	holds := l.holdJobs(ctx, jobs)
+	defer holds.release()
+	if holds.err != nil {
+		return holds.err
 	}
-	matching, err := w.views.StillMatching(ctx, op, jobs)
+	matching, err := l.views.StillMatching(ctx, op, jobs)
 	if err != nil {
 		return err
 	}
-	held := *step
-	held.Leased, held.Trying = h.leased, op.Trying()
-	held.PassedOver += int64(len(jobs) - len(matching))
+	txStep := *step
+	txStep.Leased, txStep.Trying = holds.leased, op.Trying()
+	txStep.PassedOver += int64(len(jobs) - len(matching))
 	for _, j := range matching {
-		held.Jobs = append(held.Jobs, j.ID)
+		txStep.Jobs = append(txStep.Jobs, j.ID)
 	}
-	mark := w.node.Begin()
-	eff, err := w.store.Operate(ctx, reign, &op.Operation, &held)
-	w.settle(mark, &eff, err)
-	return w.commandError(reign, err)
+	mark := l.node.Begin()
+	eff, err := l.store.Operate(ctx, reign, &op.Operation, &txStep)
+	l.afterTx(mark, &eff, err)
+	return l.commandError(reign, err)
 }
 
 // planStep is a views.Planner.
-func (w *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
+func (l *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
 	step := &store.OperationStep{Jobs: jobs, Leased: map[uid.Workflow]store.Leases{}}
 	for _, j := range jobs {
 		if _, known := step.Leased[j.Workflow]; !known {
-			step.Leased[j.Workflow] = w.node.Leased(j.Workflow)
+			step.Leased[j.Workflow] = l.node.Leased(j.Workflow)
 		}
 	}
-	return w.store.PlanStep(ctx, plan, &model.Operation{Request: req}, step)
+	return l.store.PlanStep(ctx, plan, &model.Operation{Request: req}, step)
 }
 
-// holdings are the holds of one transaction.
-type holdings struct {
+// jobHolds are the holds of one transaction.
+type jobHolds struct {
 	mu       sync.Mutex
 	releases []func()
 	leased   map[uid.Workflow]store.Leases
@@ -269,8 +269,8 @@ type holdings struct {
 
 // holdJobs holds graphs as a whole, and lone jobs. Each hold waits for the entry
 // in flight, so they are put side by side.
-func (w *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *holdings {
-	h := &holdings{leased: make(map[uid.Workflow]store.Leases)}
+func (l *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *jobHolds {
+	holds := &jobHolds{leased: make(map[uid.Workflow]store.Leases)}
 	var wg sync.WaitGroup
 	held := map[uid.Workflow]bool{}
 	for _, j := range jobs {
@@ -279,23 +279,23 @@ func (w *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *holdi
 		}
 		held[j.ID.Workflow] = true
 		wg.Go(func() {
-			hold := func() (func(), []fsm.Lease, error) { return w.node.HoldWorkflow(ctx, j.ID.Workflow) }
+			hold := func() (func(), []fsm.Lease, error) { return l.node.HoldWorkflow(ctx, j.ID.Workflow) }
 			if j.Lone {
-				hold = func() (func(), []fsm.Lease, error) { return w.node.HoldJob(ctx, j.ID) }
+				hold = func() (func(), []fsm.Lease, error) { return l.node.HoldJob(ctx, j.ID) }
 			}
 			release, leases, err := hold()
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.releases = append(h.releases, release)
-			h.leased[j.ID.Workflow] = leases
-			h.err = errors.Join(h.err, err)
+			holds.mu.Lock()
+			defer holds.mu.Unlock()
+			holds.releases = append(holds.releases, release)
+			holds.leased[j.ID.Workflow] = leases
+			holds.err = errors.Join(holds.err, err)
 		})
 	}
 	wg.Wait()
-	return h
+	return holds
 }
 
-func (h *holdings) release() {
+func (h *jobHolds) release() {
 	for _, release := range h.releases {
 		release()
 	}

@@ -9,28 +9,28 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// problemPace is how often the leader looks for problems to tell of.
-const problemPace = 10 * time.Second
+// problemsInterval is how often the leader looks for problems to tell of.
+const problemsInterval = 10 * time.Second
 
-// tellProblems submits a job when a problem begins or ends, if the configuration names one.
-func (w *Leader) tellProblems(ctx context.Context) {
-	if w.cfg.Problems == nil || !pace.Wait(ctx, nil, problemPace) {
+// watchProblems submits a job when a problem begins or ends, if the configuration names one.
+func (l *Leader) watchProblems(ctx context.Context) {
+	if l.cfg.Problems == nil || !pace.Wait(ctx, nil, problemsInterval) {
 		return
 	}
 	var watch problems.Watch
-	every(ctx, w.loop("messages about problems").asChore(), problemPace, func(ctx context.Context) error { return w.TellProblems(ctx, &watch) })
+	repeatEvery(ctx, l.newLoop("messages about problems").asChore(), problemsInterval, func(ctx context.Context) error { return l.TellProblems(ctx, &watch) })
 }
 
 // TellProblems looks once.
-func (w *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error {
-	reign, leading := w.cfg.Reign()
+func (l *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error {
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(ctx, commandTime)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	mark := w.node.Begin()
-	done, err := w.cfg.Problems.Look(ctx, reign, watch)
-	w.submitted(mark, done)
+	mark := l.node.Begin()
+	done, err := l.cfg.Problems.Look(ctx, reign, watch)
+	l.afterSubmit(mark, done)
 	return err
 }

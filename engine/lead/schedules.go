@@ -21,140 +21,140 @@ const (
 	// schedulePoll is how often the leader looks for times that wait and of which
 	// nobody told that they may start.
 	schedulePoll = 10 * time.Second
-	// scheduleRest is how long it sleeps at most: the clock may be set.
-	scheduleRest = time.Minute
-	// scheduleGap is between two looks if what is due is held by somebody who changes it.
-	scheduleGap = 50 * time.Millisecond
-	// scheduleRetry is the longest pause after a failure: the other schedules wait, too.
-	scheduleRetry = 2 * time.Second
-	// clockBack is how far the database's clock may go back unnoticed.
-	clockBack = time.Minute
+	// maxScheduleSleep is how long it sleeps at most: the clock may be set.
+	maxScheduleSleep = time.Minute
+	// lockedScheduleDelay is between two looks if what is due is held by somebody who changes it.
+	lockedScheduleDelay = 50 * time.Millisecond
+	// maxScheduleBackoff is the longest pause after a failure: the other schedules wait, too.
+	maxScheduleBackoff = 2 * time.Second
+	// clockBackTolerance is how far the database's clock may go back unnoticed.
+	clockBackTolerance = time.Minute
 )
 
 // schedules starts recurring work, and changes and shows its schedules.
-type schedules struct{ w *Leader }
+type schedules struct{ leader *Leader }
 
 var _ api.Schedules = schedules{}
 
-// awaited knows the runs for whose end a time of a schedule waits. It is a hint: who
+// awaitedRuns knows the runs for whose end a time of a schedule waits. It is a hint: who
 // is forgotten is found at the next look.
-type awaited struct {
-	mu    sync.Mutex
-	runs  map[uid.Workflow]int64
-	ended map[int64]bool // schedules to look at
-	wake  chan struct{}
+type awaitedRuns struct {
+	mu         sync.Mutex
+	scheduleOf map[uid.Workflow]int64
+	unblocked  map[int64]bool // schedules to look at
+	wake       chan struct{}
 
-	blocked logthrottle.Log // schedules about which the log has spoken
+	blockedLog logthrottle.Log // schedules about which the log has spoken
 }
 
-func newAwaited() *awaited {
-	return &awaited{runs: map[uid.Workflow]int64{}, ended: map[int64]bool{}, wake: make(chan struct{}, 1)}
+func newAwaitedRuns() *awaitedRuns {
+	return &awaitedRuns{scheduleOf: map[uid.Workflow]int64{}, unblocked: map[int64]bool{}, wake: make(chan struct{}, 1)}
 }
 
-func (a *awaited) add(runs map[uid.Workflow]int64) {
+func (a *awaitedRuns) add(runs map[uid.Workflow]int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for run, s := range runs {
-		a.runs[run] = s
+		a.scheduleOf[run] = s
 	}
 }
 
-// end tells that workflows have ended.
-func (a *awaited) end(ids []uid.Workflow) {
+// noteEnded tells that workflows have ended.
+func (a *awaitedRuns) noteEnded(ids []uid.Workflow) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.runs) == 0 {
+	if len(a.scheduleOf) == 0 {
 		return
 	}
 	for _, id := range ids {
-		if s, ok := a.runs[id]; ok {
-			delete(a.runs, id)
-			a.ended[s] = true
+		if s, ok := a.scheduleOf[id]; ok {
+			delete(a.scheduleOf, id)
+			a.unblocked[s] = true
 			pace.Wake(a.wake)
 		}
 	}
 }
 
-// take gives the schedules of which a run has ended.
-func (a *awaited) take() []int64 {
+// takeUnblocked gives the schedules of which a run has ended.
+func (a *awaitedRuns) takeUnblocked() []int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	ids := make([]int64, 0, len(a.ended))
-	for id := range a.ended {
+	ids := make([]int64, 0, len(a.unblocked))
+	for id := range a.unblocked {
 		ids = append(ids, id)
 	}
-	clear(a.ended)
+	clear(a.unblocked)
 	return ids
 }
 
-func (a *awaited) forget() {
+func (a *awaitedRuns) reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	clear(a.runs)
-	clear(a.ended)
+	clear(a.scheduleOf)
+	clear(a.unblocked)
 }
 
 // now is the database's clock.
-func (w *Leader) now() time.Time { return time.UnixMicro(w.cfg.Now()).UTC() }
+func (l *Leader) now() time.Time { return time.UnixMicro(l.cfg.Now()).UTC() }
 
-// keepSchedules starts what is due, and sleeps until something is.
-func (w *Leader) keepSchedules(ctx context.Context) {
-	loop := w.begin(ctx, "schedules")
-	loop.pause = pace.NewBackoff(firstPause, scheduleRetry)
-	w.awaited.forget()
-	l := &lookout{w: w, loop: loop, held: w.loop("start of a schedule that is due"), late: w.loop("drop of runs that are too late")}
+// runSchedules starts what is due, and sleeps until something is.
+func (l *Leader) runSchedules(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "schedules")
+	loop.backoff = pace.NewBackoff(firstPause, maxScheduleBackoff)
+	l.awaitedRuns.reset()
+	poller := &schedulePoller{leader: l, loop: loop, lockedLoop: l.newLoop("start of a schedule that is due"), lateRunsLoop: l.newLoop("drop of runs that are too late")}
 	for {
-		again, stop := loop.try(ctx, func() error { return l.look(ctx, w.now()) })
+		failed, stop := loop.try(ctx, func() error { return poller.poll(ctx, l.now()) })
 		if stop {
 			return
 		}
-		if again {
+		if failed {
 			continue
 		}
-		if pause := l.next.Sub(w.now()); pause > 0 && !pace.Wait(ctx, w.awaited.wake, pause) {
+		if pause := poller.nextPoll.Sub(l.now()); pause > 0 && !pace.Wait(ctx, l.awaitedRuns.wake, pause) {
 			return
 		}
 	}
 }
 
-// lookout knows when the leader has to look at schedules again. What others change
+// schedulePoller knows when the leader has to look at schedules again. What others change
 // wakes it: only the leader changes schedules.
-type lookout struct {
-	w      *Leader
-	loop   *loop
-	held   *loop     // fails while a look leaves behind what is due
-	late   *loop     // fails while a run that is too late cannot be dropped
-	seen   time.Time // the clock at the last look; zero: there was none
-	polled time.Time // at the last look at all times that wait
-	waits  bool      // there are some
-	next   time.Time
+type schedulePoller struct {
+	leader          *Leader
+	loop            *loop
+	lockedLoop      *loop     // fails while a look leaves behind what is due
+	lateRunsLoop    *loop     // fails while a run that is too late cannot be dropped
+	lastPoll        time.Time // the clock at the last look; zero: there was none
+	lastWaitingRead time.Time // at the last look at all times that wait
+	hasWaitingTimes bool      // there are some
+	nextPoll        time.Time
 }
 
-var errHeld = errors.New("another transaction has locked its row in the table schedules; end that transaction")
+var errScheduleLocked = errors.New("another transaction has locked its row in the table schedules; end that transaction")
 
-// look runs one turn, if something is due or may go on.
-func (l *lookout) look(ctx context.Context, now time.Time) error {
-	w := l.w
-	ctx = pace.WithProgress(ctx, l.loop.progress)
+// poll runs one turn, if something is due or may go on.
+func (p *schedulePoller) poll(ctx context.Context, now time.Time) error {
+	w := p.leader
+	ctx = pace.WithProgress(ctx, p.loop.progress)
 	reign, leading := w.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	if l.seen.IsZero() || now.Before(l.seen.Add(-clockBack)) {
+	if p.lastPoll.IsZero() || now.Before(p.lastPoll.Add(-clockBackTolerance)) {
 		if err := w.commandError(reign, w.schedules.Refresh(ctx, reign, now)); err != nil {
 			return err
 		}
-		l.polled = time.Time{}
+		p.lastWaitingRead = time.Time{}
 	}
-	l.seen = now
-	nextLate := l.dropLate(ctx, reign, now) // first, so that no time is skipped for a run that is too late
-	woken := w.awaited.take()
-	if pause := now.Sub(l.polled); l.waits && pause >= schedulePoll || pause >= scheduleRest {
+	p.lastPoll = now
+	nextLate := p.dropLateRuns(ctx, reign, now) // first, so that no time is skipped for a run that is too late
+	woken := w.awaitedRuns.takeUnblocked()
+	if pause := now.Sub(p.lastWaitingRead); p.hasWaitingTimes && pause >= schedulePoll || pause >= maxScheduleSleep {
 		waiting, err := w.schedules.Waiting(ctx)
 		if err != nil {
 			return err
 		}
-		l.polled, l.waits = now, len(waiting) > 0
+		p.lastWaitingRead, p.hasWaitingTimes = now, len(waiting) > 0
 		woken = append(woken, waiting...)
 	}
 	next, err := w.schedules.NextDue(ctx)
@@ -163,16 +163,16 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 	}
 	var held error
 	if len(woken) > 0 || !next.After(now) {
-		done, err := w.turned(reign, func() (*schedule.Turned, error) { return w.schedules.Turn(ctx, reign, now, woken) })
+		done, err := w.runScheduleTx(reign, func() (*schedule.Turned, error) { return w.schedules.Turn(ctx, reign, now, woken) })
 		if done != nil {
-			w.cancelFor(ctx, done.Cancel)
-			l.waits = l.waits || done.Waits
+			w.cancelReplacedRuns(ctx, done.Cancel)
+			p.hasWaitingTimes = p.hasWaitingTimes || done.Waits
 		}
 		if err != nil {
 			return err
 		}
 		if len(done.Submitted) > 0 {
-			nextLate = l.dropLate(ctx, reign, now)
+			nextLate = p.dropLateRuns(ctx, reign, now)
 		}
 		next = now
 		if !done.More {
@@ -181,64 +181,64 @@ func (l *lookout) look(ctx context.Context, now time.Time) error {
 				return err
 			}
 			if next.Before(now.Add(-time.Second)) {
-				held = errHeld
+				held = errScheduleLocked
 			}
-			if soonest := now.Add(scheduleGap); next.Before(soonest) {
+			if soonest := now.Add(lockedScheduleDelay); next.Before(soonest) {
 				next = soonest
 			}
 		}
 	}
-	l.held.note(held)
-	rest := scheduleRest
-	if l.waits {
+	p.lockedLoop.recordResult(held)
+	rest := maxScheduleSleep
+	if p.hasWaitingTimes {
 		rest = schedulePoll
 	}
-	l.next = slices.MinFunc([]time.Time{next, nextLate, now.Add(rest)}, time.Time.Compare)
+	p.nextPoll = slices.MinFunc([]time.Time{next, nextLate, now.Add(rest)}, time.Time.Compare)
 	return nil
 }
 
-// dropLate drops the runs that are too late, and returns when to do so again. If it fails,
+// dropLateRuns drops the runs that are too late, and returns when to do so again. If it fails,
 // other runs start all the same.
-func (l *lookout) dropLate(ctx context.Context, reign model.Reign, now time.Time) time.Time {
-	next, err := l.w.dropLateRuns(ctx, reign, now)
+func (p *schedulePoller) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) time.Time {
+	next, err := p.leader.dropLateRuns(ctx, reign, now)
 	if ctx.Err() == nil {
-		l.late.note(err)
+		p.lateRunsLoop.recordResult(err)
 	}
 	if err != nil {
-		return now.Add(scheduleRetry)
+		return now.Add(maxScheduleBackoff)
 	}
 	return next
 }
 
-// turned runs transactions about schedules, and hands on what they have started, also
+// runScheduleTx runs transactions about schedules, and hands on what they have started, also
 // if some of them failed.
-func (w *Leader) turned(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
-	mark := w.node.Begin()
-	done, err := run()
-	if done == nil {
-		w.node.End(mark)
-		return nil, w.commandError(reign, err)
+func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
+	mark := l.node.Begin()
+	result, err := run()
+	if result == nil {
+		l.node.End(mark)
+		return nil, l.commandError(reign, err)
 	}
-	w.awaited.add(done.Awaited) // before the runs can end
-	w.cfg.Fired(done)
-	w.submitted(mark, done.Submitted)
-	for name, why := range done.Aside {
-		w.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
+	l.awaitedRuns.add(result.Awaited) // before the runs can end
+	l.cfg.Fired(result)
+	l.afterSubmit(mark, result.Submitted)
+	for name, why := range result.Aside {
+		l.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
 	}
-	for name, why := range done.Blocked {
-		if w.awaited.blocked.News(name) {
-			w.log.Warn("a schedule is blocked by a run that waits to retry", "schedule", name, "reason", why)
+	for name, why := range result.Blocked {
+		if l.awaitedRuns.blockedLog.News(name) {
+			l.log.Warn("a schedule is blocked by a run that waits to retry", "schedule", name, "reason", why)
 		}
 	}
-	return done, w.commandError(reign, err)
+	return result, l.commandError(reign, err)
 }
 
-// cancelFor cancels runs that stand in the way of a newer time. It waits for their
+// cancelReplacedRuns cancels runs that stand in the way of a newer time. It waits for their
 // end, and the tables say so: a run that is not cancelled now is at the next look.
-func (w *Leader) cancelFor(ctx context.Context, runs []uid.Workflow) {
+func (l *Leader) cancelReplacedRuns(ctx context.Context, runs []uid.Workflow) {
 	for _, id := range runs {
-		if err := (commander{w}).Cancel(ctx, id, dag.Root, false); err != nil && ctx.Err() == nil {
-			w.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)
+		if err := (commander{l}).Cancel(ctx, id, dag.Root, false); err != nil && ctx.Err() == nil {
+			l.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)
 		}
 		pace.Progress(ctx)
 	}
@@ -246,27 +246,27 @@ func (w *Leader) cancelFor(ctx context.Context, runs []uid.Workflow) {
 
 // change runs a change of schedules on the leader.
 func (s schedules) change(ctx context.Context, run func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error)) error {
-	reign, leading := s.w.cfg.Reign()
+	reign, leading := s.leader.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
-	if err := s.w.uses(ctx, &s.w.features.schedules); err != nil {
+	if err := s.leader.requireFeature(ctx, &s.leader.features.schedules); err != nil {
 		return err
 	}
-	_, err := s.w.turned(reign, func() (*schedule.Turned, error) { return run(ctx, reign, s.w.now()) })
-	pace.Wake(s.w.awaited.wake)
+	_, err := s.leader.runScheduleTx(reign, func() (*schedule.Turned, error) { return run(ctx, reign, s.leader.now()) })
+	pace.Wake(s.leader.awaitedRuns.wake)
 	return err
 }
 
 // Put implements api.Schedules.
 func (s schedules) Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequest) (changed bool, view *heddlev1.ScheduleView, err error) {
 	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
-		if err := s.w.mayRecur(ctx, req.GetSchedule()); err != nil {
+		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedule()); err != nil {
 			return nil, err
 		}
-		changed, done, err = s.w.schedules.Put(ctx, reign, now, req)
+		changed, done, err = s.leader.schedules.Put(ctx, reign, now, req)
 		return done, err
 	})
 	if err != nil {
@@ -279,10 +279,10 @@ func (s schedules) Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequ
 // Apply implements api.Schedules.
 func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApplyRequest) (out *heddlev1.ScheduleServiceApplyResponse, err error) {
 	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
-		if err := s.w.mayRecur(ctx, req.GetSchedules()...); err != nil {
+		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedules()...); err != nil {
 			return nil, err
 		}
-		applied, done, err := s.w.schedules.Apply(ctx, reign, now, req.GetOwner(), req.GetSchedules(), req.GetDryRun())
+		applied, done, err := s.leader.schedules.Apply(ctx, reign, now, req.GetOwner(), req.GetSchedules(), req.GetDryRun())
 		if err == nil {
 			out = &heddlev1.ScheduleServiceApplyResponse{Created: applied.Created, Changed: applied.Changed, Deleted: applied.Deleted, Warnings: applied.Warnings}
 		}
@@ -294,7 +294,7 @@ func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApply
 // Trigger implements api.Schedules.
 func (s schedules) Trigger(ctx context.Context, name string, id uid.Workflow) (run uid.Workflow, err error) {
 	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
-		run, done, err = s.w.schedules.Trigger(ctx, reign, now, name, id)
+		run, done, err = s.leader.schedules.Trigger(ctx, reign, now, name, id)
 		return done, err
 	})
 	return run, err
@@ -303,28 +303,28 @@ func (s schedules) Trigger(ctx context.Context, name string, id uid.Workflow) (r
 // Pause implements api.Schedules.
 func (s schedules) Pause(ctx context.Context, name, note string) error {
 	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
-		return s.w.schedules.Pause(ctx, reign, now, name, note)
+		return s.leader.schedules.Pause(ctx, reign, now, name, note)
 	})
 }
 
 // Resume implements api.Schedules.
 func (s schedules) Resume(ctx context.Context, name string, catchUp bool) error {
 	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
-		return s.w.schedules.Resume(ctx, reign, now, name, catchUp)
+		return s.leader.schedules.Resume(ctx, reign, now, name, catchUp)
 	})
 }
 
 // Delete implements api.Schedules.
 func (s schedules) Delete(ctx context.Context, name string) error {
 	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
-		return s.w.schedules.Delete(ctx, reign, now, name)
+		return s.leader.schedules.Delete(ctx, reign, now, name)
 	})
 }
 
 // Backfill implements api.Schedules.
 func (s schedules) Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBackfillRequest) (times int, err error) {
 	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
-		times, done, err = s.w.schedules.Backfill(ctx, reign, now, req)
+		times, done, err = s.leader.schedules.Backfill(ctx, reign, now, req)
 		return done, err
 	})
 	return times, err
@@ -332,25 +332,25 @@ func (s schedules) Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBa
 
 // Get implements api.Schedules.
 func (s schedules) Get(ctx context.Context, name string) (*heddlev1.ScheduleView, error) {
-	return s.w.schedules.Get(ctx, s.w.now(), name)
+	return s.leader.schedules.Get(ctx, s.leader.now(), name)
 }
 
 // List implements api.Schedules.
 func (s schedules) List(ctx context.Context, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error) {
-	return s.w.schedules.List(ctx, s.w.now(), req)
+	return s.leader.schedules.List(ctx, s.leader.now(), req)
 }
 
 // Runs implements api.Schedules.
 func (s schedules) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequest) (*heddlev1.ScheduleServiceRunsResponse, error) {
-	return s.w.schedules.Runs(ctx, req)
+	return s.leader.schedules.Runs(ctx, req)
 }
 
 // Preview implements api.Schedules.
 func (s schedules) Preview(req *heddlev1.ScheduleServicePreviewRequest) (*heddlev1.ScheduleServicePreviewResponse, error) {
-	return s.w.schedules.Preview(s.w.now(), req)
+	return s.leader.schedules.Preview(s.leader.now(), req)
 }
 
 // Calendar implements api.Schedules.
 func (s schedules) Calendar(ctx context.Context, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error) {
-	return s.w.schedules.Calendar(ctx, s.w.now(), req)
+	return s.leader.schedules.Calendar(ctx, s.leader.now(), req)
 }

@@ -11,36 +11,36 @@ import (
 )
 
 const (
-	// standingsCheck is how often the leader looks for flows whose standing is not known. Nearly all of them
+	// standingsInterval is how often the leader looks for flows whose standing is not known. Nearly all of them
 	// are there when it takes over.
-	standingsCheck = 30 * time.Second
+	standingsInterval = 30 * time.Second
 	// standingsPause leaves the database to others between two parts.
 	standingsPause = 50 * time.Millisecond
 )
 
-// workOutStandings stores where the flows stand that engines of earlier releases have parked.
-func (w *Leader) workOutStandings(ctx context.Context) {
-	loop := w.begin(ctx, "work out where flows stand").asChore()
+// backfillStandings stores where the flows stand that engines of earlier releases have parked.
+func (l *Leader) backfillStandings(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "work out where flows stand").asChore()
 	for {
-		pause := standingsCheck
-		again, stop := loop.try(ctx, func() error {
-			more, err := w.store.WorkOutStandings(ctx)
+		pause := standingsInterval
+		failed, stop := loop.try(ctx, func() error {
+			more, err := l.store.WorkOutStandings(ctx)
 			if more {
 				pause = standingsPause
 			}
 			return err
 		})
-		if stop || !again && !pace.Wait(ctx, nil, pause) {
+		if stop || !failed && !pace.Wait(ctx, nil, pause) {
 			return
 		}
 	}
 }
 
-// mayKeepFilter answers nil if every leader will know the conditions of an operation's filter. One that does not could
+// requireFeaturesOfFilter answers nil if every leader will know the conditions of an operation's filter. One that does not could
 // not go on with the operation, or would change too many jobs.
-func (w *Leader) mayKeepFilter(ctx context.Context, f *heddlev1.JobFilter) error {
+func (l *Leader) requireFeaturesOfFilter(ctx context.Context, f *heddlev1.JobFilter) error {
 	if !flow.FilterNeedsWholeFlows(f) {
 		return nil
 	}
-	return w.mayUse(ctx, fsm.AbilitiesWholeFlows, "operations with this filter")
+	return l.requireLevel(ctx, fsm.AbilitiesWholeFlows, "operations with this filter")
 }

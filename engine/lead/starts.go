@@ -10,42 +10,42 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// startsPace is how old the starts may be that are left of a lost log.
-const startsPace = 10 * time.Second
+// saveStartsInterval is how old the starts may be that are left of a lost log.
+const saveStartsInterval = 10 * time.Second
 
-// unkept are windows that are to be written, by resource.
-type unkept struct {
+// unsavedStarts are windows that are to be written, by resource.
+type unsavedStarts struct {
 	mu      sync.Mutex
 	windows map[string]dispatch.Kept
 }
 
-// keepStarts writes the starts that long rates count beside the log, as long as there are any.
-func (w *Leader) keepStarts(ctx context.Context) {
-	w.unkept.mu.Lock()
-	clear(w.unkept.windows) // others may have led meanwhile
-	w.unkept.mu.Unlock()
-	every(ctx, w.begin(ctx, "writing the starts that rates count"), startsPace, w.KeepStarts)
+// saveStartsPeriodically writes the starts that long rates count beside the log, as long as there are any.
+func (l *Leader) saveStartsPeriodically(ctx context.Context) {
+	l.unsavedStarts.mu.Lock()
+	clear(l.unsavedStarts.windows) // others may have led meanwhile
+	l.unsavedStarts.mu.Unlock()
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "writing the starts that rates count"), saveStartsInterval, l.KeepStarts)
 }
 
 // KeepStarts writes those since the last call.
-func (w *Leader) KeepStarts(ctx context.Context) error {
-	u := &w.unkept
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.windows == nil {
-		u.windows = map[string]dispatch.Kept{}
+func (l *Leader) KeepStarts(ctx context.Context) error {
+	unsaved := &l.unsavedStarts
+	unsaved.mu.Lock()
+	defer unsaved.mu.Unlock()
+	if unsaved.windows == nil {
+		unsaved.windows = map[string]dispatch.Kept{}
 	}
-	news, err := w.node.Unkept()
-	for _, k := range news {
-		u.windows[k.Resource] = k
+	changed, err := l.node.Unkept()
+	for _, k := range changed {
+		unsaved.windows[k.Resource] = k
 	}
-	reign, leading := w.cfg.Reign()
-	if err != nil || !leading || len(u.windows) == 0 {
+	reign, leading := l.cfg.Reign()
+	if err != nil || !leading || len(unsaved.windows) == 0 {
 		return nil // the next leader knows them from the log
 	}
-	if err := w.cfg.Rules.KeepStarts(ctx, reign, slices.Collect(maps.Values(u.windows))); err != nil {
+	if err := l.cfg.Rules.KeepStarts(ctx, reign, slices.Collect(maps.Values(unsaved.windows))); err != nil {
 		return err
 	}
-	clear(u.windows)
+	clear(unsaved.windows)
 	return nil
 }

@@ -14,15 +14,15 @@ import (
 
 // submitter writes workflows and hands what can start to the dispatcher, here or
 // on the node that leads, which would find it by itself a second later.
-type submitter struct{ w *Leader }
+type submitter struct{ leader *Leader }
 
 var _ api.Submitter = submitter{}
 
 // Submit implements api.Submitter.
 func (s submitter) Submit(ctx context.Context, subs []model.Submission) []model.Submitted {
-	if slices.ContainsFunc(subs, func(sub model.Submission) bool { return s.w.features.newer(&sub) }) {
+	if slices.ContainsFunc(subs, func(sub model.Submission) bool { return s.leader.features.needsCheck(&sub) }) {
 		out := make([]model.Submitted, len(subs))
-		rest, at := s.w.refuseNewer(ctx, subs, out)
+		rest, at := s.leader.refuseUnsupported(ctx, subs, out)
 		for i, done := range s.submit(ctx, rest) {
 			out[at[i]] = done
 		}
@@ -32,69 +32,69 @@ func (s submitter) Submit(ctx context.Context, subs []model.Submission) []model.
 }
 
 func (s submitter) submit(ctx context.Context, subs []model.Submission) []model.Submitted {
-	mark := s.w.node.Begin()
-	done := s.w.store.Submit(ctx, subs)
-	s.w.submitted(mark, done)
+	mark := s.leader.node.Begin()
+	done := s.leader.store.Submit(ctx, subs)
+	s.leader.afterSubmit(mark, done)
 	return done
 }
 
 // SubmitStream implements api.Submitter.
 func (s submitter) SubmitStream(ctx context.Context, header model.Submission, next func() (*model.Chunk, error)) (model.Submitted, error) {
-	if err := s.w.may(ctx, &header); err != nil {
+	if err := s.leader.requireFeaturesOf(ctx, &header); err != nil {
 		return model.Submitted{}, err
 	}
-	mark := s.w.node.Begin()
-	done, err := s.w.store.SubmitStream(ctx, header, func() (*model.Chunk, error) {
+	mark := s.leader.node.Begin()
+	done, err := s.leader.store.SubmitStream(ctx, header, func() (*model.Chunk, error) {
 		chunk, err := next()
 		if err == nil {
-			err = s.w.mayAdd(ctx, chunk.Nodes)
+			err = s.leader.requireFeaturesOfNodes(ctx, chunk.Nodes)
 		}
 		return chunk, err
 	})
 	if err != nil {
-		s.w.node.End(mark)
+		s.leader.node.End(mark)
 		return done, err
 	}
-	s.w.submitted(mark, []model.Submitted{done})
+	s.leader.afterSubmit(mark, []model.Submitted{done})
 	return done, nil
 }
 
-// submitted hands the rows of committed submissions to the dispatcher.
-func (w *Leader) submitted(mark raftsched.Mark, done []model.Submitted) {
+// afterSubmit hands the rows of committed submissions to the dispatcher.
+func (l *Leader) afterSubmit(mark raftsched.Mark, results []model.Submitted) {
 	var ready []dispatch.Row
 	var lanes []dispatch.LanePriority
-	touched, cascades := false, false
-	rows := 0
-	for i := range done {
-		rows += len(done[i].Ready)
+	anyCreated, cascades := false, false
+	totalReady := 0
+	for i := range results {
+		totalReady += len(results[i].Ready)
 	}
-	for i := range done {
-		if done[i].Err != nil || !done[i].Created {
+	for i := range results {
+		if results[i].Err != nil || !results[i].Created {
 			continue
 		}
-		touched, cascades = true, cascades || done[i].Cascades
-		if rows == len(done[i].Ready) { // all of them
-			ready = done[i].Ready
+		anyCreated, cascades = true, cascades || results[i].Cascades
+		if totalReady == len(results[i].Ready) { // all of them
+			ready = results[i].Ready
 		} else {
-			ready = append(slices.Grow(ready, rows-len(ready)), done[i].Ready...)
+			ready = append(slices.Grow(ready, totalReady-len(ready)), results[i].Ready...)
 		}
-		lanes = append(lanes, done[i].Lanes...)
+		lanes = append(lanes, results[i].Lanes...)
 	}
-	if !touched {
-		w.node.End(mark)
+	if !anyCreated {
+		l.node.End(mark)
 		return
 	}
-	if epoch, _ := w.node.Leader(); epoch == 0 {
-		w.hints.add(api.Hint{Lanes: append(lanes, streamsOf(ready)...), Cascades: cascades, Expires: firstExpiry(ready)})
+	if epoch, _ := l.node.Leader(); epoch == 0 {
+		l.hints.add(api.Hint{Lanes: append(lanes, streamsOf(ready)...), Cascades: cascades, Expires: firstExpiry(ready)})
 		return
 	}
-	w.node.Done(raftsched.Done{Ready: tables.MarkNew(ready), Mark: mark})
-	w.wakes.expect(ready)
+	l.node.Done(raftsched.Done{Ready: tables.MarkNew(ready), Mark: mark})
+	l.wakes.noteExpiryOf(ready)
 	if len(lanes) > 0 {
-		w.node.Hint(lanes)
+		l.node.Hint(lanes)
 	}
 	if cascades {
-		pace.Wake(w.wakes.cascades)
+		pace.Wake(l.wakes.cascades)
 	}
 }
 

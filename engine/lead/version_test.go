@@ -9,11 +9,11 @@ import (
 func TestOneVersion(t *testing.T) {
 	members := make([]raftsched.MemberStatus, 4)
 	members[1].Version, members[3].Version = "2", "2"
-	if !oneVersion(members) {
+	if !allRunSameVersion(members) {
 		t.Error("members that have not told their version count as another one")
 	}
 	members[2].Version = "1"
-	if oneVersion(members) {
+	if allRunSameVersion(members) {
 		t.Error("an upgrade is not noticed")
 	}
 }

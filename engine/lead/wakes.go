@@ -16,10 +16,10 @@ type wakes struct {
 
 	operations chan struct{}
 
-	notified atomic.Bool // of submissions, since the last import
+	inboxNotified atomic.Bool // of submissions, since the last import
 
-	mu      sync.Mutex
-	expires int64 // earliest expiry heard of since the last look; 0: none
+	mu             sync.Mutex
+	earliestExpiry int64 // earliest expiry heard of since the last look; 0: none
 }
 
 func newWakes() *wakes {
@@ -27,8 +27,8 @@ func newWakes() *wakes {
 	return &wakes{cascades: one(), inbox: one(), expiry: one(), operations: one()}
 }
 
-// expect notes when rows that were just written expire.
-func (l *wakes) expect(rows []dispatch.Row) { l.expectAt(firstExpiry(rows)) }
+// noteExpiryOf notes when rows that were just written expire.
+func (w *wakes) noteExpiryOf(rows []dispatch.Row) { w.noteExpiry(firstExpiry(rows)) }
 
 // firstExpiry is the earliest expiry of rows; 0: none expires.
 func firstExpiry(rows []dispatch.Row) (first int64) {
@@ -40,27 +40,27 @@ func firstExpiry(rows []dispatch.Row) (first int64) {
 	return first
 }
 
-// expectAt does the same for one time; 0: none.
-func (l *wakes) expectAt(first int64) {
+// noteExpiry does the same for one time; 0: none.
+func (w *wakes) noteExpiry(first int64) {
 	if first == 0 {
 		return
 	}
-	l.mu.Lock()
-	earlier := l.expires == 0 || first < l.expires
+	w.mu.Lock()
+	earlier := w.earliestExpiry == 0 || first < w.earliestExpiry
 	if earlier {
-		l.expires = first
+		w.earliestExpiry = first
 	}
-	l.mu.Unlock()
+	w.mu.Unlock()
 	if earlier {
-		pace.Wake(l.expiry)
+		pace.Wake(w.expiry)
 	}
 }
 
-// heard takes what expect has noted.
-func (l *wakes) heard() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	x := l.expires
-	l.expires = 0
+// takeEarliestExpiry takes what expect has noted.
+func (w *wakes) takeEarliestExpiry() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x := w.earliestExpiry
+	w.earliestExpiry = 0
 	return x
 }

@@ -15,12 +15,12 @@ import (
 
 const (
 	// Each of the two generations of Ends holds so many runs, with so many bytes of results.
-	endsKept  = 20_000
-	endsBytes = 4 << 20
-	// endResult is the largest result that is kept.
-	endResult = 16 << 10
-	// endsIdle is how long ends are kept after somebody last asked for one.
-	endsIdle = time.Minute
+	maxEndsPerGeneration  = 20_000
+	maxBytesPerGeneration = 4 << 20
+	// maxCachedResultBytes is the largest result that is kept.
+	maxCachedResultBytes = 16 << 10
+	// endsIdleTimeout is how long ends are kept after somebody last asked for one.
+	endsIdleTimeout = time.Minute
 )
 
 // Ends answers those who wait for runs that they have just submitted, from what the leader has committed
@@ -28,15 +28,15 @@ const (
 type Ends struct {
 	mu sync.Mutex
 	// All ends since then are in new or old. Zero: none are kept.
-	since, newSince time.Time
-	new, old        map[uid.Workflow]end
-	bytes           int
-	asked           time.Time
-	waiting         map[uid.Workflow][]chan struct{}
+	completeSince, currentSince time.Time
+	current, previous           map[uid.Workflow]runEnd
+	currentBytes                int
+	lastAwait                   time.Time
+	waiters                     map[uid.Workflow][]chan struct{}
 }
 
-// end is how a run has ended. Unless it has succeeded, the tables have to say how.
-type end struct {
+// runEnd is how a run has ended. Unless it has succeeded, the tables have to say how.
+type runEnd struct {
 	succeeded, hasResult bool
 	result               []byte
 }
@@ -45,26 +45,26 @@ type end struct {
 func (e *Ends) Note(eff *model.Effects) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.since.IsZero() {
+	if e.completeSince.IsZero() {
 		return
 	}
 	now := time.Now()
-	if now.Sub(e.asked) > endsIdle && len(e.waiting) == 0 {
+	if now.Sub(e.lastAwait) > endsIdleTimeout && len(e.waiters) == 0 {
 		e.forget()
 		return
 	}
-	if len(e.new) >= endsKept || e.bytes >= endsBytes {
-		e.since, e.newSince, e.bytes = e.newSince, now, 0
-		e.old, e.new = e.new, make(map[uid.Workflow]end, len(e.new))
+	if len(e.current) >= maxEndsPerGeneration || e.currentBytes >= maxBytesPerGeneration {
+		e.completeSince, e.currentSince, e.currentBytes = e.currentSince, now, 0
+		e.previous, e.current = e.current, make(map[uid.Workflow]runEnd, len(e.current))
 	}
 	for _, id := range eff.Touched { // it may have been retried, or grown
 		if _, ended := e.find(id); ended {
-			e.new[id] = end{}
+			e.current[id] = runEnd{}
 		}
 	}
 	for _, id := range eff.Ended {
-		e.new[id] = end{}
-		for _, wake := range e.waiting[id] {
+		e.current[id] = runEnd{}
+		for _, wake := range e.waiters[id] {
 			pace.Wake(wake)
 		}
 	}
@@ -72,20 +72,20 @@ func (e *Ends) Note(eff *model.Effects) {
 		if _, continued := flow.ContinuedBy(s.Result); continued {
 			continue
 		}
-		known := end{succeeded: true}
-		if s.HasResult && len(s.Result) <= endResult {
+		known := runEnd{succeeded: true}
+		if s.HasResult && len(s.Result) <= maxCachedResultBytes {
 			known.hasResult, known.result = true, s.Result
-			e.bytes += len(s.Result)
+			e.currentBytes += len(s.Result)
 		}
-		e.new[s.Run] = known
+		e.current[s.Run] = known
 	}
 }
 
-func (e *Ends) find(id uid.Workflow) (end, bool) {
-	if known, ok := e.new[id]; ok {
+func (e *Ends) find(id uid.Workflow) (runEnd, bool) {
+	if known, ok := e.current[id]; ok {
 		return known, true
 	}
-	known, ok := e.old[id]
+	known, ok := e.previous[id]
 	return known, ok
 }
 
@@ -97,8 +97,8 @@ func (e *Ends) Forget() {
 }
 
 func (e *Ends) forget() {
-	e.since, e.new, e.old, e.bytes = time.Time{}, nil, nil, 0
-	for _, all := range e.waiting {
+	e.completeSince, e.current, e.previous, e.currentBytes = time.Time{}, nil, nil, 0
+	for _, all := range e.waiters {
 		for _, wake := range all {
 			pace.Wake(wake)
 		}
@@ -110,19 +110,19 @@ func (e *Ends) Await(ctx context.Context, runs []uid.Workflow, submitted []time.
 	wake := make(chan struct{}, 1)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.asked = time.Now()
-	if e.since.IsZero() {
-		e.since, e.newSince, e.new = e.asked, e.asked, map[uid.Workflow]end{}
+	e.lastAwait = time.Now()
+	if e.completeSince.IsZero() {
+		e.completeSince, e.currentSince, e.current = e.lastAwait, e.lastAwait, map[uid.Workflow]runEnd{}
 	}
-	ends := e.look(runs, submitted)
+	ends := e.knownEnds(runs, submitted)
 	if len(ends) > 0 {
 		return ends
 	}
-	if e.waiting == nil {
-		e.waiting = map[uid.Workflow][]chan struct{}{}
+	if e.waiters == nil {
+		e.waiters = map[uid.Workflow][]chan struct{}{}
 	}
 	for _, id := range runs {
-		e.waiting[id] = append(e.waiting[id], wake)
+		e.waiters[id] = append(e.waiters[id], wake)
 	}
 	e.mu.Unlock()
 	select {
@@ -131,20 +131,20 @@ func (e *Ends) Await(ctx context.Context, runs []uid.Workflow, submitted []time.
 	}
 	e.mu.Lock()
 	for _, id := range runs {
-		if all := slices.DeleteFunc(e.waiting[id], func(c chan struct{}) bool { return c == wake }); len(all) > 0 {
-			e.waiting[id] = all
+		if all := slices.DeleteFunc(e.waiters[id], func(c chan struct{}) bool { return c == wake }); len(all) > 0 {
+			e.waiters[id] = all
 		} else {
-			delete(e.waiting, id)
+			delete(e.waiters, id)
 		}
 	}
-	return e.look(runs, submitted)
+	return e.knownEnds(runs, submitted)
 }
 
-// look answers for the runs that have ended, and for those whose end may have been missed.
-func (e *Ends) look(runs []uid.Workflow, submitted []time.Time) (ends []*heddlev1.RunEnd) {
+// knownEnds answers for the runs that have ended, and for those whose end may have been missed.
+func (e *Ends) knownEnds(runs []uid.Workflow, submitted []time.Time) (ends []*heddlev1.RunEnd) {
 	for i, id := range runs {
 		known, ended := e.find(id)
-		if ended || e.since.IsZero() || submitted[i].Before(e.since) {
+		if ended || e.completeSince.IsZero() || submitted[i].Before(e.completeSince) {
 			ends = append(ends, &heddlev1.RunEnd{Place: int32(i), Succeeded: known.succeeded, HasResult: known.hasResult, Result: known.result})
 		}
 	}

@@ -49,7 +49,7 @@ func TestEndsSayOnlyWhatTheyKnow(t *testing.T) {
 		"nothing happens":  {func(*Ends) {}, "open"},
 		"another run ends": {func(e *Ends) { e.Note(success(2, "7")) }, "open"},
 		"it succeeds":      {func(e *Ends) { e.Note(success(1, "7")) }, "succeeded with 7"},
-		"a large result":   {func(e *Ends) { e.Note(success(1, strings.Repeat("7", endResult+1))) }, "succeeded"},
+		"a large result":   {func(e *Ends) { e.Note(success(1, strings.Repeat("7", maxCachedResultBytes+1))) }, "succeeded"},
 		"it fails":         {func(e *Ends) { e.Note(&model.Effects{Ended: one}) }, "ask the tables"},
 		"it runs again": {func(e *Ends) {
 			e.Note(success(1, "7"))
@@ -60,13 +60,13 @@ func TestEndsSayOnlyWhatTheyKnow(t *testing.T) {
 			e.Forget()
 		}, "ask the tables"},
 		"nobody has asked for long": {func(e *Ends) {
-			time.Sleep(2 * endsIdle)
+			time.Sleep(2 * endsIdleTimeout)
 			e.Note(success(1, "7"))
 		}, "ask the tables"},
 		"many end after it": {func(e *Ends) {
 			e.Note(success(1, "7"))
 			time.Sleep(time.Millisecond)
-			for n := range 2*endsKept + 2 {
+			for n := range 2*maxEndsPerGeneration + 2 {
 				e.Note(success(n+2, ""))
 			}
 		}, "ask the tables"},
@@ -82,8 +82,8 @@ func TestEndsSayOnlyWhatTheyKnow(t *testing.T) {
 				if got := answer(&e, 1, submitted); got != c.want {
 					t.Errorf("got %q, want %q", got, c.want)
 				}
-				if len(e.waiting) > 0 || len(e.new)+len(e.old) > 2*endsKept {
-					t.Errorf("%d waits and %d ends are left", len(e.waiting), len(e.new)+len(e.old))
+				if len(e.waiters) > 0 || len(e.current)+len(e.previous) > 2*maxEndsPerGeneration {
+					t.Errorf("%d waits and %d ends are left", len(e.waiters), len(e.current)+len(e.previous))
 				}
 			})
 		})

@@ -12,29 +12,29 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// limitsPace is how old the resources may be that people look at.
-const limitsPace = time.Second
+// resourcesInterval is how old the resources may be that people look at.
+const resourcesInterval = time.Second
 
-// limits asks the scheduler once for all who look at the same resources. After a change of
+// sharedLimits asks the scheduler once for all who look at the same resources. After a change of
 // the rules, people see what follows of it.
-type limits struct {
+type sharedLimits struct {
 	api.Limits
 	pages *Pages
 
-	mu      sync.Mutex
-	looks   map[look]*resources
-	changed time.Time
+	mu         sync.Mutex
+	readings   map[resourcesQuery]*resourcesReading
+	lastChange time.Time
 }
 
-// look is what is asked of the resources.
-type look struct {
+// resourcesQuery is what is asked of the resources.
+type resourcesQuery struct {
 	prefix string
-	most   int
+	limit  int
 }
 
-type resources struct {
-	reading *pace.Reading[[]dispatch.Resource]
-	used    time.Time // under the lock of the limits
+type resourcesReading struct {
+	reading  *pace.Reading[[]dispatch.Resource]
+	lastUsed time.Time // under the lock of the limits
 }
 
 // Due counts the due jobs by resource, once for all who ask.
@@ -42,57 +42,57 @@ func (p *Pages) Due(ctx context.Context) (*forecast.Due, error) { return p.due.R
 
 // Limits gives those of a node, which people look at.
 func (p *Pages) Limits(of api.Limits) api.Limits {
-	return &limits{Limits: of, pages: p, looks: map[look]*resources{}}
+	return &sharedLimits{Limits: of, pages: p, readings: map[resourcesQuery]*resourcesReading{}}
 }
 
 // Resources implements api.Limits.
-func (l *limits) Resources(ctx context.Context, prefix string, most int) ([]dispatch.Resource, error) {
+func (l *sharedLimits) Resources(ctx context.Context, prefix string, limit int) ([]dispatch.Resource, error) {
 	l.mu.Lock()
-	now, key := time.Now(), look{prefix, most}
-	maps.DeleteFunc(l.looks, func(_ look, r *resources) bool { return now.Sub(r.used) > sightIdle })
-	r := l.looks[key]
+	now, key := time.Now(), resourcesQuery{prefix, limit}
+	maps.DeleteFunc(l.readings, func(_ resourcesQuery, r *resourcesReading) bool { return now.Sub(r.lastUsed) > idleTimeout })
+	r := l.readings[key]
 	if r == nil {
-		r = &resources{}
-		r.reading = reading(l.pages, limitsPace, func(ctx context.Context) ([]dispatch.Resource, error) {
-			return l.Limits.Resources(ctx, prefix, most)
+		r = &resourcesReading{}
+		r.reading = newReading(l.pages, resourcesInterval, func(ctx context.Context) ([]dispatch.Resource, error) {
+			return l.Limits.Resources(ctx, prefix, limit)
 		})
-		l.looks[key] = r
+		l.readings[key] = r
 	}
-	r.used = now
-	changed := l.changed
+	r.lastUsed = now
+	changed := l.lastChange
 	l.mu.Unlock()
-	if now.Sub(changed) > limitsPace {
+	if now.Sub(changed) > resourcesInterval {
 		return r.reading.Recent(ctx)
 	}
 	return r.reading.Since(ctx, changed)
 }
 
 // Put implements api.Limits.
-func (l *limits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (dispatch.Limit, error) {
-	defer l.change()
+func (l *sharedLimits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (dispatch.Limit, error) {
+	defer l.noteChange()
 	return l.Limits.Put(ctx, limit, overwrite)
 }
 
 // Delete implements api.Limits.
-func (l *limits) Delete(ctx context.Context, match string) error {
-	defer l.change()
+func (l *sharedLimits) Delete(ctx context.Context, match string) error {
+	defer l.noteChange()
 	return l.Limits.Delete(ctx, match)
 }
 
 // Close implements api.Limits.
-func (l *limits) Close(ctx context.Context, resource string, d time.Duration) error {
-	defer l.change()
+func (l *sharedLimits) Close(ctx context.Context, resource string, d time.Duration) error {
+	defer l.noteChange()
 	return l.Limits.Close(ctx, resource, d)
 }
 
 // Open implements api.Limits.
-func (l *limits) Open(ctx context.Context, resource string) error {
-	defer l.change()
+func (l *sharedLimits) Open(ctx context.Context, resource string) error {
+	defer l.noteChange()
 	return l.Limits.Open(ctx, resource)
 }
 
-func (l *limits) change() {
+func (l *sharedLimits) noteChange() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.changed = time.Now()
+	l.lastChange = time.Now()
 }

@@ -29,27 +29,27 @@ import (
 
 // The paces of what people look at. Nothing is read while nobody does.
 const (
-	framePace    = time.Second
-	sightPace    = 250 * time.Millisecond // of a workflow
-	dayPace      = 10 * time.Second
-	minutesPace  = 5 * time.Second
-	problemsPace = 3 * time.Second
-	queuesPace   = 2 * time.Second
-	runningPace  = time.Second
+	refreshInterval  = time.Second
+	workflowInterval = 250 * time.Millisecond // of a workflow
+	dayInterval      = 10 * time.Second
+	minutesInterval  = 5 * time.Second
+	problemsInterval = 3 * time.Second
+	queuesInterval   = 2 * time.Second
+	runningInterval  = time.Second
 	// The pause after a read is readRest times as long as the read.
-	readRest = 20
-	// sightAge is how old a workflow's sight may get without news of a change;
+	restFactor = 20
+	// maxWorkflowAge is how old a workflow's sight may get without news of a change;
 	// sent at least every sendAgain.
-	sightAge  = 5 * time.Second
-	sendAgain = 10 * time.Second
-	// sightIdle is how long a workflow's sight is kept for who comes back.
-	sightIdle = time.Minute
+	maxWorkflowAge    = 5 * time.Second
+	keepAliveInterval = 10 * time.Second
+	// idleTimeout is how long a workflow's sight is kept for who comes back.
+	idleTimeout = time.Minute
 	// What an overview has of each.
 	overviewMinutes  = 60
 	overviewFailures = 10
 	overviewSlowest  = 5
 	overviewRunning  = 10
-	openSamples      = 60
+	maxOpenSamples   = 60
 )
 
 // Store is what people look at in Postgres. *store.Store is one.
@@ -101,36 +101,36 @@ type Pages struct {
 	running  *pace.Reading[[]*heddlev1.Workflow]
 	due      *pace.Reading[*forecast.Due]
 
-	mu     sync.Mutex
-	sights map[sightKey]*sight
-	open   []*heddlev1.OpenSample
+	mu          sync.Mutex
+	workflows   map[workflowKey]*sharedWorkflow
+	openSamples []*heddlev1.OpenSample
 }
 
 var _ api.Live = (*Pages)(nil)
 
 // NewPages makes the pages of a node; ctx ends its reads.
 func NewPages(ctx context.Context, store Store, node Node) *Pages {
-	p := &Pages{store: store, node: node, ctx: ctx, sights: make(map[sightKey]*sight)}
-	p.totals = reading(p, framePace, p.readTotals)
-	p.due = reading(p, limitsPace, func(ctx context.Context) (*forecast.Due, error) { return store.Due(ctx) })
-	p.day = reading(p, dayPace, p.readDay)
-	p.minutes = reading(p, minutesPace, func(ctx context.Context) ([]*heddlev1.Minute, error) {
+	p := &Pages{store: store, node: node, ctx: ctx, workflows: make(map[workflowKey]*sharedWorkflow)}
+	p.totals = newReading(p, refreshInterval, p.readTotals)
+	p.due = newReading(p, resourcesInterval, func(ctx context.Context) (*forecast.Due, error) { return store.Due(ctx) })
+	p.day = newReading(p, dayInterval, p.readDay)
+	p.minutes = newReading(p, minutesInterval, func(ctx context.Context) ([]*heddlev1.Minute, error) {
 		return store.LastMinutes(ctx, overviewMinutes)
 	})
-	p.problems = reading(p, problemsPace, func(ctx context.Context) (*model.Problems, error) {
+	p.problems = newReading(p, problemsInterval, func(ctx context.Context) (*model.Problems, error) {
 		return store.Problems(ctx, model.ProblemSearch{Serves: node.Serves})
 	})
-	p.slowest = reading(p, queuesPace, p.readSlowest)
-	p.running = reading(p, runningPace, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
+	p.slowest = newReading(p, queuesInterval, p.readSlowest)
+	p.running = newReading(p, runningInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
 		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true})
 		return res.GetWorkflows(), err
 	})
 	return p
 }
 
-// reading returns a value that is read once for all pages, in a goroutine that Wait waits for.
-func reading[T any](p *Pages, every time.Duration, read func(context.Context) (T, error)) *pace.Reading[T] {
-	return &pace.Reading[T]{Read: read, Every: every, Rest: readRest, Go: func(read func(context.Context)) { p.wg.Go(func() { read(p.ctx) }) }}
+// newReading returns a value that is read once for all pages, in a goroutine that Wait waits for.
+func newReading[T any](p *Pages, every time.Duration, read func(context.Context) (T, error)) *pace.Reading[T] {
+	return &pace.Reading[T]{Read: read, Every: every, Rest: restFactor, Go: func(read func(context.Context)) { p.wg.Go(func() { read(p.ctx) }) }}
 }
 
 // Wait waits for the reads under way, after ctx has ended and no call is left.
@@ -150,7 +150,7 @@ func (p *Pages) readDay(ctx context.Context) (lastDay, error) {
 }
 
 func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
-	t, err := p.store.Totals(ctx)
+	totals, err := p.store.Totals(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -158,34 +158,34 @@ func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Workers = int32(p.node.Workers())
+	totals.Workers = int32(p.node.Workers())
 	all, _ := p.node.Succeeded()
-	t.Succeeded = &heddlev1.Count{N: day.GetSucceeded() + all - day.settled}
+	totals.Succeeded = &heddlev1.Count{N: day.GetSucceeded() + all - day.settled}
 	// Ends that no worker reported are in the history only; those that somebody has
 	// undone since, or beyond what is counted there, in the statistics.
 	for _, c := range []struct {
 		count *heddlev1.Count
 		sum   int64
-	}{{t.Failed, day.GetFailed()}, {t.Cancelled, day.GetCancelled()}} {
+	}{{totals.Failed, day.GetFailed()}, {totals.Cancelled, day.GetCancelled()}} {
 		c.count.N = max(c.count.N, c.sum)
 	}
-	p.sample(t)
-	return t, nil
+	p.sampleOpenJobs(totals)
+	return totals, nil
 }
 
-// sample keeps one look at the open jobs per minute.
-func (p *Pages) sample(t *heddlev1.Totals) {
+// sampleOpenJobs keeps one look at the open jobs per minute.
+func (p *Pages) sampleOpenJobs(t *heddlev1.Totals) {
 	at := p.node.Now().Truncate(time.Minute)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := len(p.open); n > 0 && !p.open[n-1].GetAt().AsTime().Before(at) {
+	if n := len(p.openSamples); n > 0 && !p.openSamples[n-1].GetAt().AsTime().Before(at) {
 		return
 	}
-	p.open = append(p.open, &heddlev1.OpenSample{
+	p.openSamples = append(p.openSamples, &heddlev1.OpenSample{
 		At: timestamppb.New(at), Available: t.GetAvailable().GetN(), Running: t.GetRunning().GetN(), Scheduled: t.GetScheduled().GetN(),
 		Retryable: t.GetRetryable().GetN(), Blocked: t.GetBlocked().GetN(),
 	})
-	p.open = p.open[max(len(p.open)-openSamples, 0):]
+	p.openSamples = p.openSamples[max(len(p.openSamples)-maxOpenSamples, 0):]
 }
 
 func (p *Pages) readSlowest(ctx context.Context) ([]*heddlev1.Queue, error) {
@@ -231,25 +231,25 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o.Open = slices.Clone(p.open)
+	o.Open = slices.Clone(p.openSamples)
 	return o, nil
 }
 
 // Look implements api.Live.
 func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight, error) {
-	return p.look(ctx, view, time.Now().Add(-framePace))
+	return p.readSight(ctx, view, time.Now().Add(-refreshInterval))
 }
 
-// look gives a view; its workflow as it was at since or later.
-func (p *Pages) look(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
-	s := &heddlev1.Sight{Health: p.node.Health()}
+// readSight gives a view; its workflow as it was at since or later.
+func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
+	sight := &heddlev1.Sight{Health: p.node.Health()}
 	var err error
-	s.Totals, err = p.totals.Recent(ctx)
+	sight.Totals, err = p.totals.Recent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if view.GetOverview() {
-		s.Overview, err = p.overview(ctx)
+		sight.Overview, err = p.overview(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -259,13 +259,13 @@ func (p *Pages) look(ctx context.Context, view *heddlev1.View, since time.Time) 
 		if err != nil {
 			return nil, err
 		}
-		s.Workflow, s.Cursor, err = p.sightOf(id, int(view.GetMaxCards())).look(ctx, view.GetSince(), since)
+		sight.Workflow, sight.Cursor, err = p.sharedWorkflowOf(id, int(view.GetMaxCards())).changesAfter(ctx, view.GetSince(), since)
 		if err != nil {
 			return nil, err
 		}
 	}
-	s.At = timestamppb.New(p.node.Now())
-	return s, nil
+	sight.At = timestamppb.New(p.node.Now())
+	return sight, nil
 }
 
 // Watch implements api.Live.
@@ -281,30 +281,30 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 		defer sub.Stop()
 		touched = sub.Touched
 	}
-	tick := time.NewTicker(framePace)
+	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	var last *heddlev1.Sight
 	var sent time.Time
-	since := time.Now().Add(-framePace)
+	since := time.Now().Add(-refreshInterval)
 	for {
 		began := time.Now()
-		s, err := p.look(ctx, view, since)
+		sight, err := p.readSight(ctx, view, since)
 		if err != nil {
 			return err
 		}
-		if time.Since(sent) >= sendAgain || news(last, s) {
-			if err := send(s); err != nil {
+		if time.Since(sent) >= keepAliveInterval || hasChanged(last, sight) {
+			if err := send(sight); err != nil {
 				return err
 			}
-			sent, last = time.Now(), s
-			if s.GetWorkflow() != nil {
-				view.Since = s.GetCursor()
+			sent, last = time.Now(), sight
+			if sight.GetWorkflow() != nil {
+				view.Since = sight.GetCursor()
 			}
 		}
 		// At most four times a second.
-		pause.Reset(sightPace - min(time.Since(began), sightPace))
+		pause.Reset(workflowInterval - min(time.Since(began), workflowInterval))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
@@ -316,111 +316,111 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 		case <-touched:
 			since = time.Now()
 		case <-tick.C:
-			since = time.Now().Add(-sightAge)
+			since = time.Now().Add(-maxWorkflowAge)
 			if !p.node.Leads() {
-				since = time.Now().Add(-framePace) // nobody tells
+				since = time.Now().Add(-refreshInterval) // nobody tells
 			}
 		}
 	}
 }
 
-// news reports whether a sight tells more than the last one that was sent.
-func news(last, s *heddlev1.Sight) bool {
+// hasChanged reports whether a sight tells more than the last one that was sent.
+func hasChanged(last, s *heddlev1.Sight) bool {
 	if last == nil || last.GetCursor() != s.GetCursor() {
 		return true
 	}
 	return !proto.Equal(last.GetTotals(), s.GetTotals()) || !proto.Equal(last.GetHealth(), s.GetHealth()) || !proto.Equal(last.GetOverview(), s.GetOverview())
 }
 
-// sightKey names what is read of a workflow.
-type sightKey struct {
+// workflowKey names what is read of a workflow.
+type workflowKey struct {
 	id       uid.Workflow
 	maxCards int
 }
 
-// sight is a workflow that somebody looks at.
-type sight struct {
-	reading *pace.Reading[*sightState]
-	used    time.Time // under the hub's lock
+// sharedWorkflow is a workflow that somebody looks at.
+type sharedWorkflow struct {
+	reading  *pace.Reading[*workflowState]
+	lastUsed time.Time // under the hub's lock
 }
 
-// sightState is one state of it. cursor rises with each change; changed says at
+// workflowState is one state of it. cursor rises with each change; changed says at
 // which cursor each card last did.
-type sightState struct {
-	workflow *heddlev1.Workflow
-	version  int32 // of the graph; the calls of flows do not change it
-	cards    []*heddlev1.CardCounts
-	changed  []uint64
-	first    uint64 // the lowest cursor of this sight
-	cursor   uint64
+type workflowState struct {
+	workflow    *heddlev1.Workflow
+	version     int32 // of the graph; the calls of flows do not change it
+	cards       []*heddlev1.CardCounts
+	changedAt   []uint64
+	firstCursor uint64 // the lowest cursor of this sight
+	cursor      uint64
 }
 
-// sightOf finds the sight of a workflow or begins one. Those that nobody has
+// sharedWorkflowOf finds the sight of a workflow or begins one. Those that nobody has
 // asked for lately are dropped.
-func (p *Pages) sightOf(id uid.Workflow, maxCards int) *sight {
+func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(p.sights, func(_ sightKey, s *sight) bool { return now.Sub(s.used) > sightIdle })
-	k := sightKey{id, maxCards}
-	s := p.sights[k]
-	if s == nil {
-		s = &sight{}
+	maps.DeleteFunc(p.workflows, func(_ workflowKey, shared *sharedWorkflow) bool { return now.Sub(shared.lastUsed) > idleTimeout })
+	k := workflowKey{id, maxCards}
+	shared := p.workflows[k]
+	if shared == nil {
+		shared = &sharedWorkflow{}
 		// Random, so that a cursor of another sight is none of this one's.
 		first := rand.Uint64()>>2 + 1
-		var before *sightState
-		s.reading = reading(p, sightPace, func(ctx context.Context) (*sightState, error) {
+		var previous *workflowState
+		shared.reading = newReading(p, workflowInterval, func(ctx context.Context) (*workflowState, error) {
 			w, g, err := p.store.WorkflowGraph(ctx, id, maxCards)
 			if err != nil {
 				return nil, err
 			}
-			before = nextState(before, w, g, first)
-			return before, nil
+			previous = nextState(previous, w, g, first)
+			return previous, nil
 		})
-		p.sights[k] = s
+		p.workflows[k] = shared
 	}
-	s.used = now
-	return s
+	shared.lastUsed = now
+	return shared
 }
 
 // nextState compares what was read with the state before; nil: there is none.
-func nextState(before *sightState, w *heddlev1.Workflow, g *heddlev1.GraphResponse, first uint64) *sightState {
-	next := &sightState{workflow: w, version: cmp.Or(g.GetLastNode(), w.GetNodes()), first: first, cursor: first, changed: make([]uint64, len(g.GetCards()))}
-	changed := before == nil
-	if before != nil {
-		next.cursor = before.cursor + 1
-		changed = !proto.Equal(before.workflow, w) || len(before.cards) != len(g.GetCards())
+func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *heddlev1.GraphResponse, firstCursor uint64) *workflowState {
+	next := &workflowState{workflow: workflow, version: cmp.Or(graph.GetLastNode(), workflow.GetNodes()), firstCursor: firstCursor, cursor: firstCursor, changedAt: make([]uint64, len(graph.GetCards()))}
+	changed := previous == nil
+	if previous != nil {
+		next.cursor = previous.cursor + 1
+		changed = !proto.Equal(previous.workflow, workflow) || len(previous.cards) != len(graph.GetCards())
 	}
-	for i, c := range g.GetCards() {
+	for i, c := range graph.GetCards() {
 		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState()}
 		next.cards = append(next.cards, card)
-		next.changed[i] = next.cursor
+		next.changedAt[i] = next.cursor
 		// Another number of nodes may be another graph: all is sent.
-		if before != nil && before.version == next.version && i < len(before.cards) && proto.Equal(before.cards[i], card) {
-			next.changed[i] = before.changed[i]
+		if previous != nil && previous.version == next.version && i < len(previous.cards) && proto.Equal(previous.cards[i], card) {
+			next.changedAt[i] = previous.changedAt[i]
 		} else {
 			changed = true
 		}
 	}
 	if !changed {
-		next.cursor = before.cursor
+		next.cursor = previous.cursor
 	}
 	return next
 }
 
-// look gives what changed behind a cursor, in a state that was read at since or
+// changesAfter gives what changed behind a cursor, in a state that was read at since or
 // later, and the state's cursor.
-func (s *sight) look(ctx context.Context, cursor uint64, since time.Time) (*heddlev1.WorkflowSight, uint64, error) {
+func (s *sharedWorkflow) changesAfter(ctx context.Context, cursor uint64, since time.Time) (*heddlev1.WorkflowSight, uint64, error) {
 	state, err := s.reading.Since(ctx, since)
 	if err != nil {
 		return nil, 0, err
 	}
-	if cursor < state.first || cursor > state.cursor {
+	if cursor < state.firstCursor || cursor > state.cursor {
 		cursor = 0 // of another sight
 	}
 	out := &heddlev1.WorkflowSight{Workflow: state.workflow, GraphVersion: state.version}
 	for i, c := range state.cards {
-		if state.changed[i] > cursor {
+		if state.changedAt[i] > cursor {
 			out.Cards = append(out.Cards, c)
 		}
 	}

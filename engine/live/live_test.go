@@ -198,7 +198,7 @@ func TestSuccessesAreCountedAtOnce(t *testing.T) {
 			succeeded, settled int64
 			after              time.Duration
 			want               int64
-		}{{0, 0, 0, 5}, {3, 0, time.Second, 8}, {4, 3, time.Second, 9}, {4, 4, time.Second, 9}, {4, 4, 2 * dayPace, 9}} {
+		}{{0, 0, 0, 5}, {3, 0, time.Second, 8}, {4, 3, time.Second, 9}, {4, 4, time.Second, 9}, {4, 4, 2 * dayInterval, 9}} {
 			f.mu.Lock()
 			f.succeeded, f.settled = c.succeeded, c.settled
 			f.mu.Unlock()

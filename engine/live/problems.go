@@ -12,9 +12,9 @@ import (
 // An overview has overviewProblems. Of these, each kind gets smallCauses with fewer than largeCause
 // jobs: a kind whose errors all differ must not hide the others.
 const (
-	overviewProblems = 100
-	smallCauses      = 8
-	largeCause       = 10
+	maxOverviewProblems   = 100
+	maxSmallCausesPerKind = 8
+	minJobsOfLargeCause   = 10
 )
 
 // Problems returns what was wrong a moment ago. Callers share the result and may not change it.
@@ -22,21 +22,21 @@ func (p *Pages) Problems(ctx context.Context) (*model.Problems, error) { return 
 
 // Share returns a value that is read like those of the pages: on demand, and once for all who ask.
 func Share[T any](p *Pages, every time.Duration, read func(context.Context) (T, error)) *pace.Reading[T] {
-	return reading(p, every, read)
+	return newReading(p, every, read)
 }
 
 // shownProblems chooses the problems of an overview, in their order.
 func shownProblems(all []*heddlev1.Problem) (shown []*heddlev1.Problem) {
 	small := map[string]int{}
 	for _, p := range all {
-		if p.GetFailures() != nil && p.GetCount().GetN() < largeCause {
+		if p.GetFailures() != nil && p.GetCount().GetN() < minJobsOfLargeCause {
 			small[p.GetSubject()]++
-			if small[p.GetSubject()] > smallCauses {
+			if small[p.GetSubject()] > maxSmallCausesPerKind {
 				continue
 			}
 		}
 		shown = append(shown, p)
-		if len(shown) == overviewProblems {
+		if len(shown) == maxOverviewProblems {
 			break
 		}
 	}

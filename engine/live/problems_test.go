@@ -24,13 +24,13 @@ func TestShownProblems(t *testing.T) {
 		all = append(all, failures("import", 1))
 	}
 	all = append(all, failures("import", 2000), failures("pay", 1))
-	if shown := shownProblems(all); len(shown) != smallCauses+2 || shown[smallCauses] != all[500] || shown[smallCauses+1] != all[501] {
+	if shown := shownProblems(all); len(shown) != maxSmallCausesPerKind+2 || shown[maxSmallCausesPerKind] != all[500] || shown[maxSmallCausesPerKind+1] != all[501] {
 		t.Errorf("shown: %v", shown)
 	}
 	for range 500 {
 		all = append(all, &heddlev1.Problem{})
 	}
-	if n := len(shownProblems(all)); n != overviewProblems {
+	if n := len(shownProblems(all)); n != maxOverviewProblems {
 		t.Errorf("%d are shown", n)
 	}
 }

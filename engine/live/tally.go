@@ -17,53 +17,53 @@ import (
 )
 
 const (
-	// tallySeconds is how far back the rates go.
-	tallySeconds = 600
-	// tallyPace is how often sums are written.
-	tallyPace = 5 * time.Second
-	// tallyMost bounds the sums that wait while the database is away.
-	tallyMost = 100_000
+	// rateWindowSeconds is how far back the rates go.
+	rateWindowSeconds = 600
+	// tallyWriteInterval is how often sums are written.
+	tallyWriteInterval = 5 * time.Second
+	// maxPendingSums bounds the sums that wait while the database is away.
+	maxPendingSums = 100_000
 )
 
 // Tally counts the attempts that end on this node: by second in memory, and by
 // minute and route for the statistics. What it holds when the process is killed
 // is lost: a few seconds of statistics.
 type Tally struct {
-	mu      sync.Mutex
-	first   int64 // the first second it knows of; 0: none
-	seconds [tallySeconds + 1]tallySecond
-	minutes map[tallyKey]*store.MinuteSum
+	mu          sync.Mutex
+	firstSecond int64 // the first second it knows of; 0: none
+	seconds     [rateWindowSeconds + 1]secondCounts
+	minutes     map[minuteKey]*store.MinuteSum
 
 	routes map[int32]*Attempts // since the start
 
-	lost store.MinuteSum // what came when too many waited
+	overflow store.MinuteSum // what came when too many waited
 
 	// Jobs that succeeded on this node, and those of them that were written.
-	succeeded, written int64
+	succeeded, succeededWritten int64
 }
 
 // Attempts counts ended attempts. Failed ones were their job's last; retried ones failed, and were not.
 type Attempts struct{ Succeeded, Failed, Retried, Cancelled int64 }
 
-type tallySecond struct {
-	at                                             int64
+type secondCounts struct {
+	second                                         int64
 	succeeded, failed, retried, cancelled, started int32
 }
 
-type tallyKey struct {
+type minuteKey struct {
 	minute int64
 	route  int32
 }
 
-// second gives the rate of a second. The lock is held.
-func (t *Tally) second(now int64) *tallySecond {
+// countsOfSecond gives the rate of a second. The lock is held.
+func (t *Tally) countsOfSecond(now int64) *secondCounts {
 	at := now / 1e6
-	if t.first == 0 {
-		t.first = at
+	if t.firstSecond == 0 {
+		t.firstSecond = at
 	}
 	r := &t.seconds[at%int64(len(t.seconds))]
-	if r.at != at {
-		*r = tallySecond{at: at}
+	if r.second != at {
+		*r = secondCounts{second: at}
 	}
 	return r
 }
@@ -75,24 +75,24 @@ func (t *Tally) Started(now int64, n int) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.second(now).started += int32(n)
+	t.countsOfSecond(now).started += int32(n)
 }
 
 // Ended counts a flushed group.
 func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushed) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	rate := t.second(now)
+	rate := t.countsOfSecond(now)
 	minute := now / 60e6
 	var sum *store.MinuteSum
-	var all *Attempts
+	var ofRoute *Attempts
 	for i := range finishes {
 		if flushed[i].Err != nil || flushed[i].Stale || flushed[i].Parked {
 			continue
 		}
 		f := &finishes[i]
-		if sum == nil || sum == &t.lost || sum.Route != f.Route {
-			sum, all = t.sum(tallyKey{minute, f.Route}), t.route(f.Route)
+		if sum == nil || sum == &t.overflow || sum.Route != f.Route {
+			sum, ofRoute = t.sumOfMinute(minuteKey{minute, f.Route}), t.countsOfRoute(f.Route)
 		}
 		switch {
 		case f.WillRetry && f.Ending.Uncounted():
@@ -100,31 +100,31 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 		case f.WillRetry:
 			rate.retried++
 			sum.Retried++
-			all.Retried++
+			ofRoute.Retried++
 		case f.Ending == model.EndSucceeded:
 			rate.succeeded++
 			sum.Succeeded++
-			all.Succeeded++
+			ofRoute.Succeeded++
 			t.succeeded++
 		case f.Ending == model.EndCancelled:
 			rate.cancelled++
 			sum.Cancelled++
-			all.Cancelled++
+			ofRoute.Cancelled++
 		default:
 			rate.failed++
 			sum.Failed++
-			all.Failed++
+			ofRoute.Failed++
 		}
 		sum.RunUs += max(f.Ran.Microseconds(), 0)
 		sum.WaitUs += f.Waited.Microseconds()
-		if sum != &t.lost && f.Worker != "" && f.Ran >= 0 {
+		if sum != &t.overflow && f.Worker != "" && f.Ran >= 0 {
 			sum.Times.Add(f.Ran, f.Waited)
 		}
 	}
 }
 
-// route gives the counts of a route. The lock is held.
-func (t *Tally) route(id int32) *Attempts {
+// countsOfRoute gives the counts of a route. The lock is held.
+func (t *Tally) countsOfRoute(id int32) *Attempts {
 	if t.routes == nil {
 		t.routes = map[int32]*Attempts{}
 	}
@@ -145,16 +145,16 @@ func (t *Tally) ByRoute() map[int32]Attempts {
 	return all
 }
 
-// sum gives the sum of a minute and route. The lock is held.
-func (t *Tally) sum(k tallyKey) *store.MinuteSum {
+// sumOfMinute gives the sum of a minute and route. The lock is held.
+func (t *Tally) sumOfMinute(k minuteKey) *store.MinuteSum {
 	if s := t.minutes[k]; s != nil {
 		return s
 	}
-	if len(t.minutes) >= tallyMost {
-		return &t.lost
+	if len(t.minutes) >= maxPendingSums {
+		return &t.overflow
 	}
 	if t.minutes == nil {
-		t.minutes = make(map[tallyKey]*store.MinuteSum)
+		t.minutes = make(map[minuteKey]*store.MinuteSum)
 	}
 	s := &store.MinuteSum{Minute: time.Unix(k.minute*60, 0).UTC(), Route: k.route, Times: tables.Times{}}
 	t.minutes[k] = s
@@ -166,13 +166,13 @@ func (t *Tally) sum(k tallyKey) *store.MinuteSum {
 func (t *Tally) Rates(now int64) []*heddlev1.Rate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.first == 0 {
-		t.first = now / 1e6
+	if t.firstSecond == 0 {
+		t.firstSecond = now / 1e6
 	}
 	var out []*heddlev1.Rate
-	for at := max(now/1e6-tallySeconds, t.first); at < now/1e6; at++ {
+	for at := max(now/1e6-rateWindowSeconds, t.firstSecond); at < now/1e6; at++ {
 		r := &t.seconds[at%int64(len(t.seconds))]
-		if r.at != at {
+		if r.second != at {
 			out = append(out, &heddlev1.Rate{Second: at})
 			continue
 		}
@@ -183,8 +183,8 @@ func (t *Tally) Rates(now int64) []*heddlev1.Rate {
 	return out
 }
 
-// take gives the sums that are to be written.
-func (t *Tally) take() []store.MinuteSum {
+// takeSums gives the sums that are to be written.
+func (t *Tally) takeSums() []store.MinuteSum {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	sums := make([]store.MinuteSum, 0, len(t.minutes))
@@ -200,14 +200,14 @@ func (t *Tally) putBack(sums []store.MinuteSum) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range sums {
-		s := t.sum(tallyKey{sums[i].Minute.Unix() / 60, sums[i].Route})
+		s := t.sumOfMinute(minuteKey{sums[i].Minute.Unix() / 60, sums[i].Route})
 		s.Succeeded += sums[i].Succeeded
 		s.Failed += sums[i].Failed
 		s.Cancelled += sums[i].Cancelled
 		s.Retried += sums[i].Retried
 		s.RunUs += sums[i].RunUs
 		s.WaitUs += sums[i].WaitUs
-		if s != &t.lost {
+		if s != &t.overflow {
 			for step, n := range sums[i].Times {
 				s.Times[step] += n
 			}
@@ -218,7 +218,7 @@ func (t *Tally) putBack(sums []store.MinuteSum) {
 // Write adds what has come together to the statistics. What may have been
 // written already is not written again: it would count twice.
 func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.MinuteSum) error) error {
-	sums := t.take()
+	sums := t.takeSums()
 	if len(sums) == 0 {
 		return nil
 	}
@@ -233,7 +233,7 @@ func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.Min
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range sums {
-		t.written += sums[i].Succeeded
+		t.succeededWritten += sums[i].Succeeded
 	}
 	return err
 }
@@ -243,22 +243,22 @@ func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.Min
 func (t *Tally) Succeeded() (succeeded, settled int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.succeeded, t.written + t.lost.Succeeded
+	return t.succeeded, t.succeededWritten + t.overflow.Succeeded
 }
 
 // Run writes the sums at its pace until ctx ends, and then the last of them.
 func (t *Tally) Run(ctx context.Context, add func(context.Context, []store.MinuteSum) error, log *slog.Logger) {
 	failing := false
-	for pace.Wait(ctx, nil, tallyPace) {
+	for pace.Wait(ctx, nil, tallyWriteInterval) {
 		err := t.Write(ctx, add)
 		if err != nil && !failing && ctx.Err() == nil {
 			log.Warn("statistics cannot be written", "error", err)
 		}
 		failing = err != nil
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	lastCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	if err := t.Write(last, add); err != nil && !failing {
+	if err := t.Write(lastCtx, add); err != nil && !failing {
 		log.Warn("statistics of the last seconds are lost", "error", err)
 	}
 }

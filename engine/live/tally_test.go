@@ -43,7 +43,7 @@ func TestTally(t *testing.T) {
 	if rates[1].GetStarted() != 3 || rates[2].GetSucceeded() != 0 || rates[61].GetSucceeded() != 1 {
 		t.Errorf("rates %v", rates)
 	}
-	if late := tl.Rates(begin + 3600*second); len(late) != tallySeconds || late[0].GetSecond() != begin/second+3000 || late[599].GetSucceeded() != 0 {
+	if late := tl.Rates(begin + 3600*second); len(late) != rateWindowSeconds || late[0].GetSecond() != begin/second+3000 || late[599].GetSucceeded() != 0 {
 		t.Errorf("%d rates an hour later, from %v", len(late), late[0])
 	}
 
@@ -70,7 +70,7 @@ func TestTally(t *testing.T) {
 	if all, settled := tl.Succeeded(); all != 3 || settled != 3 {
 		t.Errorf("%d succeeded, %d settled", all, settled)
 	}
-	want := map[tallyKey]store.MinuteSum{
+	want := map[minuteKey]store.MinuteSum{
 		{begin / second / 60, 1}: {Succeeded: 2, Retried: 1, Cancelled: 1, RunUs: 40, WaitUs: 15},
 		{begin / second / 60, 2}: {Failed: 1, RunUs: 1},
 		{begin/second/60 + 1, 1}: {Succeeded: 1, RunUs: 10, WaitUs: 5},
@@ -79,7 +79,7 @@ func TestTally(t *testing.T) {
 		t.Errorf("written %v", written)
 	}
 	for _, s := range written {
-		k := tallyKey{s.Minute.Unix() / 60, s.Route}
+		k := minuteKey{s.Minute.Unix() / 60, s.Route}
 		s.Minute, s.Route = time.Time{}, 0
 		s.Times = nil // of attempts that a worker ran
 		if !reflect.DeepEqual(s, want[k]) {

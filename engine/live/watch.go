@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// watchPoll is how often the ends of watched workflows are looked for that
+	// leaderPollInterval is how often the ends of watched workflows are looked for that
 	// no local commit told of.
-	watchPoll = 2 * time.Second
-	// watchAlone is the same while this node does not lead: no commit that is
+	leaderPollInterval = 2 * time.Second
+	// followerPollInterval is the same while this node does not lead: no commit that is
 	// worth watching tells of itself then. Such watchers are those who came while
 	// no leader was known; all others are at the leader.
-	watchAlone = 500 * time.Millisecond
-	// watchBatch bounds one such query.
-	watchBatch = 1000
+	followerPollInterval = 500 * time.Millisecond
+	// maxWorkflowsPerQuery bounds one such query.
+	maxWorkflowsPerQuery = 1000
 )
 
 // Watchers tells subscribers of changes of their workflows. Commits of this
@@ -29,10 +29,10 @@ const (
 // found by one query for all watched workflows together, asked only while
 // someone watches. Its one goroutine is Run.
 type Watchers struct {
-	log     *slog.Logger
-	ended   func(context.Context, []uid.Workflow) (map[uid.Workflow]dag.Outcome, error)
-	leading func() bool
-	some    chan struct{} // holds a value when the first subscriber comes
+	log        *slog.Logger
+	readEnded  func(context.Context, []uid.Workflow) (map[uid.Workflow]dag.Outcome, error)
+	isLeader   func() bool
+	subscribed chan struct{} // holds a value when the first subscriber comes
 
 	mu   sync.Mutex
 	subs map[uid.Workflow]map[*subscriber]struct{}
@@ -43,7 +43,7 @@ type subscriber struct{ touched, ended chan struct{} }
 // NewWatchers needs to know whether this node leads, and how to read which
 // workflows have ended.
 func NewWatchers(log *slog.Logger, leading func() bool, ended func(context.Context, []uid.Workflow) (map[uid.Workflow]dag.Outcome, error)) *Watchers {
-	return &Watchers{log: log, ended: ended, leading: leading, some: make(chan struct{}, 1), subs: make(map[uid.Workflow]map[*subscriber]struct{})}
+	return &Watchers{log: log, readEnded: ended, isLeader: leading, subscribed: make(chan struct{}, 1), subs: make(map[uid.Workflow]map[*subscriber]struct{})}
 }
 
 // Subscribe implements api.Watcher.
@@ -55,11 +55,11 @@ func (w *Watchers) Subscribe(id uid.Workflow) api.Subscription {
 	}
 	w.subs[id][s] = struct{}{}
 	w.mu.Unlock()
-	pace.Wake(w.some)
-	return api.Subscription{Touched: s.touched, Ended: s.ended, Stop: func() { w.stop(id, s) }}
+	pace.Wake(w.subscribed)
+	return api.Subscription{Touched: s.touched, Ended: s.ended, Stop: func() { w.unsubscribe(id, s) }}
 }
 
-func (w *Watchers) stop(id uid.Workflow, s *subscriber) {
+func (w *Watchers) unsubscribe(id uid.Workflow, s *subscriber) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.subs[id], s)
@@ -115,7 +115,7 @@ func (w *Watchers) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.some:
+		case <-w.subscribed:
 		}
 		if !w.poll(ctx) {
 			return
@@ -125,7 +125,7 @@ func (w *Watchers) Run(ctx context.Context) {
 
 // poll looks for ends until nobody watches; false says that ctx has ended.
 func (w *Watchers) poll(ctx context.Context) bool {
-	tick := time.NewTicker(watchAlone)
+	tick := time.NewTicker(followerPollInterval)
 	defer tick.Stop()
 	failing, last := false, time.Now()
 	for {
@@ -138,8 +138,8 @@ func (w *Watchers) poll(ctx context.Context) bool {
 		if len(ids) == 0 {
 			return true
 		}
-		leading := w.leading()
-		if leading && time.Since(last) < watchPoll {
+		leading := w.isLeader()
+		if leading && time.Since(last) < leaderPollInterval {
 			continue
 		}
 		last = time.Now()
@@ -147,8 +147,8 @@ func (w *Watchers) poll(ctx context.Context) bool {
 			w.Notify(ids, nil)
 		}
 		for len(ids) > 0 {
-			n := min(len(ids), watchBatch)
-			ended, err := w.ended(ctx, ids[:n])
+			n := min(len(ids), maxWorkflowsPerQuery)
+			ended, err := w.readEnded(ctx, ids[:n])
 			if err != nil {
 				if !failing && ctx.Err() == nil {
 					w.log.Warn("watched workflows cannot be read", "error", err)

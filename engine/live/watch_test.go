@@ -95,14 +95,14 @@ func TestWatchHubOfAFollower(t *testing.T) {
 		for range 3 {
 			began := time.Now()
 			<-sub.Touched
-			if d := time.Since(began); d > watchAlone {
+			if d := time.Since(began); d > followerPollInterval {
 				t.Errorf("touched after %v", d)
 			}
 		}
 		over.Store(true)
 		began := time.Now()
 		<-sub.Ended
-		if d := time.Since(began); d > watchAlone {
+		if d := time.Since(began); d > followerPollInterval {
 			t.Errorf("ended after %v", d)
 		}
 	})

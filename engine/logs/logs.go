@@ -27,13 +27,13 @@ import (
 )
 
 const (
-	// newestAttempts of a job keep their lines, beside the first one.
-	newestAttempts = 9
+	// keptLatestAttempts of a job keep their lines, beside the first one.
+	keptLatestAttempts = 9
 	// One transaction writes about so many bytes.
-	groupBytes = 512 << 10
-	// pendingBytes bound what waits. Workers keep what does not fit, and send it again.
-	pendingBytes = 64 << 20
-	writeTime    = 30 * time.Second
+	maxGroupBytes = 512 << 10
+	// maxPendingBytes bound what waits. Workers keep what does not fit, and send it again.
+	maxPendingBytes = 64 << 20
+	writeTimeout    = 30 * time.Second
 )
 
 // Config of Logs. All fields but Leased must be set.
@@ -55,27 +55,29 @@ type Config struct {
 
 // Logs takes and shows what jobs tell.
 type Logs struct {
-	cfg   Config
-	board board
-	said  logthrottle.Log
-	text  []byte // memory for pipe
+	cfg         Config
+	board       progressBoard
+	logThrottle logthrottle.Log
+	bodyBuffer  []byte // memory for pipe
 
 	mu      sync.Mutex
-	pending []*call
+	pending []*writeRequest
 	bytes   int
 	writing bool
 	wg      sync.WaitGroup
 }
 
-// call is what waits to be durable.
-type call struct {
-	news  []piece
-	bytes int
-	done  chan error // has room for the answer
+// writeRequest is what waits to be durable.
+type writeRequest struct {
+	pieces []piece
+	bytes  int
+	done   chan error // has room for the answer
 }
 
 // New returns the logs of a database.
-func New(config Config) *Logs { return &Logs{cfg: config, board: board{leaseOf: config.LeaseOf}} }
+func New(config Config) *Logs {
+	return &Logs{cfg: config, board: progressBoard{leaseOf: config.LeaseOf}}
+}
 
 // Wait returns when nothing is being written. No more news may come.
 func (l *Logs) Wait() { l.wg.Wait() }
@@ -83,22 +85,22 @@ func (l *Logs) Wait() { l.wg.Wait() }
 // Tell takes what jobs have told. It returns when all that must last is durable: lines, and
 // the last progress of attempts that have ended.
 func (l *Logs) Tell(ctx context.Context, news []model.News) error {
-	c := &call{done: make(chan error, 1)}
-	var last []model.News
+	c := &writeRequest{done: make(chan error, 1)}
+	var toWrite []model.News
 	ids := make([]uid.Workflow, 0, len(news))
 	for _, n := range news {
 		if len(ids) == 0 || ids[len(ids)-1] != n.Job.Workflow {
 			ids = append(ids, n.Job.Workflow)
 		}
-		c.bytes += bytesOf(n)
+		c.bytes += lineBytes(n)
 		if len(n.GetChunks()) > 0 || n.GetEnded() && n.GetProgress() != nil {
-			last = append(last, n)
+			toWrite = append(toWrite, n)
 		}
 	}
-	l.board.tell(news, l.cfg.Now())
+	l.board.update(news, l.cfg.Now())
 	defer l.cfg.Told(ids)
-	c.news = pieces(last)
-	if len(c.news) == 0 {
+	c.pieces = splitIntoPieces(toWrite)
+	if len(c.pieces) == 0 {
 		return nil
 	}
 	if err := l.push(c); err != nil {
@@ -113,10 +115,10 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 }
 
 // push hands a call to the goroutine that writes, which it starts if there is none.
-func (l *Logs) push(c *call) error {
+func (l *Logs) push(c *writeRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.pending) > 0 && l.bytes+c.bytes > pendingBytes {
+	if len(l.pending) > 0 && l.bytes+c.bytes > maxPendingBytes {
 		return model.Explain(api.ErrOverloaded, "too many log lines are waiting")
 	}
 	l.bytes += c.bytes
@@ -133,13 +135,13 @@ func (l *Logs) run() {
 	for group := l.gather(); len(group) > 0; group = l.gather() {
 		var news []piece
 		for _, c := range group {
-			news = append(news, c.news...)
+			news = append(news, c.pieces...)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), writeTime)
+		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
 		err := l.write(ctx, news)
 		cancel()
 		if err != nil {
-			if l.said.News("not stored") {
+			if l.logThrottle.News("not stored") {
 				l.cfg.Logger.Warn("log lines not stored, workers send them again", "error", err)
 			}
 			err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
@@ -150,11 +152,11 @@ func (l *Logs) run() {
 	}
 }
 
-func (l *Logs) gather() []*call {
+func (l *Logs) gather() []*writeRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, size := 0, 0
-	for ; n < len(l.pending) && (n == 0 || size+l.pending[n].bytes <= groupBytes); n++ {
+	for ; n < len(l.pending) && (n == 0 || size+l.pending[n].bytes <= maxGroupBytes); n++ {
 		size += l.pending[n].bytes
 	}
 	group := l.pending[:n:n]
@@ -167,65 +169,65 @@ func (l *Logs) gather() []*call {
 }
 
 // write writes news, in one transaction unless the database refuses a part of it.
-func (l *Logs) write(ctx context.Context, news []piece) error {
+func (l *Logs) write(ctx context.Context, pieces []piece) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	err := sift(ctx, l, news, func(p piece) uid.Job { return p[0].Job }, func(news []piece) error {
-		return l.cfg.Write.SendBatch(ctx, &l.pipe(ctx, reign, news).Batch).Close()
+	err := writeSkippingRefused(ctx, l, pieces, func(p piece) uid.Job { return p[0].Job }, func(pieces []piece) error {
+		return l.cfg.Write.SendBatch(ctx, &l.buildPipe(ctx, reign, pieces).Batch).Close()
 	})
 	if err != nil {
 		return err
 	}
-	for _, n := range news {
-		l.board.written(n)
+	for _, n := range pieces {
+		l.board.removeEnded(n)
 	}
 	return nil
 }
 
-// jobs are some jobs with the smallest and the largest id of their workflows.
-type jobs struct {
-	ids         []uid.Workflow
-	nodes       []int32
-	first, last uid.Workflow
+// jobList are some jobs with the smallest and the largest id of their workflows.
+type jobList struct {
+	ids                      []uid.Workflow
+	nodes                    []int32
+	minWorkflow, maxWorkflow uid.Workflow
 }
 
-func (j *jobs) add(job uid.Job) {
-	if len(j.ids) == 0 || uid.Compare(job.Workflow, j.first) < 0 {
-		j.first = job.Workflow
+func (j *jobList) add(job uid.Job) {
+	if len(j.ids) == 0 || uid.Compare(job.Workflow, j.minWorkflow) < 0 {
+		j.minWorkflow = job.Workflow
 	}
-	if uid.Compare(job.Workflow, j.last) > 0 {
-		j.last = job.Workflow
+	if uid.Compare(job.Workflow, j.maxWorkflow) > 0 {
+		j.maxWorkflow = job.Workflow
 	}
 	j.ids, j.nodes = append(j.ids, job.Workflow), append(j.nodes, job.Node)
 }
 
-// pipe has the statements that write news. They are good until the next call.
-func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *create.Pipe {
+// buildPipe has the statements that write news. They are good until the next call.
+func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, news []piece) *create.Pipe {
 	var (
-		lines       = rows{text: l.text[:0]}
+		lines       = logRows{buffer: l.bodyBuffer[:0]}
 		trim        db.TrimLogsParams
-		ended       []row
-		long, again jobs
+		ended       []jobProgress
+		long, again jobList
 	)
 	for _, piece := range news {
 		lines.add(piece)
 		for _, n := range piece {
 			if n.GetEnded() && n.GetProgress() != nil {
-				ended = append(ended, row{n.Job, toldBy(n, l.cfg.Now())})
+				ended = append(ended, jobProgress{n.Job, progressOf(n, l.cfg.Now())})
 			}
-			if n.GetAgain() && lastOf(n) > 0 && n.GetChunks()[0].GetFirst() == 1 {
+			if n.GetAgain() && lastLineNumber(n) > 0 && n.GetChunks()[0].GetFirst() == 1 {
 				again.add(n.Job)
 			}
-			if last := lastOf(n); last > bounds.LogHead+bounds.LogTail {
+			if last := lastLineNumber(n); last > bounds.LogHead+bounds.LogTail {
 				long.add(n.Job)
 				trim.Leases, trim.Lasts = append(trim.Leases, int64(n.GetLease().GetLease())), append(trim.Lasts, last)
 			}
 		}
 	}
-	if cap(lines.text) <= 2*groupBytes {
-		l.text = lines.text
+	if cap(lines.buffer) <= 2*maxGroupBytes {
+		l.bodyBuffer = lines.buffer
 	}
 	p := &create.Pipe{}
 	q := db.New(p) // a pipe answers with no errors
@@ -235,11 +237,11 @@ func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *creat
 		_ = q.StoreLogs(ctx, lines.StoreLogsParams)
 	}
 	if len(long.ids) > 0 {
-		trim.Ids, trim.Nodes, trim.First, trim.Last, trim.Head, trim.Tail = long.ids, long.nodes, long.first, long.last, bounds.LogHead, bounds.LogTail
+		trim.Ids, trim.Nodes, trim.First, trim.Last, trim.Head, trim.Tail = long.ids, long.nodes, long.minWorkflow, long.maxWorkflow, bounds.LogHead, bounds.LogTail
 		_ = q.TrimLogs(ctx, trim)
 	}
 	if len(again.ids) > 0 {
-		_ = q.DropAttemptLogs(ctx, db.DropAttemptLogsParams{Ids: again.ids, Nodes: again.nodes, First: again.first, Last: again.last, Newest: newestAttempts})
+		_ = q.DropAttemptLogs(ctx, db.DropAttemptLogsParams{Ids: again.ids, Nodes: again.nodes, First: again.minWorkflow, Last: again.maxWorkflow, Newest: keptLatestAttempts})
 	}
 	if len(ended) > 0 {
 		_ = q.StoreProgress(ctx, progressParams(ended))
@@ -248,7 +250,7 @@ func (l *Logs) pipe(ctx context.Context, reign model.Reign, news []piece) *creat
 }
 
 // progressParams has the newest progress of each job.
-func progressParams(rows []row) db.StoreProgressParams {
+func progressParams(rows []jobProgress) db.StoreProgressParams {
 	var p db.StoreProgressParams
 	places := make(map[uid.Job]int, len(rows))
 	for _, r := range rows {
@@ -258,10 +260,10 @@ func progressParams(rows []row) db.StoreProgressParams {
 			places[r.job] = i
 			p.Ids, p.Nodes, p.Batches = append(p.Ids, r.job.Workflow), append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
 			p.Attempts, p.Leases = append(p.Attempts, 0), append(p.Leases, 0)
-			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.TimeParam(time.UnixMicro(r.at)))
+			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.TimeParam(time.UnixMicro(r.receivedAt)))
 		}
 		p.Attempts[i], p.Leases[i] = r.attempt, int64(r.lease)
-		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.is.GetDone(), r.is.GetTotal(), r.is.GetNote(), tables.TimeParam(time.UnixMicro(r.at))
+		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.value.GetDone(), r.value.GetTotal(), r.value.GetNote(), tables.TimeParam(time.UnixMicro(r.receivedAt))
 	}
 	return p
 }

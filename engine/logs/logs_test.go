@@ -185,7 +185,7 @@ func TestSlowTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = tx.Rollback(context.Background()) }()
-	if err := tx.SendBatch(t.Context(), &p.pipe(t.Context(), p.reign, pieces([]model.News{p.news(1, chunk(1, 1))})).Batch).Close(); err != nil {
+	if err := tx.SendBatch(t.Context(), &p.buildPipe(t.Context(), p.reign, splitIntoPieces([]model.News{p.news(1, chunk(1, 1))})).Batch).Close(); err != nil {
 		t.Fatal(err)
 	}
 	second := make(chan error, 1)
@@ -274,11 +274,11 @@ func TestProgressOfALostWorker(t *testing.T) {
 	tell(5, 3)
 	tell(4, 9)
 	shows(3)
-	if n := p.settle(t.Context()); n != 0 {
+	if n := p.writeQuietProgress(t.Context()); n != 0 {
 		t.Errorf("%d jobs are silent at once", n)
 	}
 	p.now.Add(time.Minute.Microseconds())
-	if n := p.settle(t.Context()); n != 1 || len(p.board.runs) != 0 {
+	if n := p.writeQuietProgress(t.Context()); n != 1 || len(p.board.runs) != 0 {
 		t.Errorf("%d jobs are written, %d remembered", n, len(p.board.runs))
 	}
 	shows(3)
@@ -315,7 +315,7 @@ func TestJobsFromBeforeTheUpgrade(t *testing.T) {
 		p.tells(n)
 	}
 	p.now.Add(time.Minute.Microseconds())
-	p.settle(t.Context())
+	p.writeQuietProgress(t.Context())
 	if len(p.board.runs) != 0 {
 		t.Errorf("%d workflows stay in memory", len(p.board.runs))
 	}

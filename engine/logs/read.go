@@ -18,17 +18,17 @@ import (
 
 const (
 	// One answer has about so many bytes, from so many rows at most.
-	answerBytes = 1 << 20
-	answerRows  = 100
+	maxPageBytes = 1 << 20
+	maxPageRows  = 100
 )
 
 // Progress returns how far a job or batch is, 0 being the whole workflow; nil if no job has
 // told.
 func (l *Logs) Progress(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error) {
 	job := uid.Job{Workflow: id, Node: node}
-	t, there := l.board.one(job)
-	if lease, leased := l.cfg.LeaseOf(job); there && leased && lease == t.lease {
-		return t.is, nil
+	progress, isOnBoard := l.board.ofJob(job)
+	if lease, leased := l.cfg.LeaseOf(job); isOnBoard && leased && lease == progress.lease {
+		return progress.value, nil
 	}
 	batch, err := l.isBatch(ctx, job)
 	if err != nil {
@@ -39,11 +39,11 @@ func (l *Logs) Progress(ctx context.Context, id uid.Workflow, node int32) (*hedd
 	switch {
 	case batch:
 		p.Hi = math.MaxInt32
-		return l.sum(ctx, p, l.board.of(id))
-	case there:
-		return l.sum(ctx, p, []row{{job, t}})
+		return l.sumProgress(ctx, p, l.board.ofWorkflow(id))
+	case isOnBoard:
+		return l.sumProgress(ctx, p, []jobProgress{{job, progress}})
 	}
-	return l.sum(ctx, p, nil)
+	return l.sumProgress(ctx, p, nil)
 }
 
 func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
@@ -57,12 +57,12 @@ func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
 	return batch, nil
 }
 
-// sum adds up what a job or the members of a batch have told.
-func (l *Logs) sum(ctx context.Context, p db.SumProgressParams, news []row) (*heddlev1.JobProgress, error) {
-	for _, r := range news {
+// sumProgress adds up what a job or the members of a batch have told.
+func (l *Logs) sumProgress(ctx context.Context, p db.SumProgressParams, onBoard []jobProgress) (*heddlev1.JobProgress, error) {
+	for _, r := range onBoard {
 		p.Attempts, p.Leases = append(p.Attempts, r.attempt), append(p.Leases, int64(r.lease))
 		p.Nodes, p.Batches = append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
-		p.Dones, p.Totals, p.Notes = append(p.Dones, r.is.GetDone()), append(p.Totals, r.is.GetTotal()), append(p.Notes, r.is.GetNote())
+		p.Dones, p.Totals, p.Notes = append(p.Dones, r.value.GetDone()), append(p.Totals, r.value.GetTotal()), append(p.Notes, r.value.GetNote())
 	}
 	if l.cfg.Leased != nil {
 		for _, lease := range l.cfg.Leased(p.WorkflowID) {
@@ -100,16 +100,16 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 	}
 	// Other jobs may have all there is in some rows.
 	for next, more = after, true; more && len(lines) == 0; {
-		rows, err := l.rows(ctx, id, node, batch, next)
+		rows, err := l.readRows(ctx, id, node, batch, next)
 		if err != nil {
 			return nil, after, false, fmt.Errorf("log lines of workflow %s: %w", id, err)
 		}
-		more = len(rows) == answerRows
+		more = len(rows) == maxPageRows
 		size := 0
 		for i, r := range rows {
-			found := show(r.Body, job)
+			found := decodeLines(r.Body, job)
 			lines, next, size = append(lines, found...), r.Ord, size+len(r.Body)
-			if size > answerBytes && len(lines) > 0 {
+			if size > maxPageBytes && len(lines) > 0 {
 				return lines, next, more || i < len(rows)-1, nil
 			}
 		}
@@ -117,20 +117,20 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 	return lines, next, more, nil
 }
 
-// rows reads some rows that may have lines of a node.
-func (l *Logs) rows(ctx context.Context, id uid.Workflow, node int32, batch bool, after int64) (rows []db.ReadLogsRow, err error) {
+// readRows reads some rows that may have lines of a node.
+func (l *Logs) readRows(ctx context.Context, id uid.Workflow, node int32, batch bool, after int64) (rows []db.ReadLogsRow, err error) {
 	q := db.New(l.cfg.Read)
 	switch {
 	case !batch:
 		var found []db.ReadJobLogsRow
-		found, err = q.ReadJobLogs(ctx, db.ReadJobLogsParams{WorkflowID: id, Lowest: node - rowNodes + 1, Node: node, After: after, MaxRows: answerRows})
+		found, err = q.ReadJobLogs(ctx, db.ReadJobLogsParams{WorkflowID: id, Lowest: node - sharedRowNodeSpan + 1, Node: node, After: after, MaxRows: maxPageRows})
 		for _, r := range found {
 			rows = append(rows, db.ReadLogsRow(r))
 		}
 	case node == 0:
-		rows, err = q.ReadLogs(ctx, db.ReadLogsParams{WorkflowID: id, After: after, MaxRows: answerRows})
+		rows, err = q.ReadLogs(ctx, db.ReadLogsParams{WorkflowID: id, After: after, MaxRows: maxPageRows})
 	default:
-		p := db.ReadBatchLogsParams{WorkflowID: id, Node: node, After: after, MaxRows: answerRows}
+		p := db.ReadBatchLogsParams{WorkflowID: id, Node: node, After: after, MaxRows: maxPageRows}
 		p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: id, Node: node, Logs: true, After: after})
 		if err != nil {
 			return nil, err
@@ -144,9 +144,9 @@ func (l *Logs) rows(ctx context.Context, id uid.Workflow, node int32, batch bool
 	return rows, err
 }
 
-// show decodes the lines of a job; 0: of all that the row has. Workers have written them, so
+// decodeLines decodes the lines of a job; 0: of all that the row has. Workers have written them, so
 // they may be anything.
-func show(body []byte, job int32) (lines []*heddlev1.LogLine) {
+func decodeLines(body []byte, job int32) (lines []*heddlev1.LogLine) {
 	var row heddlev1.TellRequest
 	_ = proto.Unmarshal(body, &row) // the engine has written it
 	for _, n := range row.GetNews() {

@@ -11,18 +11,18 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// sift writes items, and leaves out those that the database refuses, for example because
+// writeSkippingRefused writes items, and leaves out those that the database refuses, for example because
 // retention has removed their job's day. It only returns errors that may pass.
-func sift[T any](ctx context.Context, l *Logs, items []T, jobOf func(T) uid.Job, write func([]T) error) error {
+func writeSkippingRefused[T any](ctx context.Context, l *Logs, items []T, jobOf func(T) uid.Job, write func([]T) error) error {
 	err := write(items)
-	if !refused(err) {
+	if !isRefusal(err) {
 		return err
 	}
 	if half := len(items) / 2; half > 0 {
-		if err := sift(ctx, l, items[:half], jobOf, write); err != nil {
+		if err := writeSkippingRefused(ctx, l, items[:half], jobOf, write); err != nil {
 			return err
 		}
-		return sift(ctx, l, items[half:], jobOf, write)
+		return writeSkippingRefused(ctx, l, items[half:], jobOf, write)
 	}
 	// A day from before the upgrade that added these tables has no partitions for them yet.
 	job := jobOf(items[0])
@@ -30,16 +30,16 @@ func sift[T any](ctx context.Context, l *Logs, items []T, jobOf func(T) uid.Job,
 	if err == nil {
 		err = write(items)
 	}
-	if !refused(err) {
+	if !isRefusal(err) {
 		return err
 	}
-	if l.said.News("refused") {
+	if l.logThrottle.News("refused") {
 		l.cfg.Logger.Warn("log lines or progress refused by the database", "workflow", job.Workflow, "node", job.Node, "error", err)
 	}
 	return nil
 }
 
-// refused reports whether the database would answer a second try with the same error.
-func refused(err error) bool {
+// isRefusal reports whether the database would answer a second try with the same error.
+func isRefusal(err error) bool {
 	return pg.Code(err) != "" && !pg.Transient(err) && pg.Code(err) != takeover.CodeFenced
 }

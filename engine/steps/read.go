@@ -16,8 +16,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// pageBytes is about how much one answer to Read holds.
-const pageBytes = 2 << 20
+// maxPageBytes is about how much one answer to Read holds.
+const maxPageBytes = 2 << 20
 
 // Read returns what earlier attempts have stored behind the step of a name, to an attempt
 // that goes on.
@@ -29,15 +29,15 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 	if _, err := s.admit(session, raftsched.HeldLease{Job: job, ID: lease}); err != nil {
 		return earlier, err
 	}
-	t, err := s.total(ctx, job, lease)
+	used, err := s.readUsage(ctx, job, lease)
 	if err != nil {
 		return earlier, err
 	}
-	earlier.Life = t.life
-	if t.steps == 0 {
+	earlier.Life = used.life
+	if used.steps == 0 {
 		return earlier, nil
 	}
-	rows, err := s.read.ReadSteps(ctx, db.ReadStepsParams{WorkflowID: job.Workflow, Node: job.Node, After: after, Bytes: pageBytes})
+	rows, err := s.handlerQueries.ReadSteps(ctx, db.ReadStepsParams{WorkflowID: job.Workflow, Node: job.Node, After: after, Bytes: maxPageBytes})
 	if err != nil {
 		return earlier, fmt.Errorf("read the steps of job %s: %w", job, err)
 	}
@@ -46,7 +46,7 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 		earlier.Steps = append(earlier.Steps, model.Step{Job: job, Name: r.Name, Result: r.Result})
 		size += len(r.Result)
 	}
-	earlier.More = size >= pageBytes
+	earlier.More = size >= maxPageBytes
 	return earlier, nil
 }
 
@@ -57,7 +57,7 @@ func (s *Steps) Done(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, e
 	for _, job := range jobs {
 		p.Ids, p.Nodes = append(p.Ids, job.Workflow), append(p.Nodes, job.Node)
 	}
-	rows, err := s.ends.FindDone(ctx, p)
+	rows, err := s.endQueries.FindDone(ctx, p)
 	if err != nil {
 		return nil, fmt.Errorf("read which jobs are done: %w", err)
 	}
@@ -73,13 +73,13 @@ func (s *Steps) Done(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, e
 
 const (
 	// People see so many steps of a job, and so many bytes of each result.
-	shownSteps = 1000
-	shownBytes = 1000
+	maxShownSteps       = 1000
+	maxShownResultBytes = 1000
 )
 
 // Show lists the steps of a job for people, newest first.
 func Show(ctx context.Context, from db.DBTX, job uid.Job) ([]*heddlev1.Step, error) {
-	rows, err := db.New(from).ListSteps(ctx, db.ListStepsParams{WorkflowID: job.Workflow, Node: job.Node, Bytes: shownBytes, MaxRows: shownSteps})
+	rows, err := db.New(from).ListSteps(ctx, db.ListStepsParams{WorkflowID: job.Workflow, Node: job.Node, Bytes: maxShownResultBytes, MaxRows: maxShownSteps})
 	if err != nil {
 		return nil, fmt.Errorf("steps of job %s: %w", job, err)
 	}

@@ -51,31 +51,31 @@ type Config struct {
 
 // Steps stores and reads them.
 type Steps struct {
-	cfg  Config
-	read *db.Queries // for handlers
-	ends *db.Queries
-	used usage
-	said logthrottle.Log
+	cfg            Config
+	handlerQueries *db.Queries // for handlers
+	endQueries     *db.Queries
+	usage          usageCache
+	logThrottle    logthrottle.Log
 
-	mu      sync.Mutex
-	pending []*item
-	bytes   int
-	writing bool
-	wg      sync.WaitGroup
+	mu           sync.Mutex
+	pending      []*item
+	pendingBytes int
+	isWriting    bool
+	wg           sync.WaitGroup
 }
 
 // New gives the steps of a database.
 func New(config Config) *Steps {
-	return &Steps{cfg: config, read: db.New(config.Handlers), ends: db.New(config.Ends)}
+	return &Steps{cfg: config, handlerQueries: db.New(config.Handlers), endQueries: db.New(config.Ends)}
 }
 
 // Wait returns when nothing is being written. No more steps may come.
 func (s *Steps) Wait() { s.wg.Wait() }
 
 // admit answers with the lease, or says why nothing may be done under it.
-func (s *Steps) admit(session uint64, held raftsched.HeldLease) (fsm.Lease, error) {
-	answers, leases := s.cfg.Admit(session, []raftsched.HeldLease{held})
-	switch answers[0] {
+func (s *Steps) admit(session uint64, claimed raftsched.HeldLease) (fsm.Lease, error) {
+	admissions, leases := s.cfg.Admit(session, []raftsched.HeldLease{claimed})
+	switch admissions[0] {
 	case raftsched.Admitted:
 		return leases[0], nil
 	case raftsched.Stale:
@@ -84,80 +84,80 @@ func (s *Steps) admit(session uint64, held raftsched.HeldLease) (fsm.Lease, erro
 	return fsm.Lease{}, raftsched.ErrNotLeader
 }
 
-// total reads how much a job has stored, and notes it for its attempt.
-func (s *Steps) total(ctx context.Context, job uid.Job, lease uint64) (total, error) {
-	rows, err := s.read.StepTotals(ctx, db.StepTotalsParams{WorkflowID: job.Workflow, Node: job.Node})
+// readUsage reads how much a job has stored, and notes it for its attempt.
+func (s *Steps) readUsage(ctx context.Context, job uid.Job, lease uint64) (jobUsage, error) {
+	rows, err := s.handlerQueries.StepTotals(ctx, db.StepTotalsParams{WorkflowID: job.Workflow, Node: job.Node})
 	switch {
 	case err != nil:
-		return total{}, fmt.Errorf("read the steps of job %s: %w", job, err)
+		return jobUsage{}, fmt.Errorf("read the steps of job %s: %w", job, err)
 	case len(rows) == 0:
-		return total{}, raftsched.ErrStaleLease // it has ended
+		return jobUsage{}, raftsched.ErrStaleLease // it has ended
 	}
-	t := total{lease: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
+	used := jobUsage{leaseID: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
 	if before := int(rows[0].Attempt); before > 0 {
-		t.renewal = int16(retry.Renewed(retry.Decode(rows[0].Opts).Retry, before))
+		used.renewedMaxAttempts = int16(retry.Renewed(retry.Decode(rows[0].Opts).Retry, before))
 	}
-	s.used.put(job, t)
-	return t, nil
+	s.usage.put(job, used)
+	return used, nil
 }
 
-// total is how much a job has stored.
-type total struct {
-	lease uint64 // of the attempt that knows it
-	life  int32
-	steps int
-	bytes int64
-	// renewal is how many attempts the job has once this one has stored a step. 0: as many as now.
-	renewal int16
+// jobUsage is how much a job has stored.
+type jobUsage struct {
+	leaseID uint64 // of the attempt that knows it
+	life    int32
+	steps   int
+	bytes   int64
+	// renewedMaxAttempts is how many attempts the job has once this one has stored a step. 0: as many as now.
+	renewedMaxAttempts int16
 }
 
 // errFull: a job can store no more.
 var errFull = errors.New("no room for another step")
 
-// room says why there is none for another step.
-func (t total) room(size int) error {
+// checkRoomFor says why there is none for another step.
+func (u jobUsage) checkRoomFor(size int) error {
 	switch {
-	case t.steps >= bounds.Steps:
-		return fmt.Errorf("%w: the job has stored %d, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", errFull, t.steps)
-	case t.bytes+int64(size) > bounds.StepBytes:
+	case u.steps >= bounds.Steps:
+		return fmt.Errorf("%w: the job has stored %d, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", errFull, u.steps)
+	case u.bytes+int64(size) > bounds.StepBytes:
 		return fmt.Errorf("%w: with these %d bytes, the results of the job's steps would have more than %d MiB; keep large results elsewhere, and return where they are",
 			errFull, size, bounds.StepBytes>>20)
 	}
 	return nil
 }
 
-// maxUsed is how many jobs are remembered. Beyond that all are read again.
-const maxUsed = 50_000
+// maxCachedJobs is how many jobs are remembered. Beyond that all are read again.
+const maxCachedJobs = 50_000
 
-// usage remembers how much running jobs have stored.
-type usage struct {
+// usageCache remembers how much running jobs have stored.
+type usageCache struct {
 	mu   sync.Mutex
-	jobs map[uid.Job]total
+	jobs map[uid.Job]jobUsage
 }
 
-func (u *usage) put(job uid.Job, t total) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.jobs == nil || len(u.jobs) >= maxUsed {
-		u.jobs = make(map[uid.Job]total)
+func (c *usageCache) put(job uid.Job, used jobUsage) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.jobs == nil || len(c.jobs) >= maxCachedJobs {
+		c.jobs = make(map[uid.Job]jobUsage)
 	}
-	u.jobs[job] = t
+	c.jobs[job] = used
 }
 
-func (u *usage) of(job uid.Job, lease uint64) (t total, known bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	t, known = u.jobs[job]
-	return t, known && t.lease == lease
+func (c *usageCache) get(job uid.Job, lease uint64) (used jobUsage, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	used, known = c.jobs[job]
+	return used, known && used.leaseID == lease
 }
 
-func (u *usage) add(job uid.Job, lease uint64, size int) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if t, known := u.jobs[job]; known && t.lease == lease {
-		t.steps++
-		t.renewal = 0
-		t.bytes += int64(size)
-		u.jobs[job] = t
+func (c *usageCache) addStep(job uid.Job, lease uint64, size int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if used, known := c.jobs[job]; known && used.leaseID == lease {
+		used.steps++
+		used.renewedMaxAttempts = 0
+		used.bytes += int64(size)
+		c.jobs[job] = used
 	}
 }

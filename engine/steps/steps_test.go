@@ -346,7 +346,7 @@ func TestStepsHaveBounds(t *testing.T) {
 			t.Fatalf("MiB %d: %+v", n, got)
 		}
 	}
-	l.used = usage{} // as after another node has led
+	l.usage = usageCache{} // as after another node has led
 	if got := l.stores(large, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "more than 16 MiB; keep large results elsewhere") {
 		t.Errorf("a byte too many: %+v", got)
 	}

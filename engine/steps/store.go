@@ -19,32 +19,32 @@ import (
 
 const (
 	// One transaction takes so many steps, with about so many bytes.
-	groupSteps = 500
-	groupBytes = 8 << 20
-	// pendingBytes bound what waits; what comes beyond is to come again.
-	pendingBytes = 128 << 20
+	maxGroupSteps = 500
+	maxGroupBytes = 8 << 20
+	// maxPendingBytes bound what waits; what comes beyond is to come again.
+	maxPendingBytes = 128 << 20
 )
 
 // item is one step on its way.
 type item struct {
 	model.Step
-	session uint64
-	lease   fsm.Lease
-	renewal int16           // see total
-	place   int             // in its call
-	to      chan<- answered // has room for all answers to the call
+	session            uint64
+	lease              fsm.Lease
+	renewedMaxAttempts int16           // see total
+	index              int             // in its call
+	responseCh         chan<- response // has room for all answers to the call
 	// reached, of an item without a step, is closed when all before it are written.
 	reached chan struct{}
 }
 
-// answered is the answer to one step of a call.
-type answered struct {
-	place int
+// response is the answer to one step of a call.
+type response struct {
+	index int
 	model.StoredStep
 }
 
-func (it *item) end(v model.Verdict, why string) {
-	it.to <- answered{it.place, model.StoredStep{Reported: model.Reported{Verdict: v, Reason: why}}}
+func (it *item) respond(v model.Verdict, why string) {
+	it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: v, Reason: why}}}
 }
 
 // Store stores steps of running attempts. It answers in the order given, when the answers
@@ -52,50 +52,50 @@ func (it *item) end(v model.Verdict, why string) {
 func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Wait)
 	defer cancel()
-	answers := make([]model.StoredStep, len(steps))
-	to := make(chan answered, len(steps))
+	responses := make([]model.StoredStep, len(steps))
+	responseCh := make(chan response, len(steps))
 	var items []*item
 	for i, step := range steps {
-		lease, renewal, err := s.may(ctx, session, &step)
+		lease, renewal, err := s.checkStep(ctx, session, &step)
 		if err != nil {
-			answers[i].Reported = refusal(err)
+			responses[i].Reported = refusal(err)
 			continue
 		}
-		answers[i].Reported = model.Reported{Verdict: model.Resend, Reason: "not yet durable"}
-		items = append(items, &item{Step: step, session: session, lease: lease, renewal: renewal, place: i, to: to})
+		responses[i].Reported = model.Reported{Verdict: model.Resend, Reason: "not yet durable"}
+		items = append(items, &item{Step: step, session: session, lease: lease, renewedMaxAttempts: renewal, index: i, responseCh: responseCh})
 	}
 	s.push(items)
 	for range items {
 		select {
-		case a := <-to:
-			answers[a.place] = a.StoredStep
+		case a := <-responseCh:
+			responses[a.index] = a.StoredStep
 		case <-ctx.Done():
-			return answers
+			return responses
 		}
 	}
-	return answers
+	return responses
 }
 
-// may answers with the lease under which a step can be stored, or says why it cannot.
-func (s *Steps) may(ctx context.Context, session uint64, step *model.Step) (lease fsm.Lease, renewal int16, err error) {
+// checkStep answers with the lease under which a step can be stored, or says why it cannot.
+func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step) (lease fsm.Lease, renewal int16, err error) {
 	lease, err = s.admit(session, raftsched.HeldLease{Job: step.Job, ID: step.Lease})
 	if err != nil {
 		return lease, 0, err
 	}
-	t, known := s.used.of(step.Job, step.Lease)
+	used, known := s.usage.get(step.Job, step.Lease)
 	if !known && s.cfg.IsNew != nil && s.cfg.IsNew(lease) {
 		if err := s.cfg.May(ctx); err != nil {
 			return lease, 0, err
 		}
-		t = total{lease: step.Lease}
-		s.used.put(step.Job, t)
+		used = jobUsage{leaseID: step.Lease}
+		s.usage.put(step.Job, used)
 	} else if !known {
-		t, err = s.total(ctx, step.Job, step.Lease)
+		used, err = s.readUsage(ctx, step.Job, step.Lease)
 		if err != nil {
 			return lease, 0, err
 		}
 	}
-	return lease, t.renewal, t.room(len(step.Result))
+	return lease, used.renewedMaxAttempts, used.checkRoomFor(len(step.Result))
 }
 
 func refusal(err error) model.Reported {
@@ -113,15 +113,15 @@ func refusal(err error) model.Reported {
 // gives the leases of a session back calls it before: the next attempts find them then.
 func (s *Steps) Settle(ctx context.Context) {
 	s.mu.Lock()
-	if !s.writing {
+	if !s.isWriting {
 		s.mu.Unlock()
 		return
 	}
-	mark := &item{reached: make(chan struct{})}
-	s.pending = append(s.pending, mark)
+	barrier := &item{reached: make(chan struct{})}
+	s.pending = append(s.pending, barrier)
 	s.mu.Unlock()
 	select {
-	case <-mark.reached:
+	case <-barrier.reached:
 	case <-ctx.Done():
 	}
 }
@@ -131,66 +131,66 @@ func (s *Steps) push(items []*item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, it := range items {
-		if s.bytes+len(it.Result) > pendingBytes {
-			it.end(model.Resend, "too many steps are waiting")
+		if s.pendingBytes+len(it.Result) > maxPendingBytes {
+			it.respond(model.Resend, "too many steps are waiting")
 			continue
 		}
-		s.bytes += len(it.Result)
+		s.pendingBytes += len(it.Result)
 		s.pending = append(s.pending, it)
 	}
-	if len(s.pending) > 0 && !s.writing {
-		s.writing = true
-		s.wg.Go(s.run)
+	if len(s.pending) > 0 && !s.isWriting {
+		s.isWriting = true
+		s.wg.Go(s.writeLoop)
 	}
 }
 
-// run writes group after group, until nothing waits.
-func (s *Steps) run() {
+// writeLoop writes group after group, until nothing waits.
+func (s *Steps) writeLoop() {
 	pace.GrowStack()
-	for group := s.gather(); len(group) > 0; group = s.gather() {
+	for group := s.nextGroup(); len(group) > 0; group = s.nextGroup() {
 		s.write(group)
 	}
 }
 
-// key names a step.
-type key struct {
+// stepKey names a step.
+type stepKey struct {
 	job  uid.Job
 	name string
 }
 
-// gather takes the next group: each step at most once, so that one that was sent twice
+// nextGroup takes the next group: each step at most once, so that one that was sent twice
 // meets itself in a later transaction.
-func (s *Steps) gather() []*item {
+func (s *Steps) nextGroup() []*item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	seen := make(map[key]bool)
-	var group, twice []*item
+	seen := make(map[stepKey]bool)
+	var group, repeats []*item
 	size, next := 0, 0
-	for ; next < len(s.pending) && len(group) < groupSteps; next++ {
+	for ; next < len(s.pending) && len(group) < maxGroupSteps; next++ {
 		it := s.pending[next]
 		if it.reached != nil {
-			if len(group)+len(twice) > 0 {
+			if len(group)+len(repeats) > 0 {
 				break
 			}
 			close(it.reached)
 			continue
 		}
-		if len(group) > 0 && size+len(it.Result) > groupBytes {
+		if len(group) > 0 && size+len(it.Result) > maxGroupBytes {
 			break
 		}
-		k := key{it.Job, it.Name}
+		k := stepKey{it.Job, it.Name}
 		if seen[k] {
-			twice = append(twice, it)
+			repeats = append(repeats, it)
 			continue
 		}
 		seen[k] = true
 		size += len(it.Result)
 		group = append(group, it)
 	}
-	s.pending = append(twice, s.pending[next:]...)
-	s.bytes -= size
+	s.pending = append(repeats, s.pending[next:]...)
+	s.pendingBytes -= size
 	if len(group) == 0 {
-		s.writing, s.pending = false, nil
+		s.isWriting, s.pending = false, nil
 	}
 	return group
 }
@@ -199,90 +199,90 @@ func (s *Steps) gather() []*item {
 func (s *Steps) write(group []*item) {
 	reign, leading := s.cfg.Reign()
 	if !leading {
-		s.again(group, "this node is not the leader")
+		s.askToResend(group, "this node is not the leader")
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Wait)
 	defer cancel()
-	stored := make(map[key]bool, len(group))
-	p := params(group)
+	stored := make(map[stepKey]bool, len(group))
+	p := storeParams(group)
 	err := s.cfg.Pipeline(ctx, reign, func(b *pgx.Batch) {
 		db.StoreStepsQuery.Queue(b, p.StepJobs, p.Names, p.Rans, p.Results, p.Jobs, p.Ids, p.Nodes, p.Turns).ForEach(func(r db.StoreStepsView) {
-			stored[key{uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, r.Name()}] = true
+			stored[stepKey{uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, r.Name()}] = true
 		})
-		if r := renewals(group); len(r.Ids) > 0 {
+		if r := renewParams(group); len(r.Ids) > 0 {
 			b.Queue(db.RenewAttemptsSQL, r.Ids, r.Nodes, r.Turns, r.Mosts)
 		}
 	})
 	switch {
 	case err == nil:
-		s.answer(ctx, group, stored)
+		s.respondAfterCommit(ctx, group, stored)
 	case pg.Code(err) == "" || pg.Transient(err) || errors.Is(err, takeover.ErrFenced) || errors.Is(err, model.ErrDoubt):
-		if s.said.News("not stored") {
+		if s.logThrottle.News("not stored") {
 			s.cfg.Logger.Warn("steps not stored, workers send them again", "steps", len(group), "error", err)
 		}
-		s.again(group, "the database has not confirmed it")
+		s.askToResend(group, "the database has not confirmed it")
 	case len(group) > 1: // one of them is at fault: halves find it
 		half := len(group) / 2
 		s.write(group[:half])
 		s.write(group[half:])
 	default:
-		group[0].end(model.Invalid, err.Error())
+		group[0].respond(model.Invalid, err.Error())
 	}
 }
 
-func (s *Steps) again(group []*item, why string) {
+func (s *Steps) askToResend(group []*item, why string) {
 	for _, it := range group {
-		it.end(model.Resend, why)
+		it.respond(model.Resend, why)
 	}
 }
 
-// answer tells what has become of a group. An attempt whose lease has gone meanwhile may
+// respondAfterCommit tells what has become of a group. An attempt whose lease has gone meanwhile may
 // not go on with the result: the next one may have begun without it.
-func (s *Steps) answer(ctx context.Context, group []*item, stored map[key]bool) {
-	var rest []*item
+func (s *Steps) respondAfterCommit(ctx context.Context, group []*item, stored map[stepKey]bool) {
+	var unstored []*item
 	for _, it := range group {
 		if _, err := s.admit(it.session, raftsched.HeldLease{Job: it.Job, ID: it.Lease}); err != nil {
 			r := refusal(err)
-			it.end(r.Verdict, r.Reason)
+			it.respond(r.Verdict, r.Reason)
 			continue
 		}
-		if !stored[key{it.Job, it.Name}] {
-			rest = append(rest, it)
+		if !stored[stepKey{it.Job, it.Name}] {
+			unstored = append(unstored, it)
 			continue
 		}
-		if it.renewal > 0 && s.cfg.Renewed != nil {
-			s.cfg.Renewed(it.lease, it.renewal)
+		if it.renewedMaxAttempts > 0 && s.cfg.Renewed != nil {
+			s.cfg.Renewed(it.lease, it.renewedMaxAttempts)
 		}
-		s.used.add(it.Job, it.Lease, len(it.Result))
-		it.end(model.Written, "")
+		s.usage.addStep(it.Job, it.Lease, len(it.Result))
+		it.respond(model.Written, "")
 	}
-	if len(rest) > 0 {
-		s.explain(ctx, rest)
+	if len(unstored) > 0 {
+		s.respondToUnstored(ctx, unstored)
 	}
 }
 
-// explain answers for steps that were not stored.
-func (s *Steps) explain(ctx context.Context, group []*item) {
-	rows, err := s.read.FindSteps(ctx, names(group))
+// respondToUnstored answers for steps that were not stored.
+func (s *Steps) respondToUnstored(ctx context.Context, group []*item) {
+	rows, err := s.handlerQueries.FindSteps(ctx, findParams(group))
 	if err != nil || len(rows) != len(group) {
-		s.again(group, "the database has not confirmed it")
+		s.askToResend(group, "the database has not confirmed it")
 		return
 	}
 	for _, r := range rows {
 		switch it := group[r.Ord]; {
 		case !r.Running:
-			it.end(model.Stale, "the job has ended, or another attempt runs it")
+			it.respond(model.Stale, "the job has ended, or another attempt runs it")
 		case r.Result != nil && !slices.Equal(r.Result, it.Result):
-			it.to <- answered{it.place, model.StoredStep{Reported: model.Reported{Verdict: model.Written}, Earlier: r.Result}}
+			it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: model.Written}, Earlier: r.Result}}
 		default:
-			it.end(model.Resend, "the job is being changed")
+			it.respond(model.Resend, "the job is being changed")
 		}
 	}
 }
 
-// params are the arguments that store a group.
-func params(group []*item) db.StoreStepsParams {
+// storeParams are the arguments that store a group.
+func storeParams(group []*item) db.StoreStepsParams {
 	var p db.StoreStepsParams
 	jobs := make(map[uid.Job]int32, len(group))
 	for _, it := range group {
@@ -307,20 +307,20 @@ func params(group []*item) db.StoreStepsParams {
 	return p
 }
 
-// renewals are the arguments that give the jobs of a group their attempts anew.
-func renewals(group []*item) db.RenewAttemptsParams {
+// renewParams are the arguments that give the jobs of a group their attempts anew.
+func renewParams(group []*item) db.RenewAttemptsParams {
 	var p db.RenewAttemptsParams
 	for _, it := range group {
-		if it.renewal > 0 {
+		if it.renewedMaxAttempts > 0 {
 			p.Ids, p.Nodes = append(p.Ids, it.Job.Workflow), append(p.Nodes, it.Job.Node)
-			p.Turns, p.Mosts = append(p.Turns, it.lease.Turn), append(p.Mosts, it.renewal)
+			p.Turns, p.Mosts = append(p.Turns, it.lease.Turn), append(p.Mosts, it.renewedMaxAttempts)
 		}
 	}
 	return p
 }
 
-// names are the arguments that find the steps of a group.
-func names(group []*item) db.FindStepsParams {
+// findParams are the arguments that find the steps of a group.
+func findParams(group []*item) db.FindStepsParams {
 	var p db.FindStepsParams
 	for i, it := range group {
 		p.Ords = append(p.Ords, int32(i))
