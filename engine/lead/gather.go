@@ -1,81 +1,84 @@
 package lead
 
 import (
-	"slices"
-	"sync"
-
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/group"
 )
 
-// One transaction takes so many of the things that gather, with about so many bytes.
+// One shared transaction has at most maxGroupRequests requests. It gets no more once it has maxGroupBytes.
 const (
-	groupCount = 1000
-	groupBytes = 8 << 20
+	maxGroupRequests = 1000
+	maxGroupBytes    = 8 << 20
 )
 
-// sharedWriter collects what callers send while a group commits. Whoever finds nobody writing starts a goroutine
-// that writes group after group, and ends when none is left. Callers wait for their answers.
-type sharedWriter[Q, A any] struct {
-	mu      sync.Mutex
-	pending []*groupMember[Q, A]
-	writing bool
+// sharedWriter lets concurrent callers share transactions. The requests that arrive while one transaction is
+// running go into the next. It has a goroutine while there are requests to write.
+type sharedWriter[Req, Res any] struct {
+	queue group.Queue[*sharedWrite[Req, Res]]
 }
 
-type groupMember[Q, A any] struct {
-	asked  Q
-	size   int
-	answer A
-	err    error
-	done   chan struct{}
+// sharedWrite is the request of one caller. result and err are valid once done is closed.
+type sharedWrite[Req, Res any] struct {
+	request Req
+	size    int
+	result  Res
+	err     error
+	done    chan struct{}
 }
 
-// write writes one thing with whatever others there are. All callers pass the same write, which answers for each thing.
-func (q *sharedWriter[Q, A]) write(asked Q, size int, write func([]Q) ([]A, error)) (A, error) {
-	mine := &groupMember[Q, A]{asked: asked, size: size, done: make(chan struct{})}
-	q.mu.Lock()
-	q.pending = append(q.pending, mine)
-	if !q.writing {
-		q.writing = true
-		go func() {
-			for group := q.take(); len(group) > 0; group = q.take() {
-				writeGroup(group, write)
-			}
-		}()
+// Size implements group.Item.
+func (w *sharedWrite[Req, Res]) Size() int { return w.size }
+
+// write writes a request of about size bytes, together with those of other callers, and waits for its result.
+// All callers must pass the same writeTx, which runs one transaction and returns a result for each request.
+func (s *sharedWriter[Req, Res]) write(request Req, size int, writeTx func([]Req) ([]Res, error)) (Res, error) {
+	w := &sharedWrite[Req, Res]{request: request, size: size, done: make(chan struct{})}
+	if s.queue.Add(w) {
+		go s.writeLoop(writeTx)
 	}
-	q.mu.Unlock()
-	<-mine.done
-	return mine.answer, mine.err
+	<-w.done
+	return w.result, w.err
 }
 
-func (q *sharedWriter[Q, A]) take() []*groupMember[Q, A] {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+// writeLoop writes group after group, until no request is waiting.
+func (s *sharedWriter[Req, Res]) writeLoop(writeTx func([]Req) ([]Res, error)) {
+	s.queue.Drain(s.groupLen, func(writes []*sharedWrite[Req, Res]) { writeGroup(writes, writeTx) })
+}
+
+// groupLen returns how many of the pending requests go into the next transaction.
+func (*sharedWriter[Req, Res]) groupLen(pending []*sharedWrite[Req, Res]) int {
 	n, bytes := 0, 0
-	for ; n < min(len(q.pending), groupCount) && bytes < groupBytes; n++ {
-		bytes += q.pending[n].size
+	for ; n < min(len(pending), maxGroupRequests) && bytes < maxGroupBytes; n++ {
+		bytes += pending[n].size
 	}
-	group := q.pending[:n:n]
-	q.pending, q.writing = slices.Clone(q.pending[n:]), n > 0
-	return group
+	return n
 }
 
-// writeGroup writes a group and answers it. If one of them is at fault, halves find it.
-func writeGroup[Q, A any](group []*groupMember[Q, A], write func([]Q) ([]A, error)) {
-	asked := make([]Q, len(group))
-	for i, g := range group {
-		asked[i] = g.asked
-	}
-	out, err := write(asked)
-	if len(group) > 1 && pg.CausedByData(err) {
-		writeGroup(group[:len(group)/2], write)
-		writeGroup(group[len(group)/2:], write)
-		return
-	}
-	for i, g := range group {
-		g.err = err
-		if err == nil {
-			g.answer = out[i]
+// writeGroup writes a group and releases its callers. A request whose data the database refuses fails alone.
+func writeGroup[Req, Res any](writes []*sharedWrite[Req, Res], writeTx func([]Req) ([]Res, error)) {
+	// writePart only returns errors of the data. It gives any other error to the callers of its part, so that the
+	// other parts are still tried.
+	writePart := func(part []*sharedWrite[Req, Res]) error {
+		requests := make([]Req, len(part))
+		for i, w := range part {
+			requests[i] = w.request
 		}
-		close(g.done)
+		results, err := writeTx(requests)
+		if pg.CausedByData(err) {
+			return err
+		}
+		for i, w := range part {
+			w.err = err
+			if err == nil {
+				w.result = results[i]
+			}
+			close(w.done)
+		}
+		return nil
 	}
+	_ = group.Bisect(writes, writePart, pg.CausedByData, func(faulty *sharedWrite[Req, Res], err error) error {
+		faulty.err = err
+		close(faulty.done)
+		return nil
+	})
 }

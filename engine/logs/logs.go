@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/group"
 	"github.com/heddle-io/heddle/internal/logthrottle"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -53,26 +54,26 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Logs takes and shows what jobs tell.
+// Logs stores and reads the progress and the log lines of jobs.
 type Logs struct {
 	cfg         Config
 	board       progressBoard
 	logThrottle logthrottle.Log
-	bodyBuffer  []byte // memory for pipe
 
-	mu      sync.Mutex
-	pending []*writeRequest
-	bytes   int
-	writing bool
-	wg      sync.WaitGroup
+	queue      group.Queue[*writeRequest]
+	writer     sync.WaitGroup // waits for writeLoop
+	bodyBuffer []byte         // reused by buildPipe; only writeLoop touches it
 }
 
-// writeRequest is what waits to be durable.
+// writeRequest is the part of one call of Tell that has to become durable.
 type writeRequest struct {
 	pieces []piece
-	bytes  int
-	done   chan error // has room for the answer
+	bytes  int        // the size of its log lines
+	done   chan error // gets the result; it has a buffer, since the caller may have gone
 }
+
+// Size implements group.Item.
+func (r *writeRequest) Size() int { return r.bytes }
 
 // New returns the logs of a database.
 func New(config Config) *Logs {
@@ -80,7 +81,7 @@ func New(config Config) *Logs {
 }
 
 // Wait returns when nothing is being written. No more news may come.
-func (l *Logs) Wait() { l.wg.Wait() }
+func (l *Logs) Wait() { l.writer.Wait() }
 
 // Tell takes what jobs have told. It returns when all that must last is durable: lines, and
 // the last progress of attempts that have ended.
@@ -103,7 +104,7 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 	if len(c.pieces) == 0 {
 		return nil
 	}
-	if err := l.push(c); err != nil {
+	if err := l.enqueue(c); err != nil {
 		return err
 	}
 	select {
@@ -114,58 +115,48 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 	}
 }
 
-// push hands a call to the goroutine that writes, which it starts if there is none.
-func (l *Logs) push(c *writeRequest) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.pending) > 0 && l.bytes+c.bytes > maxPendingBytes {
+// enqueue passes a request to writeLoop, which it starts if necessary.
+func (l *Logs) enqueue(request *writeRequest) error {
+	added, startWriter := l.queue.AddIfRoom(request, maxPendingBytes)
+	if !added {
 		return model.Explain(api.ErrOverloaded, "too many log lines are waiting")
 	}
-	l.bytes += c.bytes
-	l.pending = append(l.pending, c)
-	if !l.writing {
-		l.writing = true
-		l.wg.Go(l.run)
+	if startWriter {
+		l.writer.Go(l.writeLoop)
 	}
 	return nil
 }
 
-// run writes group after group, until nothing waits.
-func (l *Logs) run() {
-	for group := l.gather(); len(group) > 0; group = l.gather() {
-		var news []piece
-		for _, c := range group {
-			news = append(news, c.pieces...)
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
-		err := l.write(ctx, news)
-		cancel()
-		if err != nil {
-			if l.logThrottle.News("not stored") {
-				l.cfg.Logger.Warn("log lines not stored, workers send them again", "error", err)
-			}
-			err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
-		}
-		for _, c := range group {
-			c.done <- err
-		}
+// writeLoop writes group after group, until no request is waiting.
+func (l *Logs) writeLoop() { l.queue.Drain(groupLen, l.writeGroup) }
+
+// groupLen returns how many of the pending requests fit into one transaction.
+func groupLen(pending []*writeRequest) int {
+	n, bytes := 0, 0
+	for ; n < len(pending) && bytes+pending[n].bytes <= maxGroupBytes; n++ {
+		bytes += pending[n].bytes
 	}
+	return n
 }
 
-func (l *Logs) gather() []*writeRequest {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n, size := 0, 0
-	for ; n < len(l.pending) && (n == 0 || size+l.pending[n].bytes <= maxGroupBytes); n++ {
-		size += l.pending[n].bytes
+// writeGroup writes requests together, and gives all of them the same result.
+func (l *Logs) writeGroup(requests []*writeRequest) {
+	var pieces []piece
+	for _, request := range requests {
+		pieces = append(pieces, request.pieces...)
 	}
-	group := l.pending[:n:n]
-	l.pending = l.pending[n:]
-	l.bytes -= size
-	if n == 0 {
-		l.writing, l.pending = false, nil
+	ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
+	err := l.write(ctx, pieces)
+	cancel()
+	if err != nil {
+		if l.logThrottle.News("not stored") {
+			l.cfg.Logger.Warn("log lines not stored, workers send them again", "error", err)
+		}
+		err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
 	}
-	return group
+	for _, request := range requests {
+		request.done <- err
+	}
 }
 
 // write writes news, in one transaction unless the database refuses a part of it.

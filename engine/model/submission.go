@@ -20,7 +20,7 @@ type Job struct {
 	Opts        []byte        // the encoded heddle.v1.JobOptions, or nil
 	WaitTimeout time.Duration // how long the job may wait in its queue; 0 means no limit
 	Deadline    time.Duration // how long all its attempts may take together (T3); 0 means no limit
-	Delay       time.Duration // how long after its release the job becomes due
+	Delay       time.Duration // the job is not due before this time has passed since its submission
 	Flow        bool          // the job is a flow
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/group"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
@@ -147,8 +148,8 @@ func (s *Steps) push(items []*item) {
 // writeLoop writes group after group, until nothing waits.
 func (s *Steps) writeLoop() {
 	pace.GrowStack()
-	for group := s.nextGroup(); len(group) > 0; group = s.nextGroup() {
-		s.write(group)
+	for items := s.nextGroup(); len(items) > 0; items = s.nextGroup() {
+		s.write(items)
 	}
 }
 
@@ -164,18 +165,18 @@ func (s *Steps) nextGroup() []*item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := make(map[stepKey]bool)
-	var group, repeats []*item
+	var items, repeats []*item
 	size, next := 0, 0
-	for ; next < len(s.pending) && len(group) < maxGroupSteps; next++ {
+	for ; next < len(s.pending) && len(items) < maxGroupSteps; next++ {
 		it := s.pending[next]
 		if it.reached != nil {
-			if len(group)+len(repeats) > 0 {
+			if len(items)+len(repeats) > 0 {
 				break
 			}
 			close(it.reached)
 			continue
 		}
-		if len(group) > 0 && size+len(it.Result) > maxGroupBytes {
+		if len(items) > 0 && size+len(it.Result) > maxGroupBytes {
 			break
 		}
 		k := stepKey{it.Job, it.Name}
@@ -185,63 +186,75 @@ func (s *Steps) nextGroup() []*item {
 		}
 		seen[k] = true
 		size += len(it.Result)
-		group = append(group, it)
+		items = append(items, it)
 	}
 	s.pending = append(repeats, s.pending[next:]...)
 	s.pendingBytes -= size
-	if len(group) == 0 {
+	if len(items) == 0 {
 		s.isWriting, s.pending = false, nil
 	}
-	return group
+	return items
 }
 
-// write writes a group in one transaction and answers.
-func (s *Steps) write(group []*item) {
+// write writes a group and responds to its steps. A step that the database refuses fails alone.
+func (s *Steps) write(items []*item) {
+	// writeTx only returns refusals, so Bisect has no error to return.
+	_ = group.Bisect(items, s.writeTx, isRefusal, func(faulty *item, err error) error {
+		faulty.respond(model.Invalid, err.Error())
+		return nil
+	})
+}
+
+// writeTx writes steps in one transaction. If the database refuses it, writeTx returns the error. In all other cases
+// it responds to the steps.
+func (s *Steps) writeTx(items []*item) error {
 	reign, leading := s.cfg.Reign()
 	if !leading {
-		s.askToResend(group, "this node is not the leader")
-		return
+		s.askToResend(items, "this node is not the leader")
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Wait)
 	defer cancel()
-	stored := make(map[stepKey]bool, len(group))
-	p := storeParams(group)
+	stored := make(map[stepKey]bool, len(items))
+	p := storeParams(items)
 	err := s.cfg.Pipeline(ctx, reign, func(b *pgx.Batch) {
 		db.StoreStepsQuery.Queue(b, p.StepJobs, p.Names, p.Rans, p.Results, p.Jobs, p.Ids, p.Nodes, p.Turns).ForEach(func(r db.StoreStepsView) {
 			stored[stepKey{uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, r.Name()}] = true
 		})
-		if r := renewParams(group); len(r.Ids) > 0 {
+		if r := renewParams(items); len(r.Ids) > 0 {
 			b.Queue(db.RenewAttemptsSQL, r.Ids, r.Nodes, r.Turns, r.Mosts)
 		}
 	})
 	switch {
 	case err == nil:
-		s.respondAfterCommit(ctx, group, stored)
-	case pg.Code(err) == "" || pg.Transient(err) || errors.Is(err, takeover.ErrFenced) || errors.Is(err, model.ErrDoubt):
-		if s.logThrottle.News("not stored") {
-			s.cfg.Logger.Warn("steps not stored, workers send them again", "steps", len(group), "error", err)
-		}
-		s.askToResend(group, "the database has not confirmed it")
-	case len(group) > 1: // one of them is at fault: halves find it
-		half := len(group) / 2
-		s.write(group[:half])
-		s.write(group[half:])
+		s.respondAfterCommit(ctx, items, stored)
+	case isRefusal(err):
+		return err
 	default:
-		group[0].respond(model.Invalid, err.Error())
+		if s.logThrottle.News("not stored") {
+			s.cfg.Logger.Warn("steps not stored, workers send them again", "steps", len(items), "error", err)
+		}
+		s.askToResend(items, "the database has not confirmed it")
 	}
+	return nil
 }
 
-func (s *Steps) askToResend(group []*item, why string) {
-	for _, it := range group {
+// isRefusal reports whether the database would answer the same steps with the same error again.
+func isRefusal(err error) bool {
+	return pg.Code(err) != "" && !pg.Transient(err) && !errors.Is(err, takeover.ErrFenced) && !errors.Is(err, model.ErrDoubt)
+}
+
+func (s *Steps) askToResend(items []*item, why string) {
+	for _, it := range items {
 		it.respond(model.Resend, why)
 	}
 }
 
 // respondAfterCommit tells what has become of a group. An attempt whose lease has gone meanwhile may
 // not go on with the result: the next one may have begun without it.
-func (s *Steps) respondAfterCommit(ctx context.Context, group []*item, stored map[stepKey]bool) {
+func (s *Steps) respondAfterCommit(ctx context.Context, items []*item, stored map[stepKey]bool) {
 	var unstored []*item
-	for _, it := range group {
+	for _, it := range items {
 		if _, err := s.admit(it.session, raftsched.HeldLease{Job: it.Job, ID: it.Lease}); err != nil {
 			r := refusal(err)
 			it.respond(r.Verdict, r.Reason)
@@ -263,14 +276,14 @@ func (s *Steps) respondAfterCommit(ctx context.Context, group []*item, stored ma
 }
 
 // respondToUnstored answers for steps that were not stored.
-func (s *Steps) respondToUnstored(ctx context.Context, group []*item) {
-	rows, err := s.handlerQueries.FindSteps(ctx, findParams(group))
-	if err != nil || len(rows) != len(group) {
-		s.askToResend(group, "the database has not confirmed it")
+func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
+	rows, err := s.handlerQueries.FindSteps(ctx, findParams(items))
+	if err != nil || len(rows) != len(items) {
+		s.askToResend(items, "the database has not confirmed it")
 		return
 	}
 	for _, r := range rows {
-		switch it := group[r.Ord]; {
+		switch it := items[r.Ord]; {
 		case !r.Running:
 			it.respond(model.Stale, "the job has ended, or another attempt runs it")
 		case r.Result != nil && !slices.Equal(r.Result, it.Result):
@@ -282,10 +295,10 @@ func (s *Steps) respondToUnstored(ctx context.Context, group []*item) {
 }
 
 // storeParams are the arguments that store a group.
-func storeParams(group []*item) db.StoreStepsParams {
+func storeParams(items []*item) db.StoreStepsParams {
 	var p db.StoreStepsParams
-	jobs := make(map[uid.Job]int32, len(group))
-	for _, it := range group {
+	jobs := make(map[uid.Job]int32, len(items))
+	for _, it := range items {
 		job, known := jobs[it.Job]
 		if !known {
 			job = int32(len(jobs))
@@ -308,9 +321,9 @@ func storeParams(group []*item) db.StoreStepsParams {
 }
 
 // renewParams are the arguments that give the jobs of a group their attempts anew.
-func renewParams(group []*item) db.RenewAttemptsParams {
+func renewParams(items []*item) db.RenewAttemptsParams {
 	var p db.RenewAttemptsParams
-	for _, it := range group {
+	for _, it := range items {
 		if it.renewedMaxAttempts > 0 {
 			p.Ids, p.Nodes = append(p.Ids, it.Job.Workflow), append(p.Nodes, it.Job.Node)
 			p.Turns, p.Mosts = append(p.Turns, it.lease.Turn), append(p.Mosts, it.renewedMaxAttempts)
@@ -320,9 +333,9 @@ func renewParams(group []*item) db.RenewAttemptsParams {
 }
 
 // findParams are the arguments that find the steps of a group.
-func findParams(group []*item) db.FindStepsParams {
+func findParams(items []*item) db.FindStepsParams {
 	var p db.FindStepsParams
-	for i, it := range group {
+	for i, it := range items {
 		p.Ords = append(p.Ords, int32(i))
 		p.Ids = append(p.Ids, it.Job.Workflow)
 		p.Nodes = append(p.Nodes, it.Job.Node)

@@ -3,12 +3,11 @@ package worker
 import (
 	"context"
 	"runtime"
-	"slices"
-	"sync"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/group"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -19,9 +18,7 @@ type groupSender[Req, Res any] struct {
 	// send makes the request. It returns a response for each item, or an error.
 	send func(ctx context.Context, e *rpc.Engine, session uint64, items []Req) ([]Res, error)
 
-	mu        sync.Mutex
-	pending   []*groupItem[Req, Res]
-	isSending bool // sendLoop is running
+	queue group.Queue[*groupItem[Req, Res]]
 }
 
 // groupItem is what one handler has submitted. response and hasResponse are valid once done is closed.
@@ -34,19 +31,18 @@ type groupItem[Req, Res any] struct {
 	done        chan struct{}
 }
 
+// Size implements group.Item.
+func (item *groupItem[Req, Res]) Size() int { return item.size }
+
 // submit sends an item of about size bytes, and waits for its response. ok is false if there is none, or if the item is too large for a group.
 func (g *groupSender[Req, Res]) submit(ctx context.Context, s *session, request Req, size int) (response Res, ok bool) {
 	if size > maxRequestBytes/4 {
 		return response, false
 	}
 	item := &groupItem[Req, Res]{session: s.id, size: size, request: request, done: make(chan struct{})}
-	g.mu.Lock()
-	g.pending = append(g.pending, item)
-	if !g.isSending {
-		g.isSending = true
+	if g.queue.Add(item) {
 		go g.sendLoop(s.w)
 	}
-	g.mu.Unlock()
 	select {
 	case <-item.done:
 		return item.response, item.hasResponse
@@ -55,56 +51,62 @@ func (g *groupSender[Req, Res]) submit(ctx context.Context, s *session, request 
 	}
 }
 
-// nextGroup returns the items for the next request, all of one session. It first yields for as long as more items
-// arrive, so that the handlers which the last response has released can add their next ones.
-func (g *groupSender[Req, Res]) nextGroup() []*groupItem[Req, Res] {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for before := -1; len(g.pending) > before && before < MaxReportsPerRequest; {
-		before = len(g.pending)
-		g.mu.Unlock()
+// sendLoop sends group after group, until no item is pending.
+func (g *groupSender[Req, Res]) sendLoop(w *worker) {
+	pace.GrowStack()
+	g.yieldWhileItemsArrive()
+	g.queue.Drain(g.groupLen, func(items []*groupItem[Req, Res]) {
+		g.sendGroup(w, items)
+		g.yieldWhileItemsArrive()
+	})
+}
+
+// yieldWhileItemsArrive lets the handlers that the last response has released add their next items, so that they share a request.
+func (g *groupSender[Req, Res]) yieldWhileItemsArrive() {
+	before, pending := -1, g.queue.Len()
+	for pending > before && before < MaxReportsPerRequest {
+		before = pending
 		runtime.Gosched()
-		g.mu.Lock()
+		pending = g.queue.Len()
 	}
+}
+
+// groupLen returns how many of the pending items fit into one request. They must all be of one session.
+func (*groupSender[Req, Res]) groupLen(pending []*groupItem[Req, Res]) int {
 	n, bytes := 0, 0
-	for ; n < min(len(g.pending), MaxReportsPerRequest) && g.pending[n].session == g.pending[0].session; n++ {
-		bytes += g.pending[n].size
+	for ; n < min(len(pending), MaxReportsPerRequest) && pending[n].session == pending[0].session; n++ {
+		bytes += pending[n].size
 		if bytes > maxRequestBytes {
 			break
 		}
 	}
-	group := g.pending[:n:n]
-	g.pending, g.isSending = slices.Clone(g.pending[n:]), n > 0
-	return group
+	return n
 }
 
-// sendLoop sends group after group, until no item is pending.
-func (g *groupSender[Req, Res]) sendLoop(w *worker) {
-	pace.GrowStack()
-	for group := g.nextGroup(); len(group) > 0; group = g.nextGroup() {
-		requests := make([]Req, len(group))
-		for i, item := range group {
-			requests[i] = item.request
+// sendGroup makes one request, and releases the handlers of its items.
+func (g *groupSender[Req, Res]) sendGroup(w *worker, items []*groupItem[Req, Res]) {
+	requests := make([]Req, len(items))
+	for i, item := range items {
+		requests[i] = item.request
+	}
+	ctx, cancel := context.WithTimeout(w.requestCtx, storeTimeout)
+	// If this engine hangs, give up the request as soon as a heartbeat has reached another one.
+	reconnected := w.whenReconnected()
+	go func() {
+		select {
+		case <-reconnected:
+			cancel()
+		case <-ctx.Done():
 		}
-		ctx, cancel := context.WithTimeout(w.requestCtx, storeTimeout)
-		// If this engine hangs, give up the request as soon as a heartbeat has reached another one.
-		reconnected := w.whenReconnected()
-		go func() {
-			select {
-			case <-reconnected:
-				cancel()
-			case <-ctx.Done():
-			}
-		}()
-		responses, err := g.send(ctx, w.currentEngine(), group[0].session, requests)
-		cancel()
-		for i, item := range group {
-			item.hasResponse = err == nil && len(responses) == len(group)
-			if item.hasResponse {
-				item.response = responses[i]
-			}
-			close(item.done)
+	}()
+	responses, err := g.send(ctx, w.currentEngine(), items[0].session, requests)
+	cancel()
+	for i, item := range items {
+		item.hasResponse = err == nil && len(responses) == len(items)
+		if item.hasResponse {
+			item.response = responses[i]
 		}
+		close(item.done)
 	}
 }
 
