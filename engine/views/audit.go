@@ -57,7 +57,8 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 			}
 			if same {
 				d := res.Deeds[len(res.Deeds)-1]
-				d.Nodes, d.Node = d.Nodes+1, 0
+				d.Nodes++
+				d.Node = 0 // the deed is no longer about one node
 				if r.WorkflowID != last.WorkflowID {
 					d.WorkflowId = ""
 				}
@@ -65,7 +66,9 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 				res.Deeds = append(res.Deeds, deedOf(&r))
 				workflows = append(workflows, r.WorkflowID)
 			}
-			last, at, id = r, r.At.Time, r.ID
+			last = r
+			at = r.At.Time
+			id = r.ID
 		}
 		if len(rows) < int(chunkSize) {
 			break

@@ -43,9 +43,9 @@ type containers map[uid.Job]nestedNode
 func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]nestedNode) (containers, error) {
 	var params db.ContainersParams
 	asked := map[uid.Job]bool{}
-	for job, p := range jobs {
-		container := uid.Job{Workflow: job.Workflow, Node: p.container}
-		if p.container > 0 && p.flags&tables.FlagUsed == 0 && !asked[container] {
+	for job, node := range jobs {
+		container := uid.Job{Workflow: job.Workflow, Node: node.container}
+		if node.container > 0 && node.flags&tables.FlagUsed == 0 && !asked[container] {
 			asked[container] = true
 			params.Ids = append(params.Ids, container.Workflow)
 			params.Nodes = append(params.Nodes, container.Node)

@@ -16,9 +16,12 @@ import (
 
 // These constants bound what is shown of a flow.
 const (
-	defaultFlowItems   = 100 // calls of a response, and messages
-	maxFlowItems       = 1000
-	maxShownValueBytes = 1000 // of each result or message, unless the request asks for only one
+	// A response has defaultFlowItems calls and as many messages, unless the request asks for another number up to
+	// maxFlowItems.
+	defaultFlowItems = 100
+	maxFlowItems     = 1000
+	// maxShownValueBytes bounds each result and message, unless the request asks for only one.
+	maxShownValueBytes = 1000
 	maxShownErrorBytes = 2000
 	maxCallsNamed      = 3 // a sentence about more calls gives only their number
 )

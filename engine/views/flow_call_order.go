@@ -71,11 +71,13 @@ func (v *Views) readUsualCallOrder(ctx context.Context, routes []int32, open []p
 // merge adds the calls of one flow, given the first bytes of their encodings. A call that is not
 // in the order yet is inserted after the one that the flow made before it.
 func (o *callOrder) merge(heads [][]byte) {
-	next, undo := 0, false
+	next := 0 // the index at which the next new call is inserted
+	undo := false
 	for _, head := range heads {
 		name, callType := readCallHead(head)
 		if callType == heddlev1.CallType_CALL_TYPE_UNDO {
-			next, undo = o.firstUndo(), true
+			next = o.firstUndo()
+			undo = true
 			continue
 		}
 		if callType == heddlev1.CallType_CALL_TYPE_SINCE || name == "" {

@@ -96,7 +96,8 @@ func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
 		count += " or more"
 	}
 	if race {
-		count, word = "one of "+count, "or"
+		count = "one of " + count
+		word = "or"
 	}
 	switch {
 	case len(open) == 0:

@@ -85,9 +85,9 @@ func (v *Views) readCards(ctx context.Context, id uid.Workflow) (ranges []db.Gro
 	if err != nil {
 		return nil, nil, err
 	}
-	cs := &layout.Picture{Cards: make([]layout.Card, len(groups)), Edges: make([]layout.Edge, len(edges)), Groups: len(groups)}
+	picture := &layout.Picture{Cards: make([]layout.Card, len(groups)), Edges: make([]layout.Edge, len(edges)), Groups: len(groups)}
 	for i, g := range groups {
-		cs.Cards[i] = layout.Card{
+		picture.Cards[i] = layout.Card{
 			Batch:    dag.ID(g.Batch),
 			Box:      g.Box,
 			IsBatch:  g.IsBatch,
@@ -104,13 +104,13 @@ func (v *Views) readCards(ctx context.Context, id uid.Workflow) (ranges []db.Gro
 			Height:   g.Height,
 		}
 		if g.Node != nil {
-			cs.Cards[i].Node = dag.ID(*g.Node)
+			picture.Cards[i].Node = dag.ID(*g.Node)
 		}
 	}
 	for i, e := range edges {
-		cs.Edges[i] = layout.Edge{From: e.FromGrp, To: e.ToGrp, On: dag.Outcome(e.OnSet), Size: e.Size}
+		picture.Edges[i] = layout.Edge{From: e.FromGrp, To: e.ToGrp, On: dag.Outcome(e.OnSet), Size: e.Size}
 	}
-	return ranges, cs, nil
+	return ranges, picture, nil
 }
 
 func cardFromLayout(group int32, c *layout.Card) *heddlev1.Card {

@@ -56,10 +56,10 @@ const cardCacheSize = 16
 func (c *cardCache) get(id uid.Workflow, maxCards int) *cardSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i, k := range c.entries {
-		if k.id == id && k.maxCards == maxCards {
-			c.entries = slices.Insert(slices.Delete(c.entries, i, i+1), 0, k)
-			return k.cardSet
+	for i, entry := range c.entries {
+		if entry.id == id && entry.maxCards == maxCards {
+			c.entries = slices.Insert(slices.Delete(c.entries, i, i+1), 0, entry)
+			return entry.cardSet
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func (c *cardCache) get(id uid.Workflow, maxCards int) *cardSet {
 func (c *cardCache) put(id uid.Workflow, maxCards int, cs *cardSet) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.entries = slices.DeleteFunc(c.entries, func(k cardCacheEntry) bool { return k.id == id && k.maxCards == maxCards })
+	c.entries = slices.DeleteFunc(c.entries, func(entry cardCacheEntry) bool { return entry.id == id && entry.maxCards == maxCards })
 	c.entries = slices.Insert(c.entries, 0, cardCacheEntry{id, maxCards, cs})
 	c.entries = c.entries[:min(len(c.entries), cardCacheSize)]
 }
@@ -176,7 +176,7 @@ func (v *Views) cardsOfLoneJob(ctx context.Context, id uid.Workflow) (*cardSet, 
 	if label == "" {
 		label = route.Kind
 	}
-	return &cardSet{nodeCount: 1, lastNode: 1, lastLaidOut: 1, groups: 1, isLoneJob: true, rangeStarts: []int32{1, 2}, rangeCards: []int32{0, 1}, cards: []layout.Card{{
+	card := layout.Card{
 		Label:  label,
 		Kind:   route.Kind,
 		Size:   1,
@@ -186,7 +186,17 @@ func (v *Views) cardsOfLoneJob(ctx context.Context, id uid.Workflow) (*cardSet, 
 		Width:  1,
 		Height: 1,
 		Box:    -1,
-	}}}, nil
+	}
+	return &cardSet{
+		nodeCount:   1,
+		lastNode:    1,
+		lastLaidOut: 1,
+		groups:      1,
+		isLoneJob:   true,
+		rangeStarts: []int32{1, 2},
+		rangeCards:  []int32{0, 1},
+		cards:       []layout.Card{card},
+	}, nil
 }
 
 // cardOf returns the index of the card that a node is on, or noCard.

@@ -20,21 +20,21 @@ const (
 // layoutGraph is a graph that was read from the database, as package layout needs it.
 type layoutGraph struct {
 	// These four slices are indexed by node.
-	batches []dag.ID // the batch around the node
-	kind    []int32  // an index into kinds
-	names   []string
-	isBatch []bool
+	batches     []dag.ID // the batch around the node
+	kindIndexes []int32  // an index into kindNames
+	names       []string
+	isBatch     []bool
 
-	kinds []string
-	edges []db.EdgesOfGraphRow
+	kindNames []string
+	edges     []db.EdgesOfGraphRow
 }
 
 func (g *layoutGraph) Len() int                   { return len(g.batches) - 1 }
 func (g *layoutGraph) Batch(id dag.ID) dag.ID     { return g.batches[id] }
 func (g *layoutGraph) IsBatch(id dag.ID) bool     { return g.isBatch[id] }
 func (g *layoutGraph) Name(id dag.ID) string      { return g.names[id] }
-func (g *layoutGraph) Kind(id dag.ID) int32       { return g.kind[id] }
-func (g *layoutGraph) KindName(kind int32) string { return g.kinds[kind] }
+func (g *layoutGraph) Kind(id dag.ID) int32       { return g.kindIndexes[id] }
+func (g *layoutGraph) KindName(kind int32) string { return g.kindNames[kind] }
 func (g *layoutGraph) NumEdges() int              { return len(g.edges) }
 
 func (g *layoutGraph) Edge(i int) dag.Edge {
@@ -104,37 +104,37 @@ func (v *Views) readLayoutGraph(ctx context.Context, id uid.Workflow, n int32) (
 func (v *Views) newLayoutGraph(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*layoutGraph, error) {
 	n := int32(len(nodes))
 	g := &layoutGraph{
-		batches: make([]dag.ID, n+1),
-		kind:    make([]int32, n+1),
-		names:   make([]string, n+1),
-		isBatch: make([]bool, n+1),
-		kinds:   []string{""},
-		edges:   edges,
+		batches:     make([]dag.ID, n+1),
+		kindIndexes: make([]int32, n+1),
+		names:       make([]string, n+1),
+		isBatch:     make([]bool, n+1),
+		kindNames:   []string{""},
+		edges:       edges,
 	}
-	kindOf := map[int32]int32{0: 0}
-	number := map[string]int32{"": 0}
+	kindByRoute := map[int32]int32{0: 0}
+	kindByName := map[string]int32{"": 0}
 	seen := make([]bool, n+1)
 	for _, node := range nodes {
 		if node.Node < 1 || node.Node > n || seen[node.Node] || node.Batch >= node.Node {
 			return nil, nil
 		}
-		kind, known := kindOf[node.Route]
+		kind, known := kindByRoute[node.Route]
 		if !known {
 			name, err := v.writer.Route(ctx, node.Route)
 			if err != nil {
 				return nil, err
 			}
-			kind, known = number[name.Kind]
+			kind, known = kindByName[name.Kind]
 			if !known {
-				kind = int32(len(g.kinds))
-				g.kinds = append(g.kinds, name.Kind)
-				number[name.Kind] = kind
+				kind = int32(len(g.kindNames))
+				g.kindNames = append(g.kindNames, name.Kind)
+				kindByName[name.Kind] = kind
 			}
-			kindOf[node.Route] = kind
+			kindByRoute[node.Route] = kind
 		}
 		seen[node.Node] = true
 		g.batches[node.Node] = dag.ID(node.Batch)
-		g.kind[node.Node] = kind
+		g.kindIndexes[node.Node] = kind
 		g.names[node.Node] = node.Name
 		g.isBatch[node.Node] = node.IsBatch
 	}

@@ -250,9 +250,11 @@ func assignColumns(order []int32, distance map[int32]int32, edges []*heddlev1.Ed
 			switch {
 			case column[p] < column[c]:
 			case distance[c] > 0 && distance[p] >= 0:
-				column[c], moved = column[p]+1, true
+				column[c] = column[p] + 1
+				moved = true
 			case distance[p] < 0 && distance[c] <= 0:
-				column[p], moved = column[c]-1, true
+				column[p] = column[c] - 1
+				moved = true
 			}
 		}
 		if !moved {

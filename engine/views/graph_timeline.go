@@ -129,7 +129,7 @@ func timelinePeriod(req *heddlev1.TimelineRequest, from, to time.Time) (first, l
 type timelineBuilder struct {
 	cardSet       *cardSet
 	from, to      time.Time
-	bucketSeconds float64 // of a bucket, in seconds
+	bucketSeconds float64 // the width of one bucket
 	buckets       int
 	rows          []*heddlev1.TimelineRow // by card
 }

@@ -310,7 +310,8 @@ func (f *jobFilter) narrowToRoutes(ctx context.Context, v *Views, conditions ...
 			return fmt.Errorf("list jobs: %w", err)
 		}
 		if f.anyRoute {
-			f.anyRoute, f.routes = false, routes
+			f.anyRoute = false
+			f.routes = routes
 			continue
 		}
 		f.routes = slices.DeleteFunc(f.routes, func(r int32) bool { return !slices.Contains(routes, r) })

@@ -17,10 +17,13 @@ import (
 
 // These constants bound how much of the arguments a list reads.
 const (
-	argsBatchSize        = 200      // jobs whose arguments one statement reads for a search
-	maxSearchedArgsBytes = 64 << 10 // of each job
-	maxShownArgsBytes    = 200      // of each job in a list
-	maxPageArgsBytes     = 8 << 20  // of a page that has the whole arguments
+	// argsBatchSize is the number of jobs whose arguments a search reads with one statement.
+	argsBatchSize = 200
+	// A search looks at the first maxSearchedArgsBytes of each job, and a list shows the first maxShownArgsBytes.
+	maxSearchedArgsBytes = 64 << 10
+	maxShownArgsBytes    = 200
+	// maxPageArgsBytes bounds a page that has the whole arguments of its jobs.
+	maxPageArgsBytes = 8 << 20
 )
 
 // argsFilter looks for a text in the arguments of jobs.

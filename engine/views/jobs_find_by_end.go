@@ -30,13 +30,13 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 			if f.states.Outcomes&int32(outcome) == 0 {
 				continue
 			}
-			walk := paging.Search[jobRow, paging.EndKey]{
+			search := paging.Search[jobRow, paging.EndKey]{
 				Bound:    unsuccessfulBound(q, f, outcome, floor),
 				Between:  unsuccessfulBetween(q, f, outcome),
 				Keep:     func(r *jobRow) bool { return f.matches(v, r) },
 				Position: rowEndKey,
 			}
-			rows, next, err := walk.Scan(ctx, at, size, f.deadline)
+			rows, next, err := search.Scan(ctx, at, size, f.deadline)
 			if err != nil {
 				return err
 			}
@@ -61,6 +61,8 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 
 func rowEndKey(r *jobRow) paging.EndKey { return paging.EndKey{At: r.FinishedAt.Time, Key: rowKey(r)} }
 
+// unsuccessfulBound and unsuccessfulBetween return the two halves of a paging.Search through the jobs with one outcome
+// other than success, in the order of their ends. The search stops at floor.
 func unsuccessfulBound(q *db.Queries, f *jobFilter, outcome dag.Outcome, floor paging.EndKey) func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
 	return func(ctx context.Context, from paging.EndKey, step int32) (paging.EndKey, bool, error) {
 		rows, err := q.EndedOtherBound(ctx, db.EndedOtherBoundParams{

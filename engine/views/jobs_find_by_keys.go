@@ -65,24 +65,24 @@ func chunkFromLimit(keys []paging.Key, n int) keyChunk {
 func (v *Views) findByKeys(ctx context.Context, f *jobFilter, at paging.Key, size int, next func(from paging.Key, n int32) (keyChunk, error)) (*foundJobs, error) {
 	found := &foundJobs{}
 	for chunkSize := size + 1; ; chunkSize = min(2*chunkSize, max(maxKeysPerRead, size+1)) {
-		page, err := next(at, int32(chunkSize))
+		chunk, err := next(at, int32(chunkSize))
 		if err != nil {
 			return nil, err
 		}
-		rows, err := f.readCandidates(ctx, v.readDB, page.keys)
+		rows, err := f.readCandidates(ctx, v.readDB, chunk.keys)
 		if err != nil {
 			return nil, err
 		}
-		for _, k := range page.keys {
+		for _, k := range chunk.keys {
 			if row := rows[k]; row != nil && f.matches(v, row) {
 				found.rows = append(found.rows, *row)
 			}
 		}
-		if page.isLast || len(found.rows) > size {
+		if chunk.isLast || len(found.rows) > size {
 			found.truncate(f, size)
 			return found, nil
 		}
-		at = page.end
+		at = chunk.end
 		if !time.Now().Before(f.deadline) {
 			found.token = paging.Token(at)
 			found.searchedBackTo = uid.Time(at.ID)
@@ -100,7 +100,7 @@ func chunkOfKeys(keys []paging.Key, from paging.Key, n int) keyChunk {
 	return chunkFromLimit(keys[start:min(start+n, len(keys))], n)
 }
 
-// readCandidates reads jobs by their keys, with all that matches needs. It leaves out those that fail
+// readCandidates reads jobs by their keys, with everything that the method matches needs. It leaves out those that fail
 // the conditions on marks, stuck flows, where flows stand, and attempts that were cut off.
 func (f *jobFilter) readCandidates(ctx context.Context, q *db.Queries, keys []paging.Key) (map[paging.Key]*jobRow, error) {
 	rows, err := readJobRows(ctx, q, keys)

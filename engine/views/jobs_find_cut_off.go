@@ -60,32 +60,33 @@ func (f *jobFilter) dropNotCutOff(ctx context.Context, q *db.Queries, rows map[p
 // findCutOff scans the keys of open and ended jobs, and reads only the rows of those that were cut off.
 func (v *Views) findCutOff(ctx context.Context, f *jobFilter, at paging.Key, size int) (*foundJobs, error) {
 	return v.findByKeys(ctx, f, at, size, func(from paging.Key, n int32) (keyChunk, error) {
-		page := keyChunk{end: f.floor, isLast: true}
+		chunk := keyChunk{end: f.floor, isLast: true}
 		for _, bound := range []boundFunc{openBound, finishedBound} {
 			low, more, err := f.boundAboveFloor(v.readDB, bound)(ctx, from, cutOffScanFactor*n)
 			if err != nil {
-				return page, err
+				return chunk, err
 			}
-			if more && low.Compare(page.end) > 0 {
-				page.end, page.isLast = low, false
+			if more && low.Compare(chunk.end) > 0 {
+				chunk.end = low
+				chunk.isLast = false
 			}
 		}
 		rows, err := v.readDB.CutOffCandidates(ctx, db.CutOffCandidatesParams{
 			WorkflowID:    from.ID,
 			Node:          from.Node,
-			LowWorkflowID: page.end.ID,
-			LowNode:       page.end.Node,
+			LowWorkflowID: chunk.end.ID,
+			LowNode:       chunk.end.Node,
 		})
 		if err != nil {
-			return page, err
+			return chunk, err
 		}
 		var candidates []paging.Key
 		for _, r := range rows {
 			candidates = append(candidates, paging.Key{ID: r.WorkflowID, Node: r.Node})
 		}
 		found, err := readCutOffs(ctx, v.readDB, candidates)
-		page.keys = slices.SortedFunc(maps.Keys(found), func(a, b paging.Key) int { return b.Compare(a) })
-		return page, err
+		chunk.keys = slices.SortedFunc(maps.Keys(found), func(a, b paging.Key) int { return b.Compare(a) })
+		return chunk, err
 	})
 }
 

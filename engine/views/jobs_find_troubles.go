@@ -80,6 +80,7 @@ func (f *jobFilter) troubledFlowKeys(ctx context.Context, q *db.Queries, at pagi
 	}))
 }
 
+// keysOf converts the result of a query that returns workflow ids and nodes to keys. It passes the error on.
 func keysOf[R db.StuckKeysRow | db.OpenMarkKeysRow | db.MarkKeysRow | db.StandingKeysBetweenRow](rows []R, err error) ([]paging.Key, error) {
 	keys := make([]paging.Key, 0, len(rows))
 	for _, r := range rows {

@@ -131,11 +131,11 @@ func (v *Views) deleteOtherRunsFirst(ctx context.Context, op *RunningOperation, 
 		return page, nil
 	}
 	op.filter = nil // the other runs need not match the filter, so StillMatching must not check them
-	first := &model.OperationPage{Cursor: op.Cursor}
+	otherRunsPage := &model.OperationPage{Cursor: op.Cursor}
 	for _, run := range others {
-		first.Jobs = append(first.Jobs, model.OperationJob{ID: uid.Job{Workflow: run, Node: 1}, Lone: true})
+		otherRunsPage.Jobs = append(otherRunsPage.Jobs, model.OperationJob{ID: uid.Job{Workflow: run, Node: 1}, Lone: true})
 	}
-	return first, nil
+	return otherRunsPage, nil
 }
 
 // withoutChains passes over the runs of a page that belong to chains. They stay whole, so the delete can be repeated.
@@ -216,8 +216,8 @@ func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, gra
 	counts.more = counts.more || len(others) == maxRuns
 	for _, run := range open {
 		jobs := max(graphs[run], 1)
-		counts.jobs = counts.jobs - jobs
-		counts.passedOver = counts.passedOver + jobs
+		counts.jobs -= jobs
+		counts.passedOver += jobs
 		delete(graphs, run)
 	}
 	withChildren, err := v.readDB.EndedWorkflowSizes(ctx, others)
@@ -281,7 +281,8 @@ func (v *Views) extendToContinuedFlows(ctx context.Context, op *RunningOperation
 	}
 	last.Last = false
 	if len(last.Jobs) == 0 {
-		op.filter, last.Jobs = nil, newRuns
+		op.filter = nil // the new runs did not exist at the start, so StillMatching must not check them
+		last.Jobs = newRuns
 	}
 	return last, nil
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // withoutCleanup removes the jobs that a cancel without force spares: cleanup nodes, which include the calls of undo
-// functions, and whatever lies inside them. A cancel of one node spares only those inside it; top is that node, or 0.
+// functions, and whatever lies inside them. A cancel of one node spares only those inside it; cancelledNode is that node, or 0.
 // The flag of a cleanup node never changes, so this needs no lock.
-func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, top int32) ([]jobRow, error) {
-	params := db.CleanupContainersParams{Top: top}
+func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, cancelledNode int32) ([]jobRow, error) {
+	params := db.CleanupContainersParams{Top: cancelledNode}
 	cleansUp := map[paging.Key]bool{}
 	for i := range rows {
 		container := paging.Key{ID: rows[i].WorkflowID, Node: rows[i].Batch}
@@ -35,6 +35,6 @@ func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, top int32
 		}
 	}
 	return slices.DeleteFunc(rows, func(r jobRow) bool {
-		return r.Node != top && (r.Flags&tables.FlagCleanup != 0 || cleansUp[paging.Key{ID: r.WorkflowID, Node: r.Batch}])
+		return r.Node != cancelledNode && (r.Flags&tables.FlagCleanup != 0 || cleansUp[paging.Key{ID: r.WorkflowID, Node: r.Batch}])
 	}), nil
 }

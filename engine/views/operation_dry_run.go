@@ -25,7 +25,7 @@ type dryRun struct {
 	req     *heddlev1.OperationServiceStartRequest
 	planner Planner
 	plan    *model.Plan
-	spent   time.Duration // in the planner
+	spent   time.Duration // the time that the planner has taken so far
 }
 
 func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Planner) *dryRun {
@@ -111,8 +111,9 @@ func (d *dryRun) withoutSettledCalls(ctx context.Context, rows []jobRow) ([]jobR
 	}), nil
 }
 
-// withoutInapplicable removes the jobs that are not flows if an action applies only to flows, or
-// to blocked jobs only if they are parked flows. It calls passOver for each, with the reason.
+// withoutInapplicable removes the jobs to which an action does not apply, although their states fit. A post and a
+// retry from a call apply only to flows, and "run now" applies to a blocked job only if it is a parked flow. It calls
+// passOver for each removed job, with the reason.
 func withoutInapplicable(action heddlev1.Action, rows []jobRow, passOver func(r *jobRow, why string)) []jobRow {
 	return slices.DeleteFunc(rows, func(r jobRow) bool {
 		switch {

@@ -19,10 +19,11 @@ type RunningOperation struct {
 	model.Operation
 	// filter is the filter that found the latest page. It is nil if the jobs of that page were selected by id.
 	filter *jobFilter
-	// tried has the jobs of the operation's trial, until passed says that it has gone on to the others.
+	// tried has the jobs of the operation's trial. It is empty once trialPassed says that the operation has gone on to
+	// the others.
 	tried       db.FailedAmongParams
 	trialPassed bool
-	// failed counts the jobs that it could not change.
+	// failed counts the jobs that the operation could not change.
 	failed int64
 }
 
@@ -150,19 +151,19 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 
 // countAlreadyDeleted counts the keys that have no row because a delete has already removed their workflows,
 // for the sake of the ids in before.
-func countAlreadyDeleted(before []string, keys []paging.Key, rows []jobRow) (gone int64) {
-	done := map[uid.Workflow]bool{}
+func countAlreadyDeleted(before []string, keys []paging.Key, rows []jobRow) (count int64) {
+	deleted := map[uid.Workflow]bool{}
 	for _, id := range before {
 		if job, err := tables.ParseJobID(id); err == nil {
-			done[job.Workflow] = true
+			deleted[job.Workflow] = true
 		}
 	}
 	for _, k := range keys {
-		if done[k.ID] && !slices.ContainsFunc(rows, func(r jobRow) bool { return rowKey(&r) == k }) {
-			gone++
+		if deleted[k.ID] && !slices.ContainsFunc(rows, func(r jobRow) bool { return rowKey(&r) == k }) {
+			count++
 		}
 	}
-	return gone
+	return count
 }
 
 // readApplicable reads those of the jobs to which an action applies, in their order.

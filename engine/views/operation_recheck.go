@@ -77,21 +77,21 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 		}
 	}
 	if len(open.Ords) > 0 {
-		were, err := v.mainDB.OpenThen(ctx, open)
+		pastStates, err := v.mainDB.OpenThen(ctx, open)
 		if err != nil {
 			return nil, err
 		}
-		for _, w := range were {
+		for _, w := range pastStates {
 			matched[w.Ord] = v.hadStateAtStart(op, &rows[w.Ord], &w) && op.filter.matchesError(w.Error)
 		}
 	}
-	kept := rows[:0]
+	matching := rows[:0]
 	for i := range rows {
 		if matched[i] {
-			kept = append(kept, rows[i])
+			matching = append(matching, rows[i])
 		}
 	}
-	return kept, nil
+	return matching, nil
 }
 
 // hadStateAtStart reports whether an open job was in one of the filter's states when the operation

@@ -36,7 +36,13 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 	}
 	found := &model.Problems{At: now}
 	for _, add := range []func(context.Context, model.ProblemSearch, *model.Problems) error{
-		v.addFailureProblems, v.addStuckFlowProblems, v.addOpenMarkProblems, v.addMailboxProblems, v.addClosedAndHeldBackProblems, v.addNoWorkerProblems, v.addScheduleProblems,
+		v.addFailureProblems,
+		v.addStuckFlowProblems,
+		v.addOpenMarkProblems,
+		v.addMailboxProblems,
+		v.addClosedAndHeldBackProblems,
+		v.addNoWorkerProblems,
+		v.addScheduleProblems,
 	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)
@@ -72,7 +78,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		return err
 	}
 	found.Failures = mostFrequent(causes)
-	var quiet []*heddlev1.Problem
+	var notRecent []*heddlev1.Problem
 	for _, c := range causes {
 		if !c.repeated && found.At.Sub(c.began) < firstFailureGrace {
 			continue
@@ -92,21 +98,21 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < ongoingWithoutSuccess {
-			quiet = append(quiet, p)
+			notRecent = append(notRecent, p)
 		}
 	}
-	return v.markOngoingWithoutSuccess(ctx, quiet)
+	return v.markOngoingWithoutSuccess(ctx, notRecent)
 }
 
 // markOngoingWithoutSuccess marks problems as ongoing if no job of their kind has succeeded since their last
 // failure. The problems must be sorted by their last failure, newest first.
-func (v *Views) markOngoingWithoutSuccess(ctx context.Context, quiet []*heddlev1.Problem) error {
-	if len(quiet) == 0 {
+func (v *Views) markOngoingWithoutSuccess(ctx context.Context, problems []*heddlev1.Problem) error {
+	if len(problems) == 0 {
 		return nil
 	}
 	minute := func(p *heddlev1.Problem) time.Time { return p.Last.AsTime().Truncate(time.Minute) }
-	params := db.LastSuccessesParams{Since: tables.TimeParam(minute(quiet[len(quiet)-1]))}
-	for _, p := range quiet {
+	params := db.LastSuccessesParams{Since: tables.TimeParam(minute(problems[len(problems)-1]))}
+	for _, p := range problems {
 		params.Kinds = append(params.Kinds, p.Subject)
 	}
 	slices.Sort(params.Kinds)
@@ -116,7 +122,7 @@ func (v *Views) markOngoingWithoutSuccess(ctx context.Context, quiet []*heddlev1
 	for _, r := range rows {
 		succeeded[r.Kind] = r.Minute.Time
 	}
-	for _, p := range quiet {
+	for _, p := range problems {
 		p.Ongoing = succeeded[p.Subject].Before(minute(p))
 	}
 	return err

@@ -108,9 +108,9 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	}
 	for _, c := range closers {
 		name := c.Note[:max(strings.LastIndex(c.Note, " until "), 0)]
-		if p := byName[name]; p != nil && !c.At.Time.Before(p.Since) {
-			p.Cause = "closed by " + cmp.Or(c.Author, "hand")
-			p.ByPerson = true
+		if closing := byName[name]; closing != nil && !c.At.Time.Before(closing.Since) {
+			closing.Cause = "closed by " + cmp.Or(c.Author, "hand")
+			closing.ByPerson = true
 		}
 	}
 	return all, v.addRefusals(ctx, byName)
@@ -132,9 +132,9 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 		}
 		lane := resource.Unpack(s.Key)
 		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
-			if p := byName[name]; p != nil && p.Cause == "" && len(closingOfPart) < maxStreamsCounted {
-				sinceClosing.add(s, p.Since)
-				closingOfPart = append(closingOfPart, p)
+			if closing := byName[name]; closing != nil && closing.Cause == "" && len(closingOfPart) < maxStreamsCounted {
+				sinceClosing.add(s, closing.Since)
+				closingOfPart = append(closingOfPart, closing)
 			}
 		}
 	}

@@ -153,6 +153,6 @@ func (s *streak) add(f *db.ScheduleFire) {
 	if s.last == nil {
 		s.last = f
 	}
-	s.times = s.times + int64(max(f.Times, 1))
+	s.times += int64(max(f.Times, 1))
 	s.first = f
 }

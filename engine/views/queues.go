@@ -83,7 +83,8 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 		q.Available += w.Jobs
 		q.More = q.More || w.Jobs >= limit
 		if q.Available >= upTo {
-			q.Available, q.More = upTo, true
+			q.Available = upTo
+			q.More = true
 		}
 		if oldest := tables.ProtoTimeOfColumn(w.Oldest); oldest != nil && (q.Oldest == nil || oldest.AsTime().Before(q.Oldest.AsTime())) {
 			q.Oldest = oldest

@@ -137,7 +137,7 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 	for len(rows) > 0 {
 		n := 0
 		size := 0
-		inPayloads := []int32(nil)
+		var inPayloads []int32
 		for n < len(rows) && size < maxResultPageBytes {
 			size += len(rows[n].Args) + len(rows[n].Result) + len(rows[n].Error)
 			if rows[n].Flags&(tables.FlagArgsInPayloads|tables.FlagResultInPayloads) != 0 {
@@ -147,7 +147,7 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 			n++
 		}
 		page := make([]*heddlev1.Result, n)
-		at := make(map[int32]int, len(inPayloads))
+		indexByNode := make(map[int32]int, len(inPayloads))
 		for i := range n {
 			r := &rows[i]
 			page[i] = &heddlev1.Result{
@@ -158,7 +158,7 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 				Error:   r.Error,
 				Args:    r.Args,
 			}
-			at[r.Node] = i
+			indexByNode[r.Node] = i
 		}
 		if len(inPayloads) > 0 {
 			payloads, err := v.mainDB.ResultPayloads(ctx, db.ResultPayloadsParams{WorkflowID: id, Nodes: inPayloads})
@@ -166,7 +166,7 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 				return fmt.Errorf("payloads of workflow %s: %w", id, err)
 			}
 			for _, p := range payloads {
-				i := at[p.Node]
+				i := indexByNode[p.Node]
 				switch {
 				case p.Slot == tables.SlotArgs && rows[i].Flags&tables.FlagArgsInPayloads != 0:
 					page[i].Args = p.Body

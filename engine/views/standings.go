@@ -91,7 +91,8 @@ func (v *Views) countStandingsByKind(ctx context.Context, kind string) ([]*kindS
 			k = &kindStandings{kind: r.Kind, byStanding: map[standingKey]*standingCount{}, marks: map[heddlev1.Mark]*standingCount{}}
 		}
 		k.routes = append(k.routes, r.ID)
-		byName[r.Kind], byRoute[r.ID] = k, k
+		byName[r.Kind] = k
+		byRoute[r.ID] = k
 	}
 	counts, hasMore, err := v.countStandings(ctx, slices.Collect(maps.Keys(byRoute)))
 	if err != nil {

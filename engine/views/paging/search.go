@@ -61,7 +61,7 @@ func (s *Search[R, K]) Scan(ctx context.Context, from K, want int, until time.Ti
 			return found, &from, nil
 		}
 		took := time.Since(began)
-		affordableRows := float64(chunkRows) * float64(time.Until(until)) / float64(took) // rows, at this step's pace
+		affordableRows := float64(chunkRows) * float64(time.Until(until)) / float64(took) // what fits into the remaining time at this chunk's speed
 		switch {
 		case took < targetScanTime:
 			chunkRows = min(2*chunkRows, maxScanRows)
