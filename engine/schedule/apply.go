@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// maxSchedulesPerApply is the most schedules of one Apply.
+// maxSchedulesPerApply limits the number of schedules in one call of Apply.
 const maxSchedulesPerApply = 10_000
 
 // Applied names the schedules that an Apply creates, changes and deletes.
@@ -24,10 +24,11 @@ type Applied struct {
 	Warnings                  []*heddlev1.ScheduleWarning
 }
 
-// errDryRun ends a transaction that was only to tell what it would do.
+// errDryRun rolls back the transaction of a dry run.
 var errDryRun = errors.New("dry run")
 
-// Apply makes the schedules of an owner those given.
+// Apply creates, changes and removes schedules, so that the owner has exactly the given ones. With dryRun, it only
+// reports what it would do.
 func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, owner string, schedules []*heddlev1.Schedule, dryRun bool) (*Applied, *Turned, error) {
 	if err := wire.RequiredText("owner", owner); err != nil {
 		return nil, nil, err
@@ -35,30 +36,32 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 	if len(schedules) > maxSchedulesPerApply {
 		return nil, nil, wire.Invalid("schedules", "%d schedules are over the limit of %d", len(schedules), maxSchedulesPerApply)
 	}
-	puts := make(map[string]*checkedSchedule, len(schedules))
+	wanted := make(map[string]*checkedSchedule, len(schedules))
 	names := make([]string, 0, len(schedules))
 	for i, s := range schedules {
-		p, err := k.checkSchedule(s, now)
+		checked, err := k.checkSchedule(s, now)
 		field := fmt.Sprintf("schedules[%d]", i)
 		if err != nil {
 			return nil, nil, wire.Within(field, err)
 		}
-		if puts[p.name] != nil {
-			return nil, nil, wire.Invalid(field+".name", "%q is there twice", p.name)
+		if wanted[checked.name] != nil {
+			return nil, nil, wire.Invalid(field+".name", "%q is there twice", checked.name)
 		}
-		puts[p.name], names = p, append(names, p.name)
+		wanted[checked.name] = checked
+		names = append(names, checked.name)
 	}
-	var out *Applied
+	var applied *Applied
 	createdAt := map[string]time.Time{}
 	done, err := k.runChange(ctx, reign, now, func(c *change) (err error) {
-		out, err = c.apply(ctx, owner, names, puts, createdAt)
+		applied, err = c.apply(ctx, owner, names, wanted, createdAt)
 		if err == nil && dryRun {
 			err = errDryRun
 		}
 		return err
 	})
 	if errors.Is(err, errDryRun) {
-		err, done = nil, &Turned{}
+		err = nil
+		done = &Turned{}
 	}
 	if err != nil {
 		return nil, nil, err
@@ -66,18 +69,18 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 	for _, s := range schedules {
 		rules, err := recur.New(s, cmp.Or(createdAt[s.GetName()], now))
 		if err != nil {
-			continue // prepare has checked it
+			continue // checkSchedule has accepted it, so this should not happen
 		}
 		for _, text := range rules.Warnings(s.GetWork(), now) {
-			out.Warnings = append(out.Warnings, &heddlev1.ScheduleWarning{Name: s.GetName(), Text: text})
+			applied.Warnings = append(applied.Warnings, &heddlev1.ScheduleWarning{Name: s.GetName(), Text: text})
 		}
 	}
-	return out, done, nil
+	return applied, done, nil
 }
 
-// apply writes the schedules of an owner. It notes in created since when those exist that
-// are not new.
-func (c *change) apply(ctx context.Context, owner string, names []string, puts map[string]*checkedSchedule, createdAt map[string]time.Time) (*Applied, error) {
+// apply is the transaction of Apply. names has the keys of wanted in the order of the request. For each schedule that
+// already exists, apply enters the time of its creation into createdAt.
+func (c *change) apply(ctx context.Context, owner string, names []string, wanted map[string]*checkedSchedule, createdAt map[string]time.Time) (*Applied, error) {
 	restored, err := c.restore(ctx, owner, names)
 	if err != nil {
 		return nil, err
@@ -86,41 +89,45 @@ func (c *change) apply(ctx context.Context, owner string, names []string, puts m
 	if err != nil {
 		return nil, err
 	}
-	out := &Applied{}
+	const overwrite = false // edits by hand stay until the program changes the schedule
+	applied := &Applied{}
 	var unlistedIDs []int64
 	var changed, changedAndRestored []db.Schedule
 	for _, r := range rows {
 		createdAt[r.Name] = r.CreatedAt.Time
-		switch p := puts[r.Name]; {
-		case p == nil:
-			unlistedIDs, out.Deleted = append(unlistedIDs, r.ID), append(out.Deleted, r.Name)
+		switch checked := wanted[r.Name]; {
+		case checked == nil:
+			unlistedIDs = append(unlistedIDs, r.ID)
+			applied.Deleted = append(applied.Deleted, r.Name)
 		case r.Owner != "" && r.Owner != owner:
 			return nil, fmt.Errorf("%w: schedule %q belongs to the owner %q; choose another name, or delete it first", model.ErrAlreadyExists, r.Name, r.Owner)
-		case r.Owner == owner && !p.differs(&r, false):
+		case r.Owner == owner && !checked.differs(&r, overwrite):
+			// The schedule is unchanged.
 		case restored[r.Name]:
 			changedAndRestored = append(changedAndRestored, r)
 		default:
-			changed, out.Changed = append(changed, r), append(out.Changed, r.Name)
+			changed = append(changed, r)
+			applied.Changed = append(applied.Changed, r.Name)
 		}
 	}
 	if err := c.decideUpToNow(ctx, changed); err != nil {
 		return nil, err
 	}
 	for _, r := range slices.Concat(changed, changedAndRestored) {
-		if err := c.replace(ctx, &r, puts[r.Name], owner, false); err != nil {
+		if err := c.replace(ctx, &r, wanted[r.Name], owner, overwrite); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range names {
 		_, exists := createdAt[name]
 		if !exists || restored[name] {
-			out.Created = append(out.Created, name)
+			applied.Created = append(applied.Created, name)
 		}
 		if !exists {
-			if err := c.insert(ctx, puts[name], owner, puts[name].digest); err != nil {
+			if err := c.insert(ctx, wanted[name], owner, wanted[name].digest); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return out, c.removeRestorably(ctx, unlistedIDs, out.Deleted)
+	return applied, c.removeRestorably(ctx, unlistedIDs, applied.Deleted)
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// backoff is the next attempt of a run in which nothing runs until then.
+// backoff describes a run in which nothing happens until the next attempt of one job is due.
 type backoff db.RunsInBackoffRow
 
-// findBackoffs finds the runs among these that only wait for the next attempt of a job.
+// findBackoffs returns the backoffs of those runs that are only waiting for a job's next attempt.
 func findBackoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.Workflow]backoff, error) {
 	if len(runs) == 0 {
 		return nil, nil
@@ -46,16 +46,18 @@ func (b backoff) blockedMessage() string {
 
 // delaysSchedule reports whether the run has kept a time from starting, or is about to.
 func (b backoff) delaysSchedule(v *heddlev1.ScheduleView) bool {
-	return v.GetWaiting() > 0 || len(v.GetFires()) > 0 && v.GetFires()[0].GetFate() == heddlev1.Fate_FATE_SKIPPED ||
-		len(v.GetNext()) > 0 && v.GetNext()[0].GetAt().AsTime().Before(b.RunAt.Time)
+	fires, next := v.GetFires(), v.GetNext()
+	lastWasSkipped := len(fires) > 0 && fires[0].GetFate() == heddlev1.Fate_FATE_SKIPPED
+	nextComesBeforeRetry := len(next) > 0 && next[0].GetAt().AsTime().Before(b.RunAt.Time)
+	return v.GetWaiting() > 0 || lastWasSkipped || nextComesBeforeRetry
 }
 
-// explainSkips says so where a time is skipped or waits because of a run in backoff, which can
-// last for hours and looks like one that is at work.
-func (t *tick) explainSkips(ctx context.Context, q *db.Queries, all []decidedSchedule) error {
+// explainSkips gives a reason to the times that are skipped or waiting because an earlier run is in a backoff, and
+// notes their schedules as blocked. A backoff can last for hours, and would otherwise look like a run that is busy.
+func (t *tick) explainSkips(ctx context.Context, q *db.Queries, decided []decidedSchedule) error {
 	isKeptFromStarting := func(f heddlev1.Fate) bool { return f == heddlev1.Fate_FATE_SKIPPED || f == heddlev1.Fate_FATE_WAITING }
 	var runs []uid.Workflow
-	for _, d := range all {
+	for _, d := range decided {
 		for _, f := range d.decision.Fires {
 			if isKeptFromStarting(f.Fate) && len(d.situation.Going) > 0 && d.situation.Rules.WaitsForRuns() {
 				runs = append(runs, d.situation.Going[0].ID)
@@ -63,18 +65,18 @@ func (t *tick) explainSkips(ctx context.Context, q *db.Queries, all []decidedSch
 			}
 		}
 	}
-	found, err := findBackoffs(ctx, q, runs)
-	if err != nil || len(found) == 0 {
+	backoffs, err := findBackoffs(ctx, q, runs)
+	if err != nil || len(backoffs) == 0 {
 		return err
 	}
 	t.blocked = map[string]string{}
-	for _, d := range all {
+	for _, d := range decided {
 		if len(d.situation.Going) == 0 {
 			continue
 		}
-		b, waits := found[d.situation.Going[0].ID]
+		b, inBackoff := backoffs[d.situation.Going[0].ID]
 		for i := range d.decision.Fires {
-			if f := &d.decision.Fires[i]; waits && isKeptFromStarting(f.Fate) {
+			if f := &d.decision.Fires[i]; inBackoff && isKeptFromStarting(f.Fate) {
 				f.Reason = "an earlier run was waiting to retry: " + b.String()
 				t.blocked[d.row.name] = b.blockedMessage()
 			}

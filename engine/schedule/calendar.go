@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// Preview shows the coming times of a schedule that need not exist.
+// Preview returns the next times of a schedule, and warnings about it. The schedule does not have to be stored.
 func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequest) (*heddlev1.ScheduleServicePreviewResponse, error) {
 	s := req.GetSchedule()
 	rules, err := recur.New(&heddlev1.Schedule{Name: "preview", Cron: s.GetCron(), Zone: s.GetZone(), Start: s.GetStart(), End: s.GetEnd()}, now)
@@ -26,20 +26,23 @@ func (k *Keeper) Preview(now time.Time, req *heddlev1.ScheduleServicePreviewRequ
 	out := &heddlev1.ScheduleServicePreviewResponse{Words: rules.Spec.Words(), Next: rules.Coming(now, int(req.GetTimes()))}
 	whole := proto.CloneOf(s)
 	whole.Name = "preview"
-	if all, err := recur.New(whole, now); err == nil { // Put says what else is wrong
-		rules = all
+	// The other fields only add warnings. If they are invalid, Put reports that.
+	if wholeRules, err := recur.New(whole, now); err == nil {
+		rules = wholeRules
 	}
 	out.Warnings = rules.Warnings(s.GetWork(), now)
 	return out, nil
 }
 
 const (
+	calendarPageSize   = 1000 // schedules per query
 	maxCalendarEntries = 5000
 	maxCalendarSpan    = 31 * 24 * time.Hour
 	week               = 7 * 24 * time.Hour
 )
 
-// Calendar shows the coming times of all schedules, those of an hour together.
+// Calendar returns the times of all schedules in a period, by default the next week. A schedule's times within one
+// hour share an entry.
 func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error) {
 	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
@@ -60,7 +63,7 @@ func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.Sche
 	}
 	out := &heddlev1.ScheduleServiceCalendarResponse{}
 	for after := ""; ; {
-		rows, err := k.queries.ScheduleSpecs(ctx, db.ScheduleSpecsParams{After: after, MaxRows: 1000})
+		rows, err := k.queries.ScheduleSpecs(ctx, db.ScheduleSpecsParams{After: after, MaxRows: calendarPageSize})
 		if err != nil {
 			return nil, fmt.Errorf("calendar: %w", err)
 		}
@@ -70,19 +73,20 @@ func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.Sche
 				out.Entries = append(out.Entries, entriesByHour(r.Name, rules, from, to)...)
 			}
 		}
-		if len(rows) < 1000 {
+		if len(rows) < calendarPageSize {
 			break
 		}
 		after = rows[len(rows)-1].Name
 	}
 	slices.SortStableFunc(out.Entries, func(a, b *heddlev1.CalendarEntry) int { return a.GetAt().AsTime().Compare(b.GetAt().AsTime()) })
 	if len(out.Entries) > maxCalendarEntries {
-		out.Entries, out.More = out.Entries[:maxCalendarEntries], true
+		out.Entries = out.Entries[:maxCalendarEntries]
+		out.More = true
 	}
 	return out, nil
 }
 
-// entriesByHour are the times in [from, to), an entry for each hour that has some.
+// entriesByHour returns an entry for each hour in which the schedule has times in [from, to).
 func entriesByHour(name string, rules *recur.Rules, from, to time.Time) []*heddlev1.CalendarEntry {
 	var out []*heddlev1.CalendarEntry
 	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to) && len(out) < maxCalendarEntries; {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
@@ -16,14 +17,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// change is a transaction that changes schedules. What is due of them is decided
-// first, as they were, or it would never have a fate.
+// change is a transaction that changes schedules. Before it edits or pauses one, it decides the times that are due by
+// the old settings. Otherwise those times would never get a fate.
 type change struct {
 	*tick
 	tx pgx.Tx
 	q  *db.Queries
 }
 
+// runChange runs do in a transaction of the leader.
 func (k *Keeper) runChange(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*Turned, error) {
 	t := &tick{keeper: k, now: now}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
@@ -35,7 +37,8 @@ func (k *Keeper) runChange(ctx context.Context, reign model.Reign, now time.Time
 	return t.result(), nil
 }
 
-// decideUpToNow decides what the clock has reached of locked schedules, jitter or not.
+// decideUpToNow decides all times that the clock has reached, without waiting for their jitter. The rows must be
+// locked. It passes over paused schedules.
 func (c *change) decideUpToNow(ctx context.Context, rows []db.Schedule) error {
 	var due []lockedSchedule
 	for _, r := range rows {
@@ -48,7 +51,16 @@ func (c *change) decideUpToNow(ctx context.Context, rows []db.Schedule) error {
 }
 
 func toLockedSchedule(r *db.Schedule) lockedSchedule {
-	return lockedSchedule{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
+	return lockedSchedule{
+		id:        r.ID,
+		created:   r.CreatedAt.Time,
+		decidedTo: r.DecidedTo.Time,
+		nodes:     int(r.Nodes),
+		name:      r.Name,
+		spec:      r.Spec,
+		work:      r.Work,
+		runs:      r.Runs,
+	}
 }
 
 // lock finds and locks one schedule.
@@ -65,7 +77,7 @@ func (c *change) lock(ctx context.Context, name string) (*db.Schedule, error) {
 
 func notFoundError(name string) error { return fmt.Errorf("%w: schedule %q", model.ErrNotFound, name) }
 
-// audit leaves an entry in the audit.
+// audit records in the audit log that the caller has done an action to the named schedule. The note may be empty.
 func (c *change) audit(ctx context.Context, action, name, note string) error {
 	if note != "" {
 		name += ": " + note
@@ -74,7 +86,18 @@ func (c *change) audit(ctx context.Context, action, name, note string) error {
 	return err
 }
 
-// Delete removes a schedule and what is known of its times, for good. Its runs go on.
+// addWaitingTimes gives times of a schedule the fate waiting, so that a later tick starts them.
+func (c *change) addWaitingTimes(ctx context.Context, scheduleID int64, asked recur.Asked, times ...time.Time) error {
+	params := db.FillFiresParams{Schedule: scheduleID, Now: tables.TimeParam(c.now), Filled: int16(asked)}
+	params.FireAts = make([]pgtype.Timestamptz, len(times))
+	for i, at := range times {
+		params.FireAts[i] = tables.TimeParam(at)
+	}
+	_, err := c.q.FillFires(ctx, params)
+	return err
+}
+
+// Delete removes a schedule and the fates of its times, so that it cannot be restored. Its open runs continue.
 func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*Turned, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
@@ -94,7 +117,7 @@ func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, n
 	})
 }
 
-// Pause lets the times of a schedule pass, without a fate.
+// Pause stops a schedule from starting runs. The times that pass during the pause get no fate.
 func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, name, note string) (*Turned, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
@@ -114,7 +137,7 @@ func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, na
 	})
 }
 
-// Resume goes on from now. With catchUp, the newest time of the pause starts, too.
+// Resume ends the pause of a schedule. With catchUp, it also starts the last time that passed during the pause.
 func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, name string, catchUp bool) (*Turned, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
@@ -126,9 +149,8 @@ func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, n
 		if err != nil {
 			return err
 		}
-		if passed := rules.Last(row.PausedAt.Time, now); catchUp && !passed.IsZero() {
-			fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps([]time.Time{passed}), Now: tables.TimeParam(now), Filled: int16(recur.ByClock)}
-			if _, err := c.q.FillFires(ctx, fills); err != nil {
+		if lastInPause := rules.Last(row.PausedAt.Time, now); catchUp && !lastInPause.IsZero() {
+			if err := c.addWaitingTimes(ctx, row.ID, recur.ByClock, lastInPause); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -19,16 +20,19 @@ import (
 // runToStart is a time whose run is to be created.
 type runToStart struct {
 	*recur.Fire
-	row     *lockedSchedule
-	rules   *recur.Rules
-	lastRan time.Time // the newest earlier time that ran
-	startBy time.Time // of its first job; zero: no limit
+	row   *lockedSchedule
+	rules *recur.Rules
+	// lastRan is the latest earlier time of the schedule that started a run, or zero if none did.
+	lastRan time.Time
+	// startBy is when the first job must have begun. If it is zero, there is no limit.
+	startBy time.Time
 }
 
-// createRuns writes the runs that start. Who is at fault gets the fate failed.
-func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, all []decidedSchedule) error {
+// createRuns creates a run for each time with the fate started. If a run cannot be created, its time gets another
+// fate: failed, joined, or waiting for its unique key.
+func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSchedule) error {
 	var starts []*runToStart
-	for _, d := range all {
+	for _, d := range decided {
 		for i := range d.decision.Fires {
 			switch f := &d.decision.Fires[i]; {
 			case f.Fate != heddlev1.Fate_FATE_STARTED:
@@ -44,16 +48,18 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, all []decidedSchedule)
 	}
 	var subs []model.Submission
 	var startOfSub []*runToStart
-	for _, s := range starts {
-		sub, err := t.keeper.submissionFor(s)
+	for _, start := range starts {
+		sub, err := t.keeper.submissionFor(start)
 		if err != nil {
-			markFailed(s.Fire, err)
+			markFailed(start.Fire, err)
 			continue
 		}
-		if sub.Unique != nil && s.Asked != recur.ByClock { // what somebody asked for waits until the key is free
+		// A backfilled time does not join the holder of its key. It is refused, and then waits until the key is free.
+		if sub.Unique != nil && start.Asked != recur.ByClock {
 			sub.Unique.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE
 		}
-		subs, startOfSub = append(subs, sub), append(startOfSub, s)
+		subs = append(subs, sub)
+		startOfSub = append(startOfSub, start)
 	}
 	if len(subs) == 0 {
 		return nil
@@ -63,39 +69,48 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, all []decidedSchedule)
 		return err
 	}
 	t.creation = creation
+	return recordCreation(ctx, db.New(tx), creation, startOfSub)
+}
+
+// recordCreation gives each start its run, or the fate that explains why it has none. It stores the deadlines of the runs
+// that must begin in time. starts has the order of the submissions.
+func recordCreation(ctx context.Context, q *db.Queries, creation *store.Creation, starts []*runToStart) error {
 	var timely db.AddTimelyRunsParams
 	for i, created := range creation.Each() {
-		s := startOfSub[i]
-		s.Run = created.Run
+		start := starts[i]
+		start.Run = created.Run
 		switch {
-		case created.Moving: // it may go on in a moment
-			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, "its unique key was just changing hands"
-		case errors.Is(created.Err, model.ErrKeyTaken) && s.Asked != recur.ByClock:
-			s.Fate, s.Run, s.Reason = heddlev1.Fate_FATE_WAITING, uid.Workflow{}, reasonKeyTaken
+		case created.Moving: // the key may be free in a moment
+			markWaiting(start.Fire, "its unique key was just changing hands")
+		case errors.Is(created.Err, model.ErrKeyTaken) && start.Asked != recur.ByClock:
+			markWaiting(start.Fire, reasonKeyTaken)
 		case created.Err != nil:
-			markFailed(s.Fire, created.Err)
+			markFailed(start.Fire, created.Err)
 		case created.Joined:
-			s.Fate, s.Reason = heddlev1.Fate_FATE_JOINED, reasonKeyTaken
-		case s.Asked == recur.ByClock && !s.startBy.IsZero():
-			timely.Runs, timely.StartBys = append(timely.Runs, s.Run), append(timely.StartBys, tables.TimeParam(s.startBy))
-			timely.Reasons = append(timely.Reasons, s.rules.TooLate())
+			start.Fate = heddlev1.Fate_FATE_JOINED
+			start.Reason = reasonKeyTaken
+		case start.Asked == recur.ByClock && !start.startBy.IsZero():
+			timely.Runs = append(timely.Runs, start.Run)
+			timely.StartBys = append(timely.StartBys, tables.TimeParam(start.startBy))
+			timely.Reasons = append(timely.Reasons, start.rules.TooLate())
 		}
 	}
 	if len(timely.Runs) == 0 {
 		return nil
 	}
-	return db.New(tx).AddTimelyRuns(ctx, timely)
+	return q.AddTimelyRuns(ctx, timely)
 }
 
-// findLastRuns tells each time which one before it ran last, those that start with it included.
-// The times of one schedule stand together.
+// findLastRuns sets lastRan of each start. Earlier elements of starts count as having run. The starts of one schedule
+// must be adjacent.
 func findLastRuns(ctx context.Context, q *db.Queries, starts []*runToStart) error {
 	if len(starts) == 0 {
 		return nil
 	}
 	var params db.LastTimesThatRanParams
 	for _, s := range starts {
-		params.Schedules, params.FireAts = append(params.Schedules, s.row.id), append(params.FireAts, tables.TimeParam(s.At))
+		params.Schedules = append(params.Schedules, s.row.id)
+		params.FireAts = append(params.FireAts, tables.TimeParam(s.At))
 	}
 	rows, err := q.LastTimesThatRan(ctx, params)
 	if err != nil {
@@ -105,8 +120,10 @@ func findLastRuns(ctx context.Context, q *db.Queries, starts []*runToStart) erro
 		starts[r.Ord-1].lastRan = r.FireAt.Time
 	}
 	for i := 1; i < len(starts); i++ {
-		if s, before := starts[i], starts[i-1]; before.row == s.row && before.At.Before(s.At) && before.At.After(s.lastRan) {
-			s.lastRan = before.At
+		s := starts[i]
+		previous := starts[i-1]
+		if previous.row == s.row && previous.At.Before(s.At) && previous.At.After(s.lastRan) {
+			s.lastRan = previous.At
 		}
 	}
 	return nil
@@ -114,11 +131,19 @@ func findLastRuns(ctx context.Context, q *db.Queries, starts []*runToStart) erro
 
 const reasonKeyTaken = "another run held its unique key"
 
-func markFailed(f *recur.Fire, err error) {
-	f.Fate, f.Run, f.Reason = heddlev1.Fate_FATE_FAILED, uid.Workflow{}, reasonText(err)
+func markWaiting(f *recur.Fire, reason string) {
+	f.Fate = heddlev1.Fate_FATE_WAITING
+	f.Run = uid.Workflow{}
+	f.Reason = reason
 }
 
-// submissionFor makes the run of a schedule's work for a time, and notes by when it must begin.
+func markFailed(f *recur.Fire, err error) {
+	f.Fate = heddlev1.Fate_FATE_FAILED
+	f.Run = uid.Workflow{}
+	f.Reason = reasonText(err)
+}
+
+// submissionFor returns the schedule's work as the submission for one time. It also sets s.startBy.
 func (k *Keeper) submissionFor(s *runToStart) (model.Submission, error) {
 	var work heddlev1.Submission
 	if err := proto.Unmarshal(s.row.work, &work); err != nil {

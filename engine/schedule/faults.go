@@ -25,20 +25,31 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// setAsideFor is after how long a schedule is looked at again that was sound when it
-// was put, and is no longer: its time zone has left the list of this engine, say.
+// setAsideFor is how long a faulty schedule is left alone before the next try. A schedule that was valid when it was
+// stored can become faulty, such as when this engine does not know its time zone.
 const setAsideFor = time.Hour
 
-// decideOneByOne gives each schedule a transaction of its own, after a shared one has failed.
-// The error is the first of those that another try may cure.
+// decideOneByOne gives each due schedule a transaction of its own, after their shared one has failed. So one faulty
+// schedule does not hold up the others. It returns the first error for which it could not blame a schedule.
 func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
-	due, err := k.queries.DueSchedules(ctx, db.DueSchedulesParams{Now: tables.TimeParam(now), MaxRows: schedulesPerTick, Woken: woken})
+	due, err := k.queries.DueSchedules(ctx, db.DueSchedulesParams{
+		Now:     tables.TimeParam(now),
+		MaxRows: schedulesPerTick,
+		Woken:   woken,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("schedules: %w", err)
 	}
-	// Those that fail slowly must not always use up the time of the same others.
+	// In a fixed order, schedules that fail slowly could use up the time before the same others on every try.
 	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
-	total := &Turned{More: len(due) >= schedulesPerTick, Awaited: map[uid.Workflow]int64{}, Fates: map[heddlev1.Fate]int64{}, Skipped: map[string]int64{}, Aside: map[string]error{}, Blocked: map[string]string{}}
+	total := &Turned{
+		More:    len(due) >= schedulesPerTick,
+		Awaited: map[uid.Workflow]int64{},
+		Fates:   map[heddlev1.Fate]int64{},
+		Skipped: map[string]int64{},
+		Aside:   map[string]error{},
+		Blocked: map[string]string{},
+	}
 	var firstErr error
 	began := time.Now()
 	for _, s := range due {
@@ -61,19 +72,21 @@ func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time
 	return total, firstErr
 }
 
-// decideOne decides about one schedule. If the fault is its own, its times fail. If not even
-// that can be written, it is set aside.
+// decideOne decides one schedule. If that fails through the schedule's own fault, it records the due times as failed.
+// If even that fails, it sets the schedule aside.
 func (k *Keeper) decideOne(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
 	isOwnFault := func(err error) bool { return err != nil && !stopsAllSchedules(ctx, err) && !store.Transient(err) }
-	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, []int64{id}, 0)
+	const maxDue = 0 // no other schedule joins the transaction
+	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, []int64{id}, maxDue)
 	if isOwnFault(err) {
-		done, err = k.runTick(ctx, reign, &tick{keeper: k, now: now, createErr: err}, []int64{id}, 0)
+		done, err = k.runTick(ctx, reign, &tick{keeper: k, now: now, createErr: err}, []int64{id}, maxDue)
 	}
 	if !isOwnFault(err) {
 		return done, err
 	}
-	t, l := &tick{keeper: k, now: now}, &lockedSchedule{id: id, name: name, fault: err}
-	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, l) }); err != nil {
+	t := &tick{keeper: k, now: now}
+	faulty := &lockedSchedule{id: id, name: name, fault: err}
+	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, faulty) }); err != nil {
 		return nil, err
 	}
 	return t.result(), nil
@@ -84,7 +97,7 @@ func stopsAllSchedules(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, takeover.ErrFenced) || errors.Is(err, model.ErrDoubt)
 }
 
-// setAside puts off a schedule that has a fault, and says why among its fates.
+// setAside postpones a faulty schedule by setAsideFor, and records the fault as a failed time.
 func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *lockedSchedule) error {
 	n, err := db.New(tx).SetScheduleAside(ctx, db.SetScheduleAsideParams{
 		ID: l.id, Now: tables.TimeParam(t.now), Until: tables.TimeParam(t.now.Add(setAsideFor)), Reason: reasonText(l.fault),
@@ -100,11 +113,13 @@ func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *lockedSchedule) error
 	return nil
 }
 
+// add merges the results of another transaction into d, whose maps must not be nil.
 func (d *Turned) add(more *Turned) {
 	d.Submitted = append(d.Submitted, more.Submitted...)
 	d.Cancel = append(d.Cancel, more.Cancel...)
 	d.Late = append(d.Late, more.Late...)
-	d.Waits, d.More = d.Waits || more.Waits, d.More || more.More
+	d.Waits = d.Waits || more.Waits
+	d.More = d.More || more.More
 	maps.Copy(d.Awaited, more.Awaited)
 	maps.Copy(d.Aside, more.Aside)
 	maps.Copy(d.Blocked, more.Blocked)
@@ -116,8 +131,8 @@ func (d *Turned) add(more *Turned) {
 	}
 }
 
-// recoverAsError turns a panic into an error, so that it costs one schedule and not the
-// engine. It must be deferred.
+// recoverAsError turns a panic into an error, so that one schedule fails and the engine keeps running. It must be
+// deferred.
 func recoverAsError(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
@@ -132,7 +147,7 @@ func explainDamage(err error) error {
 	return fmt.Errorf("the stored schedule is damaged: %w; delete it and put it again", err)
 }
 
-// reasonText returns the first line of an error, as a text that Postgres takes.
+// reasonText returns the first line of an error, without the bytes that Postgres refuses in a text.
 func reasonText(err error) string {
 	line, _, _ := strings.Cut(err.Error(), "\n")
 	return textcut.ForPostgres(line)

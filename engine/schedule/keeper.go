@@ -18,47 +18,50 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Keeper decides about schedules. It is safe for concurrent use: whoever comes
-// second waits for the rows of the first.
+// Keeper stores schedules, and starts their runs when they are due. It is safe for concurrent use, because each
+// transaction locks the rows of its schedules.
 type Keeper struct {
-	store   *store.Store
-	limits  wire.Limits
-	queries *db.Queries // outside of the leader's transactions
+	store  *store.Store
+	limits wire.Limits
+	// queries runs reads and cleanups, which need no transaction of the leader.
+	queries *db.Queries
 }
 
-// New makes a Keeper.
+// New returns a Keeper. The work of each schedule must stay within limits, like any submission.
 func New(s *store.Store, limits wire.Limits, server *pg.Server) *Keeper {
 	return &Keeper{store: s, limits: limits, queries: db.New(server.Main)}
 }
 
-// Turned is what one transaction has done.
+// Turned says what a transaction on schedules has done, and what the leader has to do after its commit.
 type Turned struct {
+	// Submitted has the results of submitting the runs.
 	Submitted []model.Submitted
-	// Cancel are runs that stand in the way of a newer time. They are read from the
-	// tables each time, so that a crash before they are cancelled does no harm.
+	// Cancel lists the runs that the leader must cancel, so that a newer time can start. Each tick finds them in the
+	// tables, so a crash before the cancel does no harm.
 	Cancel []uid.Workflow
-	// Awaited are runs whose end lets a time start, and its schedule.
+	// Awaited maps the runs whose end lets a waiting time start to the ids of their schedules.
 	Awaited map[uid.Workflow]int64
-	// Waits: a time of theirs waits.
+	// Waits is true if one of the schedules has a time that is waiting to start.
 	Waits bool
-	// More is due at once.
+	// More is true if more may be due than the transaction could take. The leader then goes on at once.
 	More bool
-	// Fates counts the times that were decided, and Late has how much later than due
-	// each run started.
+	// Fates counts the times that were decided, by their fate.
 	Fates map[heddlev1.Fate]int64
-	Late  []time.Duration
-	// Skipped counts the skipped times among them, by the name of the schedule.
+	// Late says of each run that the clock started how long after its due time that was.
+	Late []time.Duration
+	// Skipped counts the skipped times, by the name of the schedule.
 	Skipped map[string]int64
-	// Aside are schedules about which nothing can be decided, by name, with the reason.
+	// Aside has the errors of the schedules that were set aside for a while because they are faulty, by name.
 	Aside map[string]error
-	// Blocked are schedules of which a time could not start because a run waits for its
-	// next attempt, by name, with what to do.
+	// Blocked has advice for the schedules that could not start a run because an earlier run is waiting for its next
+	// attempt, by name.
 	Blocked map[string]string
 }
 
-// Turn decides what is due by now, of as many schedules as one transaction takes,
-// and looks at those that were woken. If some of them fail, the others are decided all
-// the same: then Turn returns what it has done together with an error.
+// Turn decides the times that are due by now, for as many schedules as fit into one transaction. It also decides the
+// schedules with the ids in woken, even if they are not due: a run that they wait for may have ended.
+//
+// If some schedules fail, the others are still decided. Then both a result and an error are returned.
 func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
 	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, woken, schedulesPerTick)
 	if err == nil || stopsAllSchedules(ctx, err) {
@@ -67,7 +70,8 @@ func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, wok
 	return k.decideOneByOne(ctx, reign, now, woken)
 }
 
-func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken []int64, limit int32) (*Turned, error) {
+// runTick locks and decides the woken schedules and up to maxDue of the due ones, in one transaction.
+func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken []int64, maxDue int32) (*Turned, error) {
 	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
 	defer cancel()
 	if woken == nil {
@@ -75,14 +79,27 @@ func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken 
 	}
 	err := k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
 		defer recoverAsError(&err)
-		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{Now: tables.TimeParam(t.now), MaxRows: limit, Woken: woken})
+		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{
+			Now:     tables.TimeParam(t.now),
+			MaxRows: maxDue,
+			Woken:   woken,
+		})
 		if err != nil {
 			return err
 		}
-		t.moreIsDue = limit > 0 && len(rows) >= int(limit)
+		t.moreIsDue = maxDue > 0 && len(rows) >= int(maxDue)
 		due := make([]lockedSchedule, len(rows))
 		for i, r := range rows {
-			due[i] = lockedSchedule{id: r.ID, created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, nodes: int(r.Nodes), name: r.Name, spec: r.Spec, work: r.Work, runs: r.Runs}
+			due[i] = lockedSchedule{
+				id:        r.ID,
+				created:   r.CreatedAt.Time,
+				decidedTo: r.DecidedTo.Time,
+				nodes:     int(r.Nodes),
+				name:      r.Name,
+				spec:      r.Spec,
+				work:      r.Work,
+				runs:      r.Runs,
+			}
 		}
 		return t.decide(ctx, tx, due)
 	})
@@ -95,7 +112,7 @@ func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken 
 // never is later than any time of a schedule.
 var never = time.Date(10_001, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// NextDue is when something is due next; far in the future if nothing is.
+// NextDue returns when the next schedule is due. If none ever is, it returns a time far in the future.
 func (k *Keeper) NextDue(ctx context.Context) (time.Time, error) {
 	due, err := k.queries.NextDue(ctx)
 	if err != nil {
@@ -107,7 +124,7 @@ func (k *Keeper) NextDue(ctx context.Context) (time.Time, error) {
 	return due.Time, nil
 }
 
-// Waiting are the schedules of which a time waits.
+// Waiting returns the ids of the schedules that have a time that is waiting to start.
 func (k *Keeper) Waiting(ctx context.Context) ([]int64, error) {
 	ids, err := k.queries.SchedulesThatWait(ctx)
 	if err != nil {

@@ -15,15 +15,16 @@ import (
 // maxOverdueRuns is how many runs Overdue returns at most.
 const maxOverdueRuns = 200
 
-// Overdue is a run that should have begun by now.
+// Overdue is a run whose first job had to begin by now, according to its schedule's start_within.
 type Overdue struct {
-	Run    uid.Workflow
+	Run uid.Workflow
+	// Reason is the note for the cancel of the run, if it has not begun.
 	Reason string
-	// Begun says that the tables show that it has. Otherwise only the leases can tell.
+	// Begun is true if the tables show that a job has begun. If it is false, a job may still be leased.
 	Begun bool
 }
 
-// Overdue returns runs whose time to begin is over, and when that of the next one is.
+// Overdue returns the runs that had to begin by now, and the time by which the next run has to.
 func (k *Keeper) Overdue(ctx context.Context, now time.Time) (runs []Overdue, next time.Time, err error) {
 	rows, err := k.queries.TimelyRuns(ctx, db.TimelyRunsParams{Now: timeOrInfinity(now), MaxRows: maxOverdueRuns + 1})
 	if err != nil {
@@ -38,8 +39,8 @@ func (k *Keeper) Overdue(ctx context.Context, now time.Time) (runs []Overdue, ne
 	return runs, never, nil
 }
 
-// Looked notes that these runs have begun or were dropped. It returns those that nobody
-// has paused.
+// Looked removes runs from timely_runs, after they have begun or were cancelled for being late. It returns those of
+// them that are not paused.
 func (k *Keeper) Looked(ctx context.Context, reign model.Reign, runs []uid.Workflow) (unpaused []uid.Workflow, err error) {
 	err = k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
 		unpaused, err = db.New(tx).ForgetTimelyRuns(ctx, runs)

@@ -19,16 +19,18 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// checkedSchedule is a schedule on its way into the table.
+// checkedSchedule is a valid schedule, encoded for its row.
 type checkedSchedule struct {
-	name         string
-	nodes        int32
-	spec, work   []byte
-	digest       []byte    // of what the program put
-	timeOnCreate time.Time // the time that it has if it is new; zero: none
+	name       string
+	nodes      int32
+	spec, work []byte
+	// digest is the hash of spec and work. The row keeps the digest of what a program has last put.
+	digest []byte
+	// timeOnCreate is the extra time that run_on_create gives a new schedule, or zero without that option.
+	timeOnCreate time.Time
 }
 
-// checkSchedule checks a schedule as a whole.
+// checkSchedule validates the times and the work of a schedule, and encodes it.
 func (k *Keeper) checkSchedule(s *heddlev1.Schedule, now time.Time) (*checkedSchedule, error) {
 	rules, err := recur.New(s, now)
 	if err != nil {
@@ -41,78 +43,81 @@ func (k *Keeper) checkSchedule(s *heddlev1.Schedule, now time.Time) (*checkedSch
 	if _, err := k.limits.Submission(proto.CloneOf(s.GetWork())); err != nil {
 		return nil, wire.Within("work", err)
 	}
-	p := &checkedSchedule{name: s.GetName(), nodes: int32(nodes), timeOnCreate: rules.OnCreate()}
-	p.spec, p.work, err = encodeSchedule(s)
+	checked := &checkedSchedule{name: s.GetName(), nodes: int32(nodes), timeOnCreate: rules.OnCreate()}
+	checked.spec, checked.work, err = encodeSchedule(s)
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.New()
-	sum.Write(p.spec)
-	sum.Write(p.work)
-	p.digest = sum.Sum(nil)
-	return p, nil
+	sum.Write(checked.spec)
+	sum.Write(checked.work)
+	checked.digest = sum.Sum(nil)
+	return checked, nil
 }
 
-// Put creates or changes a schedule. Unless overwrite is set, what the program put
-// last decides whether anything changed, so that edits by hand survive its restart.
-// A repeated Put changes nothing, whatever version it names.
+// Put creates or changes a schedule, and reports whether anything has changed.
+//
+// Unless the request says to overwrite, Put compares the schedule with what a program has last put, and not with the
+// row. So edits by hand survive a restart of the program. A repeated Put changes nothing, whatever version it names.
 func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServicePutRequest) (changed bool, done *Turned, err error) {
 	overwrite := req.GetOverwrite()
-	p, err := k.checkSchedule(req.GetSchedule(), now)
+	checked, err := k.checkSchedule(req.GetSchedule(), now)
 	if err != nil {
 		return false, nil, wire.Within("schedule", err)
 	}
 	done, err = k.runChange(ctx, reign, now, func(c *change) error {
-		restored, err := c.restore(ctx, "", []string{p.name})
+		restored, err := c.restore(ctx, "", []string{checked.name})
 		if err != nil {
 			return err
 		}
-		rows, err := c.q.LockSchedule(ctx, p.name)
+		rows, err := c.q.LockSchedule(ctx, checked.name)
 		if err != nil {
 			return err
 		}
 		wantVersion := req.GetVersion()
-		if len(rows) == 0 || restored[p.name] {
+		if len(rows) == 0 || restored[checked.name] {
 			if wantVersion != "" && wantVersion != newVersion {
-				return notFoundError(p.name)
+				return notFoundError(checked.name)
 			}
 			wantVersion = ""
 		}
 		if len(rows) == 0 {
-			digest := p.digest
+			digest := checked.digest
 			if overwrite {
 				digest = nil
 			}
 			changed = true
-			return c.insert(ctx, p, "", digest)
+			return c.insert(ctx, checked, "", digest)
 		}
-		differs := p.differs(&rows[0], overwrite)
-		changed = differs || restored[p.name]
+		differs := checked.differs(&rows[0], overwrite)
+		changed = differs || restored[checked.name]
 		if !differs {
 			return nil
 		}
 		if err := checkVersion(&rows[0], wantVersion); err != nil {
 			return err
 		}
-		if !restored[p.name] { // what still waits of one that is back gets the new work
+		// A restored schedule is not decided first, so that its waiting times start with the new work.
+		if !restored[checked.name] {
 			if err := c.decideUpToNow(ctx, rows); err != nil {
 				return err
 			}
 		}
-		return c.replace(ctx, &rows[0], p, rows[0].Owner, overwrite)
+		return c.replace(ctx, &rows[0], checked, rows[0].Owner, overwrite)
 	})
 	return changed, done, err
 }
 
-// newVersion is what a change names that is to create its schedule.
+// newVersion is the version in a request that may only create its schedule.
 const newVersion = "new"
 
-// version names what a schedule is between two changes.
+// version returns the version of a schedule, which is the time of its last change in base 36.
 func version(changed pgtype.Timestamptz) string {
 	return strconv.FormatInt(changed.Time.UnixMicro(), 36)
 }
 
-// checkVersion checks that a schedule has the version from which a change was made.
+// checkVersion returns an error unless the schedule has the version that the caller wants to change. An empty version
+// matches any.
 func checkVersion(row *db.Schedule, want string) error {
 	switch want {
 	case "", version(row.ChangedAt):
@@ -123,7 +128,8 @@ func checkVersion(row *db.Schedule, want string) error {
 	return fmt.Errorf("%w: schedule %q was last changed at %s; read it again, and repeat your change", model.ErrChanged, row.Name, row.ChangedAt.Time.UTC().Format(time.RFC3339))
 }
 
-// differs tells whether a Put changes a schedule.
+// differs reports whether putting p would change a schedule. With overwrite it compares p with the row's content, and
+// otherwise with what a program has last put.
 func (p *checkedSchedule) differs(old *db.Schedule, overwrite bool) bool {
 	if overwrite {
 		return !bytes.Equal(p.spec, old.Spec) || !bytes.Equal(p.work, old.Work)
@@ -131,35 +137,37 @@ func (p *checkedSchedule) differs(old *db.Schedule, overwrite bool) bool {
 	return !bytes.Equal(p.digest, old.PutDigest)
 }
 
-func (c *change) insert(ctx context.Context, p *checkedSchedule, owner string, digest []byte) error {
+// insert stores a new schedule. digest is nil if the schedule was made by hand.
+func (c *change) insert(ctx context.Context, checked *checkedSchedule, owner string, digest []byte) error {
 	ids, err := c.q.InsertSchedule(ctx, db.InsertScheduleParams{
-		Now: tables.TimeParam(c.now), Nodes: p.nodes, Name: p.name, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
+		Now: tables.TimeParam(c.now), Nodes: checked.nodes, Name: checked.name, Owner: owner, PutDigest: digest, Spec: checked.spec, Work: checked.work,
 	})
 	if err == nil && len(ids) == 0 {
-		return model.ErrOutdated // somebody has put it a moment ago
+		return model.ErrOutdated // another transaction has just created it
 	}
 	if err != nil {
 		return err
 	}
-	if !p.timeOnCreate.IsZero() { // the schedule is due now, so the next turn starts it
-		fills := db.FillFiresParams{Schedule: ids[0], FireAts: timestamps([]time.Time{p.timeOnCreate}), Now: tables.TimeParam(c.now), Filled: int16(recur.ByClock)}
-		if _, err := c.q.FillFires(ctx, fills); err != nil {
+	if !checked.timeOnCreate.IsZero() { // a new schedule is due at once, so the next tick starts this time
+		if err := c.addWaitingTimes(ctx, ids[0], recur.ByClock, checked.timeOnCreate); err != nil {
 			return err
 		}
 	}
-	return c.audit(ctx, "put schedule", p.name, "")
+	return c.audit(ctx, "put schedule", checked.name, "")
 }
 
-func (c *change) replace(ctx context.Context, old *db.Schedule, p *checkedSchedule, owner string, overwrite bool) error {
-	digest := p.digest
+// replace stores checked in the row of an existing schedule. With overwrite the row keeps its digest, so the program's next
+// Put finds no change.
+func (c *change) replace(ctx context.Context, old *db.Schedule, checked *checkedSchedule, owner string, overwrite bool) error {
+	digest := checked.digest
 	if overwrite {
 		digest = old.PutDigest
 	}
 	err := c.q.ChangeSchedule(ctx, db.ChangeScheduleParams{
-		ID: old.ID, Now: tables.TimeParam(c.now), Nodes: p.nodes, Owner: owner, PutDigest: digest, Spec: p.spec, Work: p.work,
+		ID: old.ID, Now: tables.TimeParam(c.now), Nodes: checked.nodes, Owner: owner, PutDigest: digest, Spec: checked.spec, Work: checked.work,
 	})
 	if err != nil {
 		return err
 	}
-	return c.audit(ctx, "put schedule", p.name, "")
+	return c.audit(ctx, "put schedule", checked.name, "")
 }

@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	// firesInView and shownNext are how many times a view of a schedule has.
-	firesInView     = 20
+	// firesInView is how many of its latest fates the view of a schedule shows.
+	firesInView = 20
+	// nextTimesInView and nextTimesInList are how many future times Get and List show of a schedule.
 	nextTimesInView = 10
-	// nextTimesInList are those of a list's views.
 	nextTimesInList = 1
 )
 
-// Get shows a schedule with its work.
+// Get returns the view of a schedule, with its work and the warnings about it.
 func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1.ScheduleView, error) {
 	rows, err := k.queries.GetSchedule(ctx, name)
 	if err != nil {
@@ -57,7 +57,7 @@ func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1
 	return views[0], nil
 }
 
-// List pages through schedules by name, without their work.
+// List returns a page of schedules in the order of their names, without their work.
 func (k *Keeper) List(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error) {
 	size := int(req.GetPageSize())
 	rows, err := k.queries.ListSchedules(ctx, db.ListSchedulesParams{
@@ -75,13 +75,13 @@ func (k *Keeper) List(ctx context.Context, now time.Time, req *heddlev1.Schedule
 	return out, err
 }
 
-// buildViews shows schedules with their latest fates.
+// buildViews returns a view of each row, with its latest fates, its open runs and up to nextTimes future times.
 func (k *Keeper) buildViews(ctx context.Context, now time.Time, nextTimes int, rows []db.ListSchedulesRow) ([]*heddlev1.ScheduleView, error) {
 	ids := make([]int64, len(rows))
 	var runs []uid.Workflow
-	for i, r := range rows {
-		ids[i] = r.ID
-		runs = append(runs, r.Runs...)
+	for i, row := range rows {
+		ids[i] = row.ID
+		runs = append(runs, row.Runs...)
 	}
 	latest, err := k.queries.LatestFires(ctx, db.LatestFiresParams{Ids: ids, MaxRows: firesInView})
 	if err != nil {
@@ -95,38 +95,39 @@ func (k *Keeper) buildViews(ctx context.Context, now time.Time, nextTimes int, r
 	if err != nil {
 		return nil, err
 	}
-	retrying, err := findBackoffs(ctx, k.queries, runs)
+	backoffs, err := findBackoffs(ctx, k.queries, runs)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]*heddlev1.ScheduleView, len(rows))
-	for i, r := range rows {
-		v, rules := viewOfRow(&r, now, nextTimes)
+	for i, row := range rows {
+		view, rules := viewOfRow(&row, now, nextTimes)
 		for _, f := range latest {
-			if f.Schedule == r.ID {
-				v.Fires = append(v.Fires, fireToProto(&f, states))
+			if f.Schedule == row.ID {
+				view.Fires = append(view.Fires, fireToProto(&f, states))
 			}
 		}
 		for _, w := range waiting {
-			if w.Schedule == r.ID {
-				v.Waiting = w.N
+			if w.Schedule == row.ID {
+				view.Waiting = w.N
 			}
 		}
-		for _, id := range r.Runs {
+		canBeBlocked := rules != nil && rules.WaitsForRuns() && !row.PausedAt.Valid
+		for _, id := range row.Runs {
 			if states[id] == heddlev1.State_STATE_RUNNING {
-				v.Running = append(v.Running, id.String())
+				view.Running = append(view.Running, id.String())
 			}
-			if b, waits := retrying[id]; waits && rules != nil && rules.WaitsForRuns() && !r.PausedAt.Valid && b.delaysSchedule(v) {
-				v.Blocked = b.blockedMessage()
+			if b, inBackoff := backoffs[id]; inBackoff && canBeBlocked && b.delaysSchedule(view) {
+				view.Blocked = b.blockedMessage()
 			}
 		}
-		out[i] = v
+		out[i] = view
 	}
 	return out, nil
 }
 
-// runStates are those of the runs of fires, and of others. Runs that are no longer kept
-// have none.
+// runStates returns the states of the runs of fires, and of the other given runs. Runs that have been deleted are
+// missing from the result.
 func (k *Keeper) runStates(ctx context.Context, fires []db.ScheduleFire, others ...uid.Workflow) (map[uid.Workflow]heddlev1.State, error) {
 	ids := others
 	for i := range fires {
@@ -146,14 +147,15 @@ func (k *Keeper) runStates(ctx context.Context, fires []db.ScheduleFire, others 
 	return out, nil
 }
 
-// hasRun reports whether a run did the work of a time. One that was skipped names the
-// run that stood in its way.
+// hasRun reports whether f.Run is the run that did the work of the time. For a skipped time, f.Run is the run that
+// kept it from starting.
 func hasRun(f *db.ScheduleFire) bool {
 	fate := heddlev1.Fate(f.Fate)
 	return f.Run != nil && (fate == heddlev1.Fate_FATE_STARTED || fate == heddlev1.Fate_FATE_JOINED)
 }
 
-// viewOfRow shows what the row of a schedule says. The rules are nil if it cannot be read.
+// viewOfRow returns the part of a view that needs only the schedule's row. If the schedule cannot be parsed, the rules
+// are nil and the view's Words has the error.
 func viewOfRow(r *db.ListSchedulesRow, now time.Time, nextTimes int) (*heddlev1.ScheduleView, *recur.Rules) {
 	s := &heddlev1.Schedule{}
 	decodeErr := proto.Unmarshal(r.Spec, s)
@@ -161,7 +163,14 @@ func viewOfRow(r *db.ListSchedulesRow, now time.Time, nextTimes int) (*heddlev1.
 		s.Reset()
 	}
 	s.Name = r.Name
-	v := &heddlev1.ScheduleView{Schedule: s, Owner: r.Owner, CreatedAt: protoTimeOrNil(r.CreatedAt), ChangedAt: protoTimeOrNil(r.ChangedAt), PausedAt: protoTimeOrNil(r.PausedAt), Version: version(r.ChangedAt)}
+	v := &heddlev1.ScheduleView{
+		Schedule:  s,
+		Owner:     r.Owner,
+		CreatedAt: protoTimeOrNil(r.CreatedAt),
+		ChangedAt: protoTimeOrNil(r.ChangedAt),
+		PausedAt:  protoTimeOrNil(r.PausedAt),
+		Version:   version(r.ChangedAt),
+	}
 	if r.PausedBy != nil {
 		v.PausedBy = *r.PausedBy
 	}
@@ -170,7 +179,7 @@ func viewOfRow(r *db.ListSchedulesRow, now time.Time, nextTimes int) (*heddlev1.
 	}
 	rules, err := recur.New(s, r.CreatedAt.Time)
 	err = cmp.Or(explainDamage(decodeErr), err)
-	if err != nil { // of an earlier version, or a zone that is gone: it is shown all the same
+	if err != nil { // an earlier release may have stored it, or its time zone is no longer known
 		v.Words = err.Error()
 		return v, nil
 	}
@@ -188,7 +197,7 @@ func protoTimeOrNil(t pgtype.Timestamptz) *timestamppb.Timestamp {
 	return tables.ProtoTime(t.Time)
 }
 
-// fireToProto shows what became of a time, and of its run.
+// fireToProto converts a row of schedule_fires, and adds the state of its run.
 func fireToProto(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *heddlev1.Fire {
 	out := &heddlev1.Fire{
 		At: protoTimeOrNil(f.FireAt), Fate: heddlev1.Fate(f.Fate), DecidedAt: protoTimeOrNil(f.DecidedAt), Since: protoTimeOrNil(f.Since),
@@ -206,7 +215,7 @@ func fireToProto(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *he
 	return out
 }
 
-// Runs pages through what became of the times, newest first.
+// Runs returns a page of the fates of a schedule's times, newest first.
 func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequest) (*heddlev1.ScheduleServiceRunsResponse, error) {
 	rows, err := k.queries.GetSchedule(ctx, req.GetName())
 	if err != nil {
@@ -224,7 +233,13 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 		return nil, err
 	}
 	size := int(req.GetPageSize())
-	params := db.ListFiresParams{Schedule: rows[0].ID, Before: timeOrInfinity(to), Since: timeOrMinusInfinity(from), Fates: make([]int16, len(req.GetFates())), MaxRows: int32(size + 1)}
+	params := db.ListFiresParams{
+		Schedule: rows[0].ID,
+		Before:   timeOrInfinity(to),
+		Since:    timeOrMinusInfinity(from),
+		Fates:    make([]int16, len(req.GetFates())),
+		MaxRows:  int32(size + 1),
+	}
 	for i, f := range req.GetFates() {
 		params.Fates[i] = int16(f)
 	}
@@ -233,7 +248,8 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 		if err != nil {
 			return nil, wire.Invalid("page_token", "%q is not one that Runs has returned", token)
 		}
-		params.Before, params.BeforeTimes = tables.TimeParam(at), times
+		params.Before = tables.TimeParam(at)
+		params.BeforeTimes = times
 	}
 	found, err := k.queries.ListFires(ctx, params)
 	if err != nil {
@@ -255,7 +271,7 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 	return out, nil
 }
 
-// parsePageToken reads the place where a page ended.
+// parsePageToken returns the columns fire_at and times of the last row of the previous page.
 func parsePageToken(token string) (at time.Time, times int32, err error) {
 	micros, rest, _ := strings.Cut(token, ".")
 	m, err := strconv.ParseInt(micros, 10, 64)

@@ -15,33 +15,16 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// refreshPageSize is how many schedules a statement of Refresh looks at.
+// refreshPageSize is how many schedules Refresh reads with one query.
 const refreshPageSize = 1000
 
-// Refresh is for a new leader, and for a clock that was set back. It computes anew
-// when everything is due, as this engine's rules of time zones may be newer, and
-// takes back what was decided of times to come.
+// Refresh undoes the decisions about times that lie in the future, which exist after the clock was set back. Then it
+// computes when each schedule is due, because this engine may have newer rules for time zones. The leader calls it
+// after a takeover, and when the clock has gone back.
 func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) error {
-	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
-		q := db.New(tx)
-		ids, err := q.TakeBackSchedules(ctx, db.TakeBackSchedulesParams{Now: tables.TimeParam(now), LimitAt: tables.TimeParam(now.Add(recur.Grace))})
-		if err != nil || len(ids) == 0 {
-			return err
-		}
-		return q.ForgetFires(ctx, db.ForgetFiresParams{Ids: ids, Now: tables.TimeParam(now)})
-	})
-	for after := int64(0); err == nil; {
-		var rows []db.SchedulesAfterRow
-		rows, err = k.queries.SchedulesAfter(ctx, db.SchedulesAfterParams{After: after, MaxRows: refreshPageSize})
-		if err != nil {
-			break
-		}
-		err = k.updateDueTimes(ctx, reign, now, rows)
-		if err != nil || len(rows) < refreshPageSize {
-			break
-		}
-		after = rows[len(rows)-1].ID
-		pace.Progress(ctx)
+	err := k.undoFutureDecisions(ctx, reign, now)
+	if err == nil {
+		err = k.updateAllDueTimes(ctx, reign, now)
 	}
 	if err != nil {
 		return fmt.Errorf("look at all schedules: %w", err)
@@ -49,18 +32,51 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 	return nil
 }
 
+// undoFutureDecisions resets the schedules that are decided beyond now. Times that have started a run keep their fate.
+func (k *Keeper) undoFutureDecisions(ctx context.Context, reign model.Reign, now time.Time) error {
+	return k.store.Within(ctx, reign, func(tx pgx.Tx) error {
+		q := db.New(tx)
+		ids, err := q.TakeBackSchedules(ctx, db.TakeBackSchedulesParams{Now: tables.TimeParam(now), LimitAt: tables.TimeParam(now.Add(recur.Grace))})
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		return q.ForgetFires(ctx, db.ForgetFiresParams{Ids: ids, Now: tables.TimeParam(now)})
+	})
+}
+
+func (k *Keeper) updateAllDueTimes(ctx context.Context, reign model.Reign, now time.Time) error {
+	var afterID int64
+	for {
+		rows, err := k.queries.SchedulesAfter(ctx, db.SchedulesAfterParams{After: afterID, MaxRows: refreshPageSize})
+		if err != nil {
+			return err
+		}
+		err = k.updateDueTimes(ctx, reign, now, rows)
+		if err != nil || len(rows) < refreshPageSize {
+			return err
+		}
+		afterID = rows[len(rows)-1].ID
+		pace.Progress(ctx)
+	}
+}
+
+// updateDueTimes corrects due_at in those rows where this engine computes another time.
 func (k *Keeper) updateDueTimes(ctx context.Context, reign model.Reign, now time.Time, rows []db.SchedulesAfterRow) error {
 	var params db.SetDueParams
 	for _, r := range rows {
 		l := lockedSchedule{created: r.CreatedAt.Time, decidedTo: r.DecidedTo.Time, name: r.Name, spec: r.Spec}
 		due, err := l.nextDue()
 		if err != nil {
-			continue // the next turn says so
+			continue // the schedule's next tick reports the fault
 		}
-		if r.DueAt.Valid && !r.DueAt.Time.After(now) || r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.TimeParam(due).Time) {
+		isDueAlready := r.DueAt.Valid && !r.DueAt.Time.After(now)
+		isUnchanged := r.DueAt.Valid == !due.IsZero() && r.DueAt.Time.Equal(tables.TimeParam(due).Time)
+		if isDueAlready || isUnchanged {
 			continue
 		}
-		params.Ids, params.DecidedTos, params.DueAts = append(params.Ids, r.ID), append(params.DecidedTos, r.DecidedTo), append(params.DueAts, timeOrInfinity(due))
+		params.Ids = append(params.Ids, r.ID)
+		params.DecidedTos = append(params.DecidedTos, r.DecidedTo)
+		params.DueAts = append(params.DueAts, timeOrInfinity(due))
 	}
 	if len(params.Ids) == 0 {
 		return nil
@@ -68,7 +84,7 @@ func (k *Keeper) updateDueTimes(ctx context.Context, reign model.Reign, now time
 	return k.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, params) })
 }
 
-// nextDue returns when the first time without a fate starts.
+// nextDue returns when the first undecided time is due, with its jitter. It returns zero if there is no further time.
 func (l *lockedSchedule) nextDue() (at time.Time, err error) {
 	defer recoverAsError(&err)
 	rules, err := l.parseRules()
@@ -78,8 +94,8 @@ func (l *lockedSchedule) nextDue() (at time.Time, err error) {
 	return rules.Due(rules.Next(l.decidedTo)), nil
 }
 
-// Retain removes the fates of times before an instant, but for the last ones of each
-// schedule, and schedules that were removed long before it.
+// Retain deletes the fates of times earlier than before, except the latest ones of each schedule. It also deletes the
+// schedules that were removed more than removedRetention before that.
 func (k *Keeper) Retain(ctx context.Context, before time.Time) error {
 	err := errors.Join(
 		k.queries.RetainFires(ctx, tables.TimeParam(before)),

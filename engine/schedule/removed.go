@@ -10,17 +10,17 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// removedRetention is how long a schedule can return at least. The rollback of a release may last
+// removedRetention is the least time for which a removed schedule can be restored. The rollback of a release may last
 // for weeks.
 const removedRetention = 30 * 24 * time.Hour
 
-// removeRestorably removes schedules that their owner no longer lists, and keeps all about them: the
-// list may be that of an old release, which is about to be replaced.
+// removeRestorably moves schedules that their owner no longer lists to removed_schedules, and keeps their fates. The
+// owner's list may come from an old release that is about to be replaced.
 func (c *change) removeRestorably(ctx context.Context, ids []int64, names []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	// An engine of an earlier release creates a schedule anew where this one restores it.
+	// Older copies may be there already: an engine of an earlier release creates a removed schedule instead of restoring it.
 	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: names, Before: timeOrMinusInfinity(time.Time{})}); err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (c *change) removeRestorably(ctx context.Context, ids []int64, names []stri
 	return nil
 }
 
-// forgetRemoved keeps a removed schedule from returning as it was.
+// forgetRemoved deletes a removed schedule, so that it can no longer be restored.
 func (c *change) forgetRemoved(ctx context.Context, name string) error {
 	if isRemoved, err := c.q.IsRemovedSchedule(ctx, name); err != nil || !isRemoved {
 		return cmp.Or(err, notFoundError(name))
@@ -46,14 +46,15 @@ func (c *change) forgetRemoved(ctx context.Context, name string) error {
 	return c.audit(ctx, "delete schedule", name, "")
 }
 
-// restore brings back the removed schedules of these names, and returns which there were.
-// The times in between are missed, and only a backfill starts them.
+// restore brings back the removed schedules that have one of the names, and returns their names as a set. The times
+// that passed while they were removed get the fate missed, so only a backfill starts them.
 func (c *change) restore(ctx context.Context, owner string, names []string) (map[string]bool, error) {
 	rows, err := c.q.RestoreSchedules(ctx, db.RestoreSchedulesParams{Names: names, Owner: owner, Now: tables.TimeParam(c.now)})
 	if err != nil {
 		return nil, err
 	}
-	restored, gaps := make(map[string]bool, len(rows)), newFireRows(c.now)
+	restored := make(map[string]bool, len(rows))
+	gaps := newFireRows(c.now)
 	for _, r := range rows {
 		restored[r.Name] = true
 		l := lockedSchedule{created: r.CreatedAt.Time, spec: r.Spec}

@@ -17,29 +17,35 @@ import (
 )
 
 const (
-	// schedulesPerTick and rowsPerTurn bound one transaction.
+	// These limit one transaction: its schedules, the nodes of all runs that it creates, and its time.
 	schedulesPerTick = 500
 	nodesPerTick     = 4000
 	tickTimeout      = 30 * time.Second
 )
 
-// errAlreadyDecided: a time had a fate already. The schedule's lock keeps it from coming
-// to this.
+// errAlreadyDecided is returned if a time would get a second fate. The lock on the schedule's row should make that
+// impossible.
 var errAlreadyDecided = errors.New("a time of a schedule had a fate already")
 
 // lockedSchedule is a schedule whose row is locked.
 type lockedSchedule struct {
-	id         int64
-	created    time.Time
-	decidedTo  time.Time
-	nodes      int
-	name       string
+	id int64
+	// created is when the schedule was first stored.
+	created time.Time
+	// decidedTo is the instant up to which the times of the schedule have been decided.
+	decidedTo time.Time
+	// nodes is the size of one run.
+	nodes int
+	name  string
+	// spec is the encoded schedule without its work, and work is the encoded submission of a run.
 	spec, work []byte
-	runs       []uid.Workflow
-	fault      error // of the stored schedule
+	// runs lists the runs of the schedule that may still be open.
+	runs []uid.Workflow
+	// fault says why the schedule cannot be decided, such as that its spec cannot be decoded.
+	fault error
 }
 
-// parseRules reads the stored schedule.
+// parseRules decodes the stored spec, and returns the rules that say when the schedule starts runs.
 func (l *lockedSchedule) parseRules() (*recur.Rules, error) {
 	var s heddlev1.Schedule
 	if err := proto.Unmarshal(l.spec, &s); err != nil {
@@ -48,15 +54,18 @@ func (l *lockedSchedule) parseRules() (*recur.Rules, error) {
 	return recur.New(&s, l.created)
 }
 
-// tick is one transaction that decides about locked schedules.
+// tick is one transaction that gives a fate to the due times of some locked schedules.
 type tick struct {
-	keeper    *Keeper
-	now       time.Time
-	createErr error // why the runs of the one schedule could not be created; nil: nothing failed yet
-	// beforeChange decides all times that the clock has reached, whatever their jitter and
-	// however many there are: the schedules are about to change.
+	keeper *Keeper
+	now    time.Time
+	// createErr is set if an earlier tick of this one schedule has failed. This tick then creates no runs, and records
+	// the times that would start as failed with that error.
+	createErr error
+	// beforeChange is true if the schedules are about to change. The tick then decides all times that the clock has
+	// reached, ignores their jitter, and leaves no schedule for a later tick.
 	beforeChange bool
 
+	// The remaining fields collect what the method result returns. The fields of that type explain them.
 	moreIsDue      bool
 	creation       *store.Creation
 	runsToCancel   []uid.Workflow
@@ -69,15 +78,26 @@ type tick struct {
 	blocked        map[string]string
 }
 
+// result returns what the tick has done. Call it only after the commit.
 func (t *tick) result() *Turned {
-	d := &Turned{Cancel: t.runsToCancel, Awaited: t.awaited, Waits: t.hasWaitingTime, More: t.moreIsDue, Fates: t.fates, Skipped: t.skipped, Late: t.late, Aside: t.aside, Blocked: t.blocked}
+	d := &Turned{
+		Cancel:  t.runsToCancel,
+		Awaited: t.awaited,
+		Waits:   t.hasWaitingTime,
+		More:    t.moreIsDue,
+		Fates:   t.fates,
+		Skipped: t.skipped,
+		Late:    t.late,
+		Aside:   t.aside,
+		Blocked: t.blocked,
+	}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()
 	}
 	return d
 }
 
-// decide what is due of the schedules, create the runs and write every fate.
+// decide gives a fate to the due times of the schedules, creates their runs, and writes all of it.
 func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []lockedSchedule) error {
 	if len(due) == 0 {
 		return nil
@@ -86,7 +106,7 @@ func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []lockedSchedule) erro
 	if err != nil {
 		return err
 	}
-	all := make([]decidedSchedule, 0, len(due))
+	decided := make([]decidedSchedule, 0, len(due))
 	remainingNodes := nodesPerTick
 	for i := range due {
 		if remainingNodes <= 0 && !t.beforeChange {
@@ -99,47 +119,59 @@ func (t *tick) decide(ctx context.Context, tx pgx.Tx, due []lockedSchedule) erro
 			}
 			continue
 		}
-		s, nodes := situations[i], max(due[i].nodes, 1)
-		s.Room = max(remainingNodes, 0) / nodes
-		if remainingNodes == nodesPerTick {
-			s.Room = max(s.Room, 1)
-		}
-		d := decidedSchedule{row: &due[i], situation: s, decision: recur.Decide(s)}
-		if s.Room == 0 && d.decision.Due.Equal(t.now) {
-			d.decision.Due = t.now.Add(-time.Microsecond) // next time, before those that took the room
-		}
-		for _, f := range d.decision.Fires {
-			if f.Fate == heddlev1.Fate_FATE_STARTED {
-				remainingNodes -= nodes
-			}
-		}
-		all = append(all, d)
+		d, usedNodes := t.decideWithinBudget(&due[i], situations[i], remainingNodes)
+		remainingNodes -= usedNodes
+		decided = append(decided, d)
 	}
-	if err := t.explainSkips(ctx, db.New(tx), all); err != nil {
+	if err := t.explainSkips(ctx, db.New(tx), decided); err != nil {
 		return err
 	}
-	if err := t.createRuns(ctx, tx, all); err != nil {
+	if err := t.createRuns(ctx, tx, decided); err != nil {
 		return err
 	}
-	t.recordDecisions(all)
-	return writeDecisions(ctx, db.New(tx), t.now, all)
+	t.recordDecisions(decided)
+	return writeDecisions(ctx, db.New(tx), t.now, decided)
 }
 
-// readSituations reads what the decisions rest on, behind the locks.
+// decideWithinBudget decides the times of one schedule, and starts only as many runs as fit into remainingNodes. The
+// first run of a tick always fits, or a schedule with large runs would never start one.
+func (t *tick) decideWithinBudget(row *lockedSchedule, situation *recur.Situation, remainingNodes int) (decided decidedSchedule, usedNodes int) {
+	nodesPerRun := max(row.nodes, 1)
+	situation.Room = max(remainingNodes, 0) / nodesPerRun
+	if remainingNodes == nodesPerTick {
+		situation.Room = max(situation.Room, 1)
+	}
+	decision := recur.Decide(situation)
+	if situation.Room == 0 && decision.Due.Equal(t.now) {
+		// In the next tick, this schedule comes before those that have used up the budget of this one.
+		decision.Due = t.now.Add(-time.Microsecond)
+	}
+	for _, fire := range decision.Fires {
+		if fire.Fate == heddlev1.Fate_FATE_STARTED {
+			usedNodes += nodesPerRun
+		}
+	}
+	return decidedSchedule{row: row, situation: situation, decision: decision}, usedNodes
+}
+
+// readSituations reads what recur.Decide must know about each schedule, in the order of due. It adds recent runs to
+// each schedule, and sets the fault of those that cannot be parsed.
 func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []lockedSchedule) ([]*recur.Situation, error) {
 	q := db.New(tx)
 	ids := make([]int64, len(due))
 	indexByID := make(map[int64]int, len(due))
-	for i, l := range due {
-		ids[i], indexByID[l.id] = l.id, i
+	for i, schedule := range due {
+		ids[i] = schedule.id
+		indexByID[schedule.id] = i
 	}
+	// A retry by an engine of an earlier release revives a run without adding it to the schedule's row.
 	recentRuns, err := q.LatelyStarted(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range recentRuns {
-		if l := &due[indexByID[r.Schedule]]; !slices.Contains(l.runs, r.Run) {
-			l.runs = append(l.runs, r.Run)
+		if schedule := &due[indexByID[r.Schedule]]; !slices.Contains(schedule.runs, r.Run) {
+			schedule.runs = append(schedule.runs, r.Run)
 		}
 	}
 	openRuns, err := findOpenRuns(ctx, q, due)
@@ -148,38 +180,38 @@ func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []lockedSchedu
 	}
 	situations := make([]*recur.Situation, len(due))
 	for i := range due {
-		l := &due[i]
-		s := &recur.Situation{DecidedTo: l.decidedTo, Now: t.now}
-		s.Rules, l.fault = l.parseRules()
-		if l.fault == nil && t.beforeChange {
-			s.Rules.AtOnce()
+		schedule := &due[i]
+		situation := &recur.Situation{DecidedTo: schedule.decidedTo, Now: t.now}
+		situation.Rules, schedule.fault = schedule.parseRules()
+		if schedule.fault == nil && t.beforeChange {
+			situation.Rules.AtOnce()
 		}
-		for _, id := range l.runs {
+		for _, id := range schedule.runs {
 			if run, isOpen := openRuns[id]; isOpen {
-				s.Going = append(s.Going, recur.Run{ID: id, Asked: recur.Asked(run.Filled)})
-				if run.DecidedAt.Time.After(s.Since) {
-					s.Since = run.DecidedAt.Time
+				situation.Going = append(situation.Going, recur.Run{ID: id, Asked: recur.Asked(run.Filled)})
+				if run.DecidedAt.Time.After(situation.Since) {
+					situation.Since = run.DecidedAt.Time
 				}
 			}
 		}
-		situations[i] = s
+		situations[i] = situation
 	}
 	fires, err := q.WaitingFires(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
 	for _, f := range fires {
-		s := situations[indexByID[f.Schedule]]
+		situation := situations[indexByID[f.Schedule]]
 		if f.Waits {
-			s.Waits = append(s.Waits, recur.Wait{At: f.FireAt.Time, Asked: recur.Asked(f.Filled)})
+			situation.Waits = append(situation.Waits, recur.Wait{At: f.FireAt.Time, Asked: recur.Asked(f.Filled)})
 		} else {
-			s.Known = append(s.Known, f.FireAt.Time)
+			situation.Known = append(situation.Known, f.FireAt.Time) // it was decided before the clock was set back
 		}
 	}
 	return situations, nil
 }
 
-// findOpenRuns finds the runs of schedules that have not ended.
+// findOpenRuns returns those runs of the schedules that have not ended, by id.
 func findOpenRuns(ctx context.Context, q *db.Queries, due []lockedSchedule) (map[uid.Workflow]db.RunsThatGoOnRow, error) {
 	var runs []uid.Workflow
 	for _, l := range due {
@@ -199,17 +231,18 @@ func findOpenRuns(ctx context.Context, q *db.Queries, due []lockedSchedule) (map
 	return openRuns, nil
 }
 
-// recordDecisions notes which runs go on now, and who waits for them.
-func (t *tick) recordDecisions(all []decidedSchedule) {
-	for i := range all {
-		d := &all[i]
+// recordDecisions adds the decisions to the tick's results, and sets the open runs of each schedule. If a time is
+// waiting, the leader has to watch for the ends of those runs.
+func (t *tick) recordDecisions(decided []decidedSchedule) {
+	for i := range decided {
+		d := &decided[i]
 		for _, r := range d.situation.Going {
 			d.openRuns = append(d.openRuns, r.ID)
 		}
 		waits := d.decision.Waiting > 0
 		for _, f := range d.decision.Fires {
 			t.countFate(d.row.name, d.situation.Rules, &f)
-			waits = waits || f.Fate == heddlev1.Fate_FATE_WAITING // for its unique key
+			waits = waits || f.Fate == heddlev1.Fate_FATE_WAITING // createRuns has found its unique key taken
 			if f.Fate == heddlev1.Fate_FATE_STARTED {
 				d.openRuns = append(d.openRuns, f.Run)
 			}
@@ -228,9 +261,12 @@ func (t *tick) recordDecisions(all []decidedSchedule) {
 	}
 }
 
+// countFate adds a fire of the named schedule to the figures for metrics. rules may be nil unless the fire has started
+// a run.
 func (t *tick) countFate(name string, rules *recur.Rules, f *recur.Fire) {
 	if t.fates == nil {
-		t.fates, t.skipped = map[heddlev1.Fate]int64{}, map[string]int64{}
+		t.fates = map[heddlev1.Fate]int64{}
+		t.skipped = map[string]int64{}
 	}
 	t.fates[f.Fate] += int64(f.Times)
 	if f.Fate == heddlev1.Fate_FATE_SKIPPED {

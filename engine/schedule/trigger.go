@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -16,11 +14,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxBackfillTimes is the most past times that one Backfill starts.
+// maxBackfillTimes limits how many past times one Backfill starts.
 const maxBackfillTimes = 10_000
 
-// Trigger starts a run now, even in a pause and beside others. A repeat with the id
-// of an earlier run starts nothing.
+// Trigger starts a run with the given id now, even if the schedule is paused or has open runs. If that id has been
+// triggered before, it starts nothing. The returned run is another one if the work has joined the holder of its unique
+// key.
 func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, name string, id uid.Workflow) (run uid.Workflow, done *Turned, err error) {
 	done, err = k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
@@ -31,12 +30,12 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 			run = id
 			return err
 		}
-		l := toLockedSchedule(row)
-		rules, err := l.parseRules()
+		schedule := toLockedSchedule(row)
+		rules, err := schedule.parseRules()
 		if err != nil {
 			return err
 		}
-		s := &runToStart{Fire: &recur.Fire{At: now}, row: &l, rules: rules}
+		s := &runToStart{Fire: &recur.Fire{At: now}, row: &schedule, rules: rules}
 		if err := findLastRuns(ctx, c.q, []*runToStart{s}); err != nil {
 			return err
 		}
@@ -56,9 +55,10 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		if created.Err != nil {
 			return created.Err
 		}
-		fire := recur.Fire{At: now, Fate: heddlev1.Fate_FATE_STARTED, Run: created.Run} // no time of the schedule
+		fire := recur.Fire{At: now, Fate: heddlev1.Fate_FATE_STARTED, Run: created.Run} // Times is 0, which marks a triggered run
 		if created.Joined {
-			fire.Fate, fire.Reason = heddlev1.Fate_FATE_JOINED, reasonKeyTaken
+			fire.Fate = heddlev1.Fate_FATE_JOINED
+			fire.Reason = reasonKeyTaken
 		}
 		run = created.Run
 		rows := newFireRows(now)
@@ -76,8 +76,8 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 	return run, done, err
 }
 
-// Backfill has past times start that did not run. It answers how many there are.
-func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (n int, done *Turned, err error) {
+// Backfill lets the past times in a period start that did not run. It returns how many there are.
+func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (timeCount int, done *Turned, err error) {
 	asked := recur.InTurn
 	switch req.GetOverlap() {
 	case heddlev1.Overlap_OVERLAP_UNSPECIFIED, heddlev1.Overlap_OVERLAP_QUEUE:
@@ -105,23 +105,23 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 	}
 	done, err = k.runChange(ctx, reign, now, func(c *change) error {
 		times, row, err := c.missingTimes(ctx, req.GetName(), from, to)
-		n = len(times)
-		if err != nil || n == 0 || req.GetDryRun() {
+		timeCount = len(times)
+		if err != nil || timeCount == 0 || req.GetDryRun() {
 			return err
 		}
-		fills := db.FillFiresParams{Schedule: row.ID, FireAts: timestamps(times), Now: tables.TimeParam(now), Filled: int16(asked)}
-		if _, err := c.q.FillFires(ctx, fills); err != nil {
+		if err := c.addWaitingTimes(ctx, row.ID, asked, times...); err != nil {
 			return err
 		}
 		if err := c.q.WakeSchedule(ctx, db.WakeScheduleParams{ID: row.ID, Now: tables.TimeParam(now)}); err != nil {
 			return err
 		}
-		return c.audit(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", n, from.Format(time.RFC3339), to.Format(time.RFC3339)))
+		return c.audit(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", timeCount, from.Format(time.RFC3339), to.Format(time.RFC3339)))
 	})
-	return n, done, err
+	return timeCount, done, err
 }
 
-// missingTimes are the times in [from, to) that did not run and do not wait.
+// missingTimes locks a schedule, and returns its times in [from, to) that have not started, have not joined a run and
+// are not waiting.
 func (c *change) missingTimes(ctx context.Context, name string, from, to time.Time) ([]time.Time, *db.Schedule, error) {
 	row, err := c.lock(ctx, name)
 	if err != nil {
@@ -140,17 +140,21 @@ func (c *change) missingTimes(ctx context.Context, name string, from, to time.Ti
 	if err != nil {
 		return nil, nil, err
 	}
-	ran, err := c.q.FatesOfTimes(ctx, db.FatesOfTimesParams{Schedule: row.ID, First: tables.TimeParam(from), Last: tables.TimeParam(to)})
+	ran, err := c.q.FatesOfTimes(ctx, db.FatesOfTimesParams{
+		Schedule: row.ID,
+		First:    tables.TimeParam(from),
+		Last:     tables.TimeParam(to),
+	})
 	if err != nil {
 		return nil, nil, err
 	}
-	hasFate := make(map[int64]bool, len(ran))
+	ranOrWaits := make(map[int64]bool, len(ran))
 	for _, t := range ran {
-		hasFate[t.Time.Unix()] = true
+		ranOrWaits[t.Time.Unix()] = true
 	}
 	var times []time.Time
 	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to); at = rules.Next(at) {
-		if hasFate[at.Unix()] {
+		if ranOrWaits[at.Unix()] {
 			continue
 		}
 		if len(times) == maxBackfillTimes {
@@ -159,12 +163,4 @@ func (c *change) missingTimes(ctx context.Context, name string, from, to time.Ti
 		times = append(times, at)
 	}
 	return times, row, nil
-}
-
-func timestamps(times []time.Time) []pgtype.Timestamptz {
-	out := make([]pgtype.Timestamptz, len(times))
-	for i, t := range times {
-		out[i] = tables.TimeParam(t)
-	}
-	return out
 }

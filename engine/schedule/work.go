@@ -12,10 +12,10 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// maxNodesPerRun is the most nodes that a run may have.
+// maxNodesPerRun limits the size of a schedule's graph.
 const maxNodesPerRun = 10_000
 
-// toAPIError turns a fault of the rules into an error of the API.
+// toAPIError turns a *recur.Fault into an error about an invalid field. It returns other errors unchanged.
 func toAPIError(err error) error {
 	var f *recur.Fault
 	if errors.As(err, &f) {
@@ -51,7 +51,8 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	return max(nodes, 1), nil
 }
 
-// spec is the stored form of a schedule without its work.
+// encodeSchedule returns the columns spec and work of a schedule. The encoding is deterministic, because Put compares
+// the bytes.
 func encodeSchedule(s *heddlev1.Schedule) (spec, work []byte, err error) {
 	withoutWork := proto.CloneOf(s)
 	withoutWork.Work = nil

@@ -13,19 +13,21 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// decidedSchedule is a schedule about which has been decided.
+// decidedSchedule is a schedule with the decision about its due times, and the facts on which that rests.
 type decidedSchedule struct {
 	row       *lockedSchedule
 	situation *recur.Situation
 	decision  *recur.Decision
-	openRuns  []uid.Workflow // that go on
+	// openRuns lists the runs that are open after the decision, including the new ones.
+	openRuns []uid.Workflow
 }
 
-// writeDecisions writes what was decided.
-func writeDecisions(ctx context.Context, q *db.Queries, now time.Time, all []decidedSchedule) error {
+// writeDecisions stores the fates of the times. In each schedule's row, it stores how far it is decided, when it is
+// due next, and its open runs.
+func writeDecisions(ctx context.Context, q *db.Queries, now time.Time, decided []decidedSchedule) error {
 	rows := newFireRows(now)
 	var progress db.MoveSchedulesParams
-	for _, d := range all {
+	for _, d := range decided {
 		rows.add(d.row.id, d.decision.Fires...)
 		progress.Ids = append(progress.Ids, d.row.id)
 		progress.DecidedTos = append(progress.DecidedTos, tables.TimeParam(d.decision.DecidedTo))
@@ -38,13 +40,14 @@ func writeDecisions(ctx context.Context, q *db.Queries, now time.Time, all []dec
 	return q.MoveSchedules(ctx, progress)
 }
 
-// fireRows are rows to write.
+// fireRows collects rows for the table schedule_fires. A fire is the fate of one time, or of several missed ones in a
+// row.
 type fireRows db.AddFiresParams
 
 func newFireRows(now time.Time) *fireRows { return &fireRows{Now: tables.TimeParam(now)} }
 
-func (r *fireRows) add(schedule int64, all ...recur.Fire) {
-	for _, f := range all {
+func (r *fireRows) add(schedule int64, fires ...recur.Fire) {
+	for _, f := range fires {
 		r.Schedules = append(r.Schedules, schedule)
 		r.FireAts = append(r.FireAts, tables.TimeParam(f.At))
 		r.Sinces = append(r.Sinces, timeOrMinusInfinity(f.Since))
@@ -56,6 +59,7 @@ func (r *fireRows) add(schedule int64, all ...recur.Fire) {
 	}
 }
 
+// write stores the rows. It returns errAlreadyDecided if one of the times has a final fate already.
 func (r *fireRows) write(ctx context.Context, q *db.Queries) error {
 	if len(r.Schedules) == 0 {
 		return nil
@@ -67,7 +71,7 @@ func (r *fireRows) write(ctx context.Context, q *db.Queries) error {
 	return err
 }
 
-// timeOrInfinity is a time, or infinity for none.
+// timeOrInfinity returns t as a parameter of a query, with infinity for the zero time.
 func timeOrInfinity(t time.Time) pgtype.Timestamptz {
 	if t.IsZero() {
 		return pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
@@ -82,7 +86,7 @@ func timeOrMinusInfinity(t time.Time) pgtype.Timestamptz {
 	return tables.TimeParam(t)
 }
 
-// arrayLiteral is the text of a Postgres array.
+// arrayLiteral returns ids in the text form of a Postgres array.
 func arrayLiteral(ids []uid.Workflow) string {
 	texts := make([]string, len(ids))
 	for i, id := range ids {

@@ -8,7 +8,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// CodeTooOld is raised by a takeover of an engine below the level of abilities in use.
+// CodeTooOld is the SQLSTATE with which a takeover fails if the engine's level of abilities is below the one in use.
 const CodeTooOld = "HD003"
 
 // AbilitiesInUse returns the level of abilities below which the database lets no engine lead.
@@ -20,8 +20,8 @@ func (r *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
 	return uint64(level), nil
 }
 
-// RaiseAbilities has the database refuse leaders below level. It changes nothing if another cluster owns the database,
-// or if a leader has taken over since epoch. An epoch of 0 stands for any.
+// RaiseAbilities makes the database refuse leaders below level. It changes nothing if another cluster owns the
+// database, or if a leader has taken over since epoch. If epoch is 0, it is not checked.
 func (r *Reader) RaiseAbilities(ctx context.Context, cluster uid.Workflow, epoch, level uint64) error {
 	err := r.queries.RaiseAbilities(ctx, db.RaiseAbilitiesParams{Cluster: cluster, Epoch: int64(epoch), Level: int64(level)})
 	if err != nil {

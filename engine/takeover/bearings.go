@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
@@ -17,57 +18,67 @@ import (
 const (
 	// NoteEvery is the time between two calls of NoteTime.
 	NoteEvery = 10 * time.Second
-	// clockSlack is how far the clock may go back unnoticed.
+	// clockSlack is how far the database's clock may differ from what is expected before it counts as having been set.
 	clockSlack = 2 * time.Second
 )
 
-// Noted is what a process knows of the database's clock. The zero value is nothing.
+// Noted follows the database's clock, so that a process notices when somebody sets it. The zero value has no reading
+// yet.
 type Noted struct {
-	// Stored is the reading that the process has last stored there.
+	// Stored is the reading that this process has last stored in the table bearings.
 	Stored time.Time
 
-	reading      time.Time     // that reading, or a later one that was further ahead
-	readAt       time.Time     // when it came, by this process's monotonic clock
-	setForwardBy time.Duration // by which the clock has been set forward, and not back again
+	// reading is the stored one, unless a later reading has shown that the clock was set forward. Then it is that one.
+	reading time.Time
+	// readAt is when reading arrived, by this process's monotonic clock.
+	readAt time.Time
+	// setForwardBy is how far the clock has been set forward, less what it has been set back since.
+	setForwardBy time.Duration
 }
 
-// expectedNow is what the database's clock shows at least, unless it has been set back.
+// expectedNow returns the least time that the database's clock shows now, unless it has been set back.
 func (n Noted) expectedNow() time.Time { return n.reading.Add(time.Since(n.readAt)) }
 
-// See takes a reading that has just arrived. It reports whether the clock seems to have been set.
+// See compares a fresh reading of the clock with what is expected, and remembers a jump forward. It reports whether
+// the clock seems to have been set, in either direction.
 func (n *Noted) See(now time.Time) bool {
 	if n.readAt.IsZero() {
 		return false
 	}
 	step := now.Sub(n.expectedNow())
 	if step > clockSlack {
-		n.reading, n.readAt, n.setForwardBy = now, time.Now(), n.setForwardBy+step
+		n.reading = now
+		n.readAt = time.Now()
+		n.setForwardBy += step
 	}
 	return step.Abs() > clockSlack
 }
 
-// Store takes a reading that has just been stored.
+// Store remembers a reading that has just been stored in the database.
 func (n *Noted) Store(now time.Time) {
 	if !n.readAt.IsZero() {
 		if step := now.Sub(n.expectedNow()); step.Abs() > clockSlack {
 			n.setForwardBy = max(n.setForwardBy+step, 0)
 		}
 	}
-	n.Stored, n.reading, n.readAt = now, now, time.Now()
+	n.Stored = now
+	n.reading = now
+	n.readAt = time.Now()
 }
 
-// Bearings are what a new leader knows of its database.
+// Bearings is what a new leader has found out about its database: its time, and whether it is a copy.
 type Bearings struct {
-	// Now is the reading of the clock that is stored.
+	// Now is the database's time, as it was stored for the next leader.
 	Now time.Time
-	// Moved says how the database was last found to be a copy, at MovedAt. Empty: it never was.
+	// Moved says how the database was last found to be copied or restored, and MovedAt says when. Moved is empty if it
+	// never was.
 	Moved   string
 	MovedAt time.Time
 }
 
-// TakeBearings compares the database with what the last leader has noted of it. It logs that it was copied or
-// restored. If the clock has gone back, it makes the jobs due again that were. Call it after Takeover, before any job is
-// read. own is what this process has noted last.
+// TakeBearings compares the database with what the last leader has stored about it, and logs a warning if it was
+// copied or restored. If its clock has gone back, the jobs that were due by the old clock are made due by the new one.
+// noted is what this process knows of the clock. Call TakeBearings after Takeover, and before any job is read.
 func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Noted) (Bearings, error) {
 	b, err := r.takeBearings(ctx, reign, noted)
 	if pg.Code(err) == CodeFenced {
@@ -94,50 +105,55 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Note
 	if err != nil {
 		return Bearings{}, err
 	}
-	b, now := Bearings{Moved: row.Moved, MovedAt: row.MovedAt.Time}, row.Now.Time
+	bearings := Bearings{Moved: row.Moved, MovedAt: row.MovedAt.Time}
+	now := row.Now.Time
 	moved := describeMove(row, reign.Timeline)
 	if moved != "" {
-		b.Moved, b.MovedAt = moved, now
+		bearings.Moved = moved
+		bearings.MovedAt = now
 	}
-	margin := clockSlack // by which the old clock may have been later than was
-	if !noted.Stored.Equal(row.SeenAt.Time) {
-		oldClock, margin = row.SeenAt.Time, NoteEvery
+	// oldClock estimates what the clock would show had nobody set it, and may be too early by up to margin.
+	margin := clockSlack
+	if !noted.Stored.Equal(row.SeenAt.Time) { // the stored reading is not from this process
+		oldClock = row.SeenAt.Time
+		margin = NoteEvery
 	}
-	wentBack, jobs := row.SeenAt.Valid && oldClock.Sub(now) > clockSlack, int64(0)
+	wentBack := row.SeenAt.Valid && oldClock.Sub(now) > clockSlack
+	var redatedJobs int64
 	if wentBack {
 		until := oldClock.Add(margin)
-		jobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
+		redatedJobs, err = q.TakeBackJobs(ctx, db.TakeBackJobsParams{
 			Was: tables.TimeParam(until), TrulyWas: tables.TimeParam(until.Add(-noted.setForwardBy)), SeenAt: row.SeenAt, SeenXid: row.SeenXid,
 		})
 		if err != nil {
-			return b, err
+			return bearings, err
 		}
 		if err := q.TakeBackReplicas(ctx); err != nil {
-			return b, err
+			return bearings, err
 		}
 	}
 	seen, err := q.SetBearings(ctx, db.SetBearingsParams{
 		Server: row.Server, Database: row.Database, Tables: row.Tables, Timeline: reign.Timeline,
-		Moved: b.Moved, MovedAt: pgTime{Time: b.MovedAt, Valid: b.Moved != ""},
+		Moved: bearings.Moved, MovedAt: pgtype.Timestamptz{Time: bearings.MovedAt, Valid: bearings.Moved != ""},
 	})
 	if err != nil {
-		return b, err
+		return bearings, err
 	}
-	b.Now = seen.Time
+	bearings.Now = seen.Time
 	if err := pg.Commit(ctx, tx); err != nil {
-		return b, err
+		return bearings, err
 	}
 	if moved != "" {
 		r.log.Warn("the database was copied or restored", "how", moved,
 			"advice", "its open jobs and its schedules run from here; if the original is still in use, the engines here need --paused")
 	}
 	if wentBack {
-		r.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", oldClock.Sub(now).Round(time.Second), "jobs", jobs)
+		r.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", oldClock.Sub(now).Round(time.Second), "jobs", redatedJobs)
 	}
-	return b, nil
+	return bearings, nil
 }
 
-// describeMove says how a database differs from the one that the last leader had; "": it does not.
+// describeMove says how the database differs from the one that the last leader had. It returns "" if it is the same.
 func describeMove(r db.BearingsRow, timeline int32) string {
 	switch {
 	case r.WasDatabase == "":
@@ -148,14 +164,14 @@ func describeMove(r db.BearingsRow, timeline int32) string {
 		return fmt.Sprintf("its tables come from the database %q", r.WasDatabase)
 	case r.WasTables != r.Tables:
 		return "its tables come from a dump"
-	case r.WasTimeline != timeline && r.WasTimeline > 0 && timeline > 0: // below 0, every restart changes it
+	case r.WasTimeline != timeline && r.WasTimeline > 0 && timeline > 0: // a negative timeline changes with every restart
 		return fmt.Sprintf("its server is a promoted standby or a recovered backup (timeline %d, was %d)", timeline, r.WasTimeline)
 	}
 	return ""
 }
 
-// NoteTime stores the database's clock for the next leader. It returns ErrFenced if the leader has to take over
-// anew: the clock has gone back since last, or the reign is over.
+// NoteTime stores the database's time for the next leader, and returns it. It returns ErrFenced if a new takeover is
+// needed, because the clock has gone back since last or the reign is over.
 func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
 	seen, err := r.queries.NoteTime(ctx, db.NoteTimeParams{
 		Earliest: tables.TimeParam(last.expectedNow().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
@@ -169,10 +185,14 @@ func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (t
 	return seen.Time, nil
 }
 
-// PauseAll pauses all queues and schedules. With depose, a leader that may be running takes over anew at its next
-// write, and so learns of it.
+// PauseAll pauses all queues and schedules. With depose, the next write of a running leader fails, so that it takes
+// over again and reads the pauses.
 func (r *Reader) PauseAll(ctx context.Context, author string, depose bool) error {
-	paused, err := r.queries.PauseAll(ctx, db.PauseAllParams{Author: author, Note: "the engine was started with --paused", Depose: depose})
+	paused, err := r.queries.PauseAll(ctx, db.PauseAllParams{
+		Author: author,
+		Note:   "the engine was started with --paused",
+		Depose: depose,
+	})
 	if err != nil {
 		return fmt.Errorf("pause all queues and schedules: %w", err)
 	}

@@ -14,19 +14,20 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// ExpiredJob is a job whose wait in its queue, or whose deadline, is over.
+// ExpiredJob is a job that has waited too long in its queue, or is past its deadline.
 type ExpiredJob struct {
-	Job    uid.Job
-	Lane   dispatch.LanePriority
-	Turn   int32
-	Batch  int32 // -1: a lone job
-	Flags  int32
-	Reason string // its error, if it is not running: retry.PastWait or retry.PastDeadline
+	Job  uid.Job
+	Lane dispatch.LanePriority
+	Turn int32
+	// Batch is the node of the job's batch, or -1 for a lone job.
+	Batch int32
+	Flags int32
+	// Reason is the error with which the job ends unless it is running: retry.PastWait or retry.PastDeadline.
+	Reason string
 }
 
-// Expired lists jobs whose time is over, the oldest first, leased ones among
-// them, and when the next one follows (zero: none in sight). While a workflow
-// is paused the waits of its jobs do not end.
+// Expired returns up to limit expired jobs, the oldest first, including leased ones. It also returns when the next job
+// expires, or zero if it knows of none. The limit on the wait in the queue does not apply while a workflow is paused.
 func (r *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, next time.Time, err error) {
 	first, err := r.queries.FirstExpiry(ctx)
 	if err != nil {
@@ -35,7 +36,7 @@ func (r *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 	if len(first) == 0 {
 		return nil, time.Time{}, nil
 	}
-	if !first[0].Past { // mostly: an idle engine asks one thing
+	if !first[0].Past { // this is the usual case, so an idle engine needs only one query
 		return nil, first[0].ExpiresAt.Time, nil
 	}
 	rows, err := r.queries.ExpiredJobs(ctx, int32(min(limit, math.MaxInt32)))
@@ -44,7 +45,13 @@ func (r *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, nex
 	}
 	for _, row := range rows {
 		lane := dispatch.LanePriority{Lane: dispatch.Lane{Route: row.Route, Key: row.Key}, Priority: row.Priority}
-		j := ExpiredJob{Job: uid.Job{Workflow: row.WorkflowID, Node: row.Node}, Lane: lane, Turn: row.Turn, Batch: -1, Reason: retry.PastWait}
+		j := ExpiredJob{
+			Job:    uid.Job{Workflow: row.WorkflowID, Node: row.Node},
+			Lane:   lane,
+			Turn:   row.Turn,
+			Batch:  -1,
+			Reason: retry.PastWait,
+		}
 		if row.Batch != nil {
 			j.Batch = *row.Batch
 		}

@@ -8,14 +8,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-type pgTime = pgtype.Timestamptz
 
 var (
 	// ErrFenced is returned by fenced transactions when a newer reign has
@@ -30,7 +27,7 @@ var (
 // ForeignError names the cluster that owns the database.
 type ForeignError struct {
 	Owner   uid.Workflow
-	Cluster uid.Workflow // that wanted to take over
+	Cluster uid.Workflow // the cluster that tried to take over
 }
 
 // Error implements error.
@@ -38,10 +35,10 @@ func (e *ForeignError) Error() string {
 	return fmt.Sprintf("%v: its owner is %s, but this cluster is %s", ErrForeign, e.Owner, e.Cluster)
 }
 
-// Unwrap gives ErrForeign.
+// Unwrap returns ErrForeign.
 func (e *ForeignError) Unwrap() error { return ErrForeign }
 
-// CodeFenced is raised by heddle_fence.
+// CodeFenced is the SQLSTATE that heddle_fence raises in a transaction whose reign is over.
 const CodeFenced = "HD001"
 
 // A takeover waits for the transactions of older reigns before it ends them. No job
@@ -52,7 +49,7 @@ const (
 	takeoverTries = 5
 )
 
-// Timeline is the database's timeline: a promotion raises it.
+// Timeline returns the timeline of the Postgres server. It rises when a standby is promoted.
 func (r *Reader) Timeline(ctx context.Context) (int32, error) {
 	timeline, err := r.queries.Timeline(ctx)
 	if err != nil {
@@ -61,8 +58,8 @@ func (r *Reader) Timeline(ctx context.Context) (int32, error) {
 	return timeline, nil
 }
 
-// Owner is the cluster that has taken the database over, and the epoch under
-// which it did so last; zero: none has.
+// Owner returns the cluster that owns the database, and the epoch of its last takeover. The cluster is zero if there
+// is no owner.
 func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64, err error) {
 	state, err := r.queries.FenceState(ctx)
 	if err != nil {
@@ -74,10 +71,9 @@ func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64,
 	return cluster, uint64(state.Epoch), nil
 }
 
-// Disown makes the database nobody's if owner owns it: the cluster that takes
-// over next has it, and it is foreign to owner from then on. done tells whether
-// it was owner's.
-func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err error) {
+// Disown takes the database away from owner, and reports whether that cluster owned it. The next cluster that takes
+// over becomes the new owner, and the old one is refused from then on.
+func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (wasOwner bool, err error) {
 	if err := r.queries.RetireLeases(ctx, &owner); err != nil {
 		return false, fmt.Errorf("set aside what the owner's attempts have logged: %w", err)
 	}
@@ -88,22 +84,21 @@ func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (done bool, err
 	return rows > 0, nil
 }
 
-// Takeover fences out every older reign: it takes the fence's lock
-// exclusively, which waits for the transactions under way, checks the cluster
-// and that the stored epoch is below epoch, writes it and commits. A database
-// that no cluster owns yet is adopted. If the stored epoch is not below, it is
-// answered as the floor of the next try, and nothing has changed. Transactions
-// that hold the lock for too long are ended. A commit in doubt is
-// model.ErrDoubt: the caller takes a higher epoch. An engine below the level of
-// abilities in use gets CodeTooOld.
+// Takeover shuts out all older reigns by storing epoch in the fence. It first takes the fence's lock exclusively,
+// which waits for their open transactions, and ends those that take too long. If no cluster owns the database yet,
+// cluster becomes its owner.
+//
+// If the stored epoch is not below epoch, Takeover changes nothing and returns the stored one as floor; the next try
+// must be above it. If the commit is in doubt, it returns model.ErrDoubt, and the caller tries a higher epoch. An
+// engine below the level of abilities in use gets an error with CodeTooOld.
 func (r *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
 	for try := 1; ; try++ {
 		floor, err = r.tryTakeover(ctx, cluster, epoch, r.FirstWait<<(try-1))
 		if pg.Code(err) != pg.CodeLockTimeout || try == takeoverTries {
 			break
 		}
-		// Those of another role it may not end: the server does, when they have been
-		// idle for a while.
+		// Postgres does not let the engine end the transactions of another role. It ends those itself when they
+		// have been idle for a while.
 		if ended, endErr := r.queries.EndFenceHolders(ctx); endErr != nil {
 			r.log.Warn("cannot end the transactions of an earlier leader", "epoch", epoch, "error", endErr)
 		} else {
@@ -116,6 +111,7 @@ func (r *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 	return floor, nil
 }
 
+// tryTakeover is one transaction of Takeover. It waits for the fence's lock no longer than wait.
 func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch uint64, wait time.Duration) (floor uint64, err error) {
 	tx, err := r.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
@@ -128,9 +124,11 @@ func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch ui
 	}
 	// A foreign cluster must not wait for the owner's transactions, let alone end
 	// them.
-	if state, err := q.FenceState(ctx); err != nil {
+	state, err := q.FenceState(ctx)
+	if err != nil {
 		return 0, err
-	} else if err := checkOwner(state, cluster); err != nil {
+	}
+	if err := checkOwner(state, cluster); err != nil {
 		return 0, err
 	}
 	key, err := q.FenceKey(ctx)
@@ -140,8 +138,8 @@ func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch ui
 	if err := q.FenceLock(ctx, key); err != nil {
 		return 0, err
 	}
-	// A statement of its own: its snapshot follows the lock (C9).
-	state, err := q.FenceState(ctx)
+	// The state is read again in a separate statement, so that its snapshot is taken after the lock is granted (C9).
+	state, err = q.FenceState(ctx)
 	if err != nil {
 		return 0, err
 	}

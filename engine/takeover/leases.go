@@ -9,16 +9,19 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
+// leasesPerQuery is how many jobs Leases reads with one query.
+const leasesPerQuery = 5_000
+
 // LeaseFact is what Postgres says of a leased job.
 type LeaseFact struct {
 	Lease fsm.Lease
-	// Held: the row is there and its turn is the lease's: the lease stands.
+	// Held is true if the lease is still valid: the job's row exists, and has the turn of the lease.
 	Held bool
-	// Row of the job, when it is still among the open jobs and available.
+	// Row is the job's row. It is nil if the job has ended or is blocked.
 	Row *dispatch.Row
 }
 
-// Leases reads the rows of leased jobs, in the order given.
+// Leases reads the rows of leased jobs. It returns a fact for each lease, in the same order.
 func (r *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, error) {
 	facts := make([]LeaseFact, len(leases))
 	for start := 0; start < len(leases); start += leasesPerQuery {

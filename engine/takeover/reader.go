@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Reader reads from the tables of one server.
+// Reader performs takeovers, and reads the ready and leased jobs for the scheduler.
 type Reader struct {
 	// FirstWait is how long Takeover waits for the transactions of older reigns before it
 	// ends them. Only tests change it.
@@ -22,12 +22,20 @@ type Reader struct {
 	Abilities uint64
 
 	pool    *pgxpool.Pool
-	queries *db.Queries // over flush
+	queries *db.Queries // uses pool
 	clock   *pg.Clock
 	log     *slog.Logger
 }
 
-// NewReader reads over the connections that never wait for those of people.
+// NewReader returns a Reader that uses the server's pool for flushes, so that its queries never wait for a connection
+// behind those of users.
 func NewReader(server *pg.Server, log *slog.Logger) *Reader {
-	return &Reader{FirstWait: firstLockWait, Abilities: fsm.AbilitiesNow, pool: server.Flush, queries: db.New(server.Flush), clock: server.Clock, log: log}
+	return &Reader{
+		FirstWait: firstLockWait,
+		Abilities: fsm.AbilitiesNow,
+		pool:      server.Flush,
+		queries:   db.New(server.Flush),
+		clock:     server.Clock,
+		log:       log,
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -15,19 +16,19 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// beforeAllStreams are the streams that workers can get, and behind those of waits.
+// beforeAllStreams sorts before all streams whose jobs workers can get. It sorts after the streams of waits, whose
+// routes are negative.
 var beforeAllStreams = dispatch.LanePriority{Lane: dispatch.Lane{Route: -1}, Priority: math.MaxInt16}
 
-// Sizes of what one statement reads.
 const (
+	// rowsPerWalkQuery is how many rows one query of Walk reads, unless a single stream needs more.
 	rowsPerWalkQuery = 5_000
-	leasesPerQuery   = 5_000
-	// preallocateAfterRows of a stream are a sign that all that were asked for are there.
+	// Once a stream has returned preallocateAfterRows rows, Load expects it to fill its limit, and allocates for that.
 	preallocateAfterRows = 64
 )
 
-// Load reads the next rows of several streams in one round trip. Now of the
-// answers is the database's clock before the read's snapshot.
+// Load reads the next rows of several streams in one round trip. In each result, Now is the database's time just
+// before the snapshot of the read.
 func (r *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Loaded, error) {
 	if len(loads) == 0 {
 		return nil, nil
@@ -67,8 +68,8 @@ func (r *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Lo
 	return loaded, nil
 }
 
-// sortAndLimit sorts the rows of a stream, which the index has nearly in order, and cuts what was
-// read beyond the limit.
+// sortAndLimit sorts the rows of a stream, because the index has them only nearly in order. It drops the rows beyond
+// limit.
 func sortAndLimit(rows []dispatch.Row, limit int) []dispatch.Row {
 	slices.SortFunc(rows, func(a, b dispatch.Row) int {
 		return dispatch.Cursor{RunAt: a.RunAt, Job: a.Job}.Compare(dispatch.Cursor{RunAt: b.RunAt, Job: b.Job})
@@ -76,22 +77,23 @@ func sortAndLimit(rows []dispatch.Row, limit int) []dispatch.Row {
 	return rows[:min(len(rows), limit)]
 }
 
-// cursorTime is the bound of a cursor: unlike in a row, 0 is a time.
-func cursorTime(micros int64) pgTime {
-	return pgTime{Time: time.UnixMicro(micros).UTC(), Valid: true}
+// cursorTime converts the time of a cursor into a parameter. In a row 0 stands for NULL, but here it is a time like
+// any other.
+func cursorTime(micros int64) pgtype.Timestamptz {
+	return pgtype.Timestamptz{Time: time.UnixMicro(micros).UTC(), Valid: true}
 }
 
-// Walk reads the ready index in order from behind after: the first perLane
-// rows of each stream, until about limit rows are read. more says that streams
-// may lie behind the last one.
+// Walk reads the first perLane ready jobs of each stream, in the order of the index, until it has about limit rows. It
+// begins with the stream that follows after or, if first is set, with the very first. more is true if further streams
+// may follow.
 func (r *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bool, perLane, limit int) (loaded []dispatch.Loaded, more bool, err error) {
 	w := walk{perLane: perLane, limit: limit}
 	if first {
 		after = beforeAllStreams
 	}
-	chunk := max(min(rowsPerWalkQuery, limit), perLane+1)
+	rowsPerQuery := max(min(rowsPerWalkQuery, limit), perLane+1)
 	nextStreamsQuery := func() (db.Query[db.ReadyView], []any) {
-		return db.WalkStreamsQuery, []any{after.Route, after.Key, after.Priority, int32(chunk)}
+		return db.WalkStreamsQuery, []any{after.Route, after.Key, after.Priority, int32(rowsPerQuery)}
 	}
 	query, args := nextStreamsQuery()
 	for {
@@ -109,14 +111,15 @@ func (r *Reader) Walk(ctx context.Context, after dispatch.LanePriority, first bo
 		switch {
 		case w.reachedLimit:
 			return w.loaded, true, nil
-		case rowsRead < chunk:
+		case rowsRead < rowsPerQuery:
 			w.finishStream()
 			return w.loaded, false, nil
 		}
 		last := &w.loaded[len(w.loaded)-1]
-		if len(last.Rows) < perLane {
+		if len(last.Rows) < perLane { // the query stopped within a stream, so the next one continues there
 			row := &last.Rows[len(last.Rows)-1]
-			query, args = db.WalkRowsQuery, []any{row.Lane.Route, row.Lane.Key, row.Priority, cursorTime(row.RunAt), row.Job.Workflow, row.Job.Node, int32(chunk)}
+			query = db.WalkRowsQuery
+			args = []any{row.Lane.Route, row.Lane.Key, row.Priority, cursorTime(row.RunAt), row.Job.Workflow, row.Job.Node, int32(rowsPerQuery)}
 			continue
 		}
 		if w.totalRows >= limit {
@@ -132,7 +135,8 @@ type walk struct {
 	perLane, limit int
 	loaded         []dispatch.Loaded
 	totalRows      int
-	reachedLimit   bool // the limit is reached; the last stream is complete
+	// reachedLimit is true once the limit is reached and the last stream is complete. Further rows are ignored.
+	reachedLimit bool
 }
 
 func (w *walk) addRow(r db.ReadyView, now int64) {
@@ -153,25 +157,29 @@ func (w *walk) addRow(r db.ReadyView, now int64) {
 		last.Rows = append(last.Rows, ReadyRow(r))
 		w.totalRows++
 	} else {
-		last.End = false
+		last.End = false // the stream has more rows than were asked for
 	}
 }
 
-// finishStream closes the last stream: nothing lies behind the rows it has, unless it
-// was cut.
+// finishStream notes that the last stream has no further rows, if it has returned fewer than perLane.
 func (w *walk) finishStream() {
 	if n := len(w.loaded); n > 0 && len(w.loaded[n-1].Rows) < w.perLane {
 		w.loaded[n-1].End = true
 	}
 }
 
-// Lanes finds streams that have rows by a loose scan from behind after, in
-// order, at most limit.
+// Lanes returns up to limit streams that have ready jobs, in order, without reading those jobs. It begins with the
+// stream that follows after or, if first is set, with the very first.
 func (r *Reader) Lanes(ctx context.Context, after dispatch.LanePriority, first bool, limit int) ([]dispatch.LanePriority, error) {
 	if first {
 		after = beforeAllStreams
 	}
-	rows, err := r.queries.FindStreams(ctx, db.FindStreamsParams{Route: after.Route, Key: after.Key, Priority: after.Priority, Lim: int32(min(limit, math.MaxInt32))})
+	rows, err := r.queries.FindStreams(ctx, db.FindStreamsParams{
+		Route:    after.Route,
+		Key:      after.Key,
+		Priority: after.Priority,
+		Lim:      int32(min(limit, math.MaxInt32)),
+	})
 	if err != nil {
 		return nil, fmt.Errorf("find streams: %w", err)
 	}
@@ -194,8 +202,8 @@ func (r *Reader) Paused(ctx context.Context) (queues []string, workflows []uid.W
 	return queues, workflows, nil
 }
 
-// Payloads reads the arguments of jobs whose rows do not carry them, in the
-// order given; nil where there are none.
+// Payloads reads the arguments of jobs from the table payloads, in the order of jobs. An element is nil if its job has
+// no arguments there.
 func (r *Reader) Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error) {
 	params := db.ArgsOfParams{}
 	for i, j := range jobs {
@@ -214,5 +222,5 @@ func (r *Reader) Payloads(ctx context.Context, jobs []uid.Job) ([][]byte, error)
 	return bodies, nil
 }
 
-// ArgsInPayloads tells from a row's flags whether Payloads has its args.
+// ArgsInPayloads reports whether the flags of a job say that its arguments are in the table payloads.
 func (r *Reader) ArgsInPayloads(flags int32) bool { return flags&tables.FlagArgsInPayloads != 0 }

@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Join is Wait in a transaction of its own.
+// Join calls Wait in a transaction of its own.
 func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workflow) (result model.Submitted, err error) {
 	err = pgx.BeginFunc(ctx, k.pool, func(tx pgx.Tx) (err error) {
 		result, err = Wait(ctx, tx, sub, holder)
@@ -24,9 +24,11 @@ func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workf
 	return result, movedIfRetryable(err)
 }
 
-// Wait has a submission run when the holder of its key has ended, or joins the
-// holder: as it asks, but it follows a holder that is leaving or has submitted it.
-// ErrMoved if another run holds the key now.
+// Wait makes a submission join the holder of its key, or wait to run after the holder's end. It waits in three cases:
+// the holder has submitted it, it asks to run again and the key is not held for a fixed time, or the holder is
+// leaving. A holder is leaving if it will do no more work and loses the key at its end.
+//
+// Wait returns ErrMoved if holder no longer has the key.
 func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Workflow) (model.Submitted, error) {
 	u := sub.Unique
 	result, err := attach(ctx, db.New(tx), sub, holder, func(key *db.LockKeyRow) bool {
@@ -38,23 +40,24 @@ func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Work
 		}
 		return key.Leaving
 	})
-	if err == nil && u.From == holder { // it may have ended, and only keep the key for its time
+	if err == nil && u.From == holder { // the holder may have ended already; then its successor gets the key now
 		err = Free(ctx, tx, holder)
 	}
 	return result, err
 }
 
-// Succeed has a submission run when a holder has ended that its caller has locked,
-// and is about to end in the same transaction.
+// Succeed makes a submission run after the end of holder, and returns the id of that run. The caller has locked
+// holder, and ends it in the same transaction.
 func Succeed(ctx context.Context, tx db.DBTX, sub *model.Submission, holder uid.Workflow) (run uid.Workflow, err error) {
 	result, err := attach(ctx, db.New(tx), sub, holder, func(*db.LockKeyRow) bool { return true })
 	return result.Run, err
 }
 
-// attach notes which run answers for a submission: the holder of its key, or the one
-// that waits for the holder's end. follows decides.
+// attach locks a key, and records in the table keyed which run does the work of a submission. If mustWait returns
+// true, that is the run that waits for the holder's end; a key has at most one. Otherwise it is the holder.
 func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder uid.Workflow, mustWait func(*db.LockKeyRow) bool) (model.Submitted, error) {
-	u, result := sub.Unique, model.Submitted{ID: sub.ID, Run: holder, How: model.HowJoined}
+	u := sub.Unique
+	result := model.Submitted{ID: sub.ID, Run: holder, How: model.HowJoined}
 	locked, err := q.LockKey(ctx, db.LockKeyParams{Key: u.Key, Holder: holder})
 	if err != nil {
 		return result, err
@@ -64,44 +67,49 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 	}
 	var keyed db.NoteKeyedParams
 	addKeyed := func(id, run uid.Workflow) {
-		keyed.Ids, keyed.Runs = append(keyed.Ids, id), append(keyed.Runs, run)
-		keyed.Keys, keyed.Works = append(keyed.Keys, u.Key), append(keyed.Works, u.Work)
+		keyed.Ids = append(keyed.Ids, id)
+		keyed.Runs = append(keyed.Runs, run)
+		keyed.Keys = append(keyed.Keys, u.Key)
+		keyed.Works = append(keyed.Works, u.Work)
 	}
-	if next := locked[0].NextID; mustWait(&locked[0]) {
+	if mustWait(&locked[0]) {
+		next := locked[0].NextID
 		if next != nil {
-			result.Run, err = *next, checkSameWork(ctx, q, u, *next)
+			result.Run = *next
+			err = checkSameWork(ctx, q, u, *next)
 		} else {
-			// Not the submission's own id: under that, it may lie in the inbox.
+			// The run gets a new id, because the inbox may already have a row with the id of the submission.
 			var id uuid.UUID
 			id, err = uuid.NewV7()
 			result.Run = uid.Workflow(id)
 			addKeyed(result.Run, result.Run)
 		}
-		// Who only wants to join leaves the content of a run that waits as it is.
-		// So does a successor, unless that content is an earlier successor's.
+		// A submission that only wants to join does not change the content of the waiting run.
+		// A successor changes it only if it comes from an earlier successor.
 		replacesContent := u.Body != nil
 		if u.From == holder {
 			replacesContent = isSuccessor(locked[0].NextBody)
 		}
 		if err == nil && (next == nil || replacesContent) {
-			result.How, err = model.HowWaits, setNext(ctx, q, u, holder, result.Run)
+			result.How = model.HowWaits
+			err = setNext(ctx, q, u, holder, result.Run)
 		}
 		if err != nil {
 			return result, err
 		}
 	}
 	addKeyed(sub.ID, result.Run)
-	// It fails if the submission was counted before, and is only repeated.
+	// This violates the primary key if the submission is a repeat of one that is recorded already.
 	return result, q.NoteKeyed(ctx, keyed)
 }
 
-// isSuccessor reports whether the submission that waits for a key has come from the key's holder.
+// isSuccessor reports whether the encoded submission that waits for a key was submitted by the key's holder.
 func isSuccessor(body []byte) bool {
 	var s heddlev1.Submission
 	return proto.Unmarshal(body, &s) == nil && header.TakeOrigin(&s) != ""
 }
 
-// checkSameWork refuses a submission if the run that waits for its key is of another name or kind.
+// checkSameWork refuses a submission if the run that waits for its key has another workflow name or job kind.
 func checkSameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid.Workflow) error {
 	work, err := q.WorkOf(ctx, next)
 	if err == nil && work != u.Work {
@@ -110,7 +118,8 @@ func checkSameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid
 	return err
 }
 
-// setNext lets a run wait. Newer submissions give it their content, and lead to it.
+// setNext stores run as the one that waits for the key, with the content of the submission u. That replaces the
+// content of an earlier submission.
 func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run uid.Workflow) error {
 	body, err := encodeForNextRun(u, holder, run)
 	if err != nil {
@@ -119,7 +128,7 @@ func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run ui
 	return q.SetNext(ctx, db.SetNextParams{Key: u.Key, NextID: run, NextBody: body})
 }
 
-// encodeForNextRun encodes a submission as that of a run which gets the key from a holder.
+// encodeForNextRun encodes a submission with the id run, for the time when that run gets the key from holder.
 func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error) {
 	s := &heddlev1.Submission{}
 	switch {
@@ -131,11 +140,12 @@ func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error)
 		s = proto.CloneOf(u.Message)
 	case u.From == holder:
 		return nil, fmt.Errorf("%w: the successor of run %s has to wait for its end, which a stream cannot; send it with Submit", model.ErrRefused, holder)
-	default: // its sender repeats it
+	default: // the content came in a stream and was not kept, so the client has to send it again
 		return nil, model.ErrKeyBusy
 	}
-	// When its turn comes, the key is its own.
-	s.Id, s.OnConflict = run.String(), heddlev1.OnConflict_ON_CONFLICT_JOIN
+	// By the time the run is submitted it holds the key, so there is no conflict left to resolve.
+	s.Id = run.String()
+	s.OnConflict = heddlev1.OnConflict_ON_CONFLICT_JOIN
 	header.TakeOrigin(s)
 	if u.From == holder {
 		header.PutOrigin(s, holder.String())

@@ -12,28 +12,30 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Ends are the runs with keys that a transaction ends, or brings back to life.
+// Ends collects the runs with unique keys that a transaction ends or revives, and updates their keys. The zero value
+// is ready for use.
 type Ends struct {
 	ended, revived []uid.Workflow
 	lostKeyErr     error
 }
 
-// Ended notes that a run ends, by its flags.
+// Ended notes that a run ends. It does nothing unless the flags say that the run has a unique key.
 func (e *Ends) Ended(run uid.Workflow, flags int32) {
 	if flags&tables.FlagUnique != 0 {
 		e.ended = append(e.ended, run)
 	}
 }
 
-// Again notes that a run goes on that had ended.
+// Again notes that a run that had ended is open again, such as after a retry. It does nothing unless the flags say
+// that the run has a unique key.
 func (e *Ends) Again(run uid.Workflow, flags int32) {
 	if flags&tables.FlagUnique != 0 {
 		e.revived = append(e.revived, run)
 	}
 }
 
-// Queue queues what follows for the keys. It comes last in its transaction, so that
-// it finds the runs as they are then.
+// Queue adds the statements that pass on or free the keys of ended runs, and take back the keys of revived runs. They
+// must come last in the transaction, because they read the new states of the runs.
 func (e *Ends) Queue(b *pgx.Batch) {
 	if len(e.ended) > 0 {
 		b.Queue(db.LockKeysSQL, e.ended)
@@ -47,7 +49,7 @@ func (e *Ends) Queue(b *pgx.Batch) {
 	}
 }
 
-// lostKeyError is the refusal of a run whose key another one has taken.
+// lostKeyError explains that a run cannot be revived, because another run has taken its key.
 func lostKeyError(r db.LostKeysView) error {
 	if r.HolderIsNull() {
 		return fmt.Errorf("%w: another workflow has just held its unique key %q; try again", model.ErrRefused, r.Key())
@@ -55,18 +57,20 @@ func lostKeyError(r db.LostKeysView) error {
 	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder(), r.Key())
 }
 
-// Uncertain reports whether the transaction may commit only after Lost is known.
+// Uncertain reports whether a run is revived. If so, the caller must send the batch before it commits, and check that
+// the run has got its key back.
 func (e *Ends) Uncertain() bool { return len(e.revived) > 0 }
 
-// Lost is why a run cannot go on, once the queue has been sent.
+// Lost returns an error if a revived run could not get its key back. Call it after the batch has been sent.
 func (e *Ends) Lost() error { return e.lostKeyErr }
 
-// Free sets the keys of runs free that have ended, unless they keep them longer.
+// Free releases the keys of those runs that have ended, except keys that are held for a time that is not over. A run
+// that waits for such a key gets it.
 func (k *Keys) Free(ctx context.Context, runs ...uid.Workflow) error {
 	return pgx.BeginFunc(ctx, k.pool, func(tx pgx.Tx) error { return Free(ctx, tx, runs...) })
 }
 
-// Free is the same within a transaction.
+// Free does what Keys.Free does, in the caller's transaction.
 func Free(ctx context.Context, tx pgx.Tx, runs ...uid.Workflow) error {
 	b := &pgx.Batch{}
 	(&Ends{ended: runs}).Queue(b)

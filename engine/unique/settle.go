@@ -16,12 +16,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxSettleTries bounds how often a submission looks for the holder of its key, with
-// pauses that grow to a fifth of a second.
+// maxSettleTries limits how often Settle tries a submission whose key keeps changing hands.
 const maxSettleTries = 50
 
-// Settle goes on with the submissions that Take has answered with Held, until each
-// has its run. again submits some of them once more.
+// Settle resolves each result whose error is a *KeyTakenError, and overwrites it with the run of its submission or a
+// final error. results has the order of subs. If a key has been freed or has changed hands meanwhile, Settle passes
+// its submission to resubmit and looks at the new result.
 func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []model.Submitted, resubmit func([]model.Submission) []model.Submitted) {
 	pause := pace.NewBackoff(time.Millisecond, 200*time.Millisecond)
 	for try := 1; ; try++ {
@@ -41,7 +41,8 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []mo
 			case try == maxSettleTries:
 				results[i].Err = model.ErrKeyBusy
 			default:
-				toResubmit, indexes = append(toResubmit, subs[i]), append(indexes, i)
+				toResubmit = append(toResubmit, subs[i])
+				indexes = append(indexes, i)
 			}
 		}
 		if len(toResubmit) == 0 {
@@ -59,8 +60,8 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []mo
 	}
 }
 
-// settleOne does what a submission asks for beside a holder. ErrMoved: it is to be
-// submitted again.
+// settleOne lets a submission replace, join or wait for the holder of its key. It returns ErrMoved if the caller has
+// to submit it again.
 func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyTakenError) (model.Submitted, error) {
 	noRun := model.Submitted{ID: sub.ID}
 	switch {
@@ -73,7 +74,7 @@ func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyT
 		return noRun, ErrMoved
 	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.From != taken.Holder:
 		if sub.Unique.Imported {
-			if done, err := k.replaceInInbox(ctx, sub, taken.Holder); done || err != nil {
+			if replaced, err := k.replaceInInbox(ctx, sub, taken.Holder); replaced || err != nil {
 				return model.Submitted{ID: sub.ID, Run: taken.Holder, How: model.HowReplaced}, err
 			}
 		}
@@ -85,8 +86,9 @@ func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyT
 	return k.Join(ctx, sub, taken.Holder)
 }
 
-// replaceInInbox gives the content of a submission to a holder that has replaced another run, and still lies in the inbox.
-// An import cannot wait until that one is created and can be cancelled, because it would be waiting for itself.
+// replaceInInbox gives the content of a submission to a holder that has not been created yet: it has replaced another
+// run, and is still in the inbox. The import of the inbox cannot wait until that holder is created and can be
+// cancelled, because it would be waiting for itself.
 func (k *Keys) replaceInInbox(ctx context.Context, sub *model.Submission, holder uid.Workflow) (replaced bool, err error) {
 	u := sub.Unique
 	body, err := encodeForNextRun(u, holder, holder)
@@ -104,22 +106,28 @@ func (k *Keys) replaceInInbox(ctx context.Context, sub *model.Submission, holder
 		if !replaced || err != nil {
 			return err
 		}
-		if next := locked[0].NextID; next != nil { // it is older than this submission
+		if next := locked[0].NextID; next != nil { // the waiting run is older than this submission, so the holder stands for it too
 			if err := q.MergeNext(ctx, db.MergeNextParams{Key: u.Key, Holder: holder, NextID: *next}); err != nil {
 				return err
 			}
 		}
-		return q.NoteKeyed(ctx, db.NoteKeyedParams{Ids: []uid.Workflow{sub.ID}, Runs: []uid.Workflow{holder}, Keys: []string{u.Key}, Works: []string{u.Work}})
+		return q.NoteKeyed(ctx, db.NoteKeyedParams{
+			Ids:   []uid.Workflow{sub.ID},
+			Runs:  []uid.Workflow{holder},
+			Keys:  []string{u.Key},
+			Works: []string{u.Work},
+		})
 	})
 	return replaced, movedIfRetryable(err)
 }
 
-// movedIfRetryable returns ErrMoved for an error after which a submission looks for its key again.
+// movedIfRetryable returns ErrMoved in place of an error that may go away if the submission is repeated. It returns
+// other errors unchanged.
 func movedIfRetryable(err error) error {
 	switch {
 	case err == nil, errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrKeyTaken), errors.Is(err, model.ErrKeyBusy):
 	case pg.Passing(err), pg.Code(err) == pg.CodeUnique, pg.LostConnection(err):
-		err = ErrMoved // if it was written after all, the next look finds it
+		err = ErrMoved // if the transaction did commit, the repeat finds its row in keyed
 	}
 	return err
 }

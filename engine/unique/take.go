@@ -13,12 +13,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// KeyTakenError is the error of a submission that is neither created nor joined yet:
-// Settle goes on with it once the transaction has committed.
+// KeyTakenError is the provisional result of a submission that has neither created nor joined a run. Settle resolves
+// it after the transaction has committed.
 type KeyTakenError struct {
-	// Holder of the key; none: it has ended just now.
+	// Holder is the run that holds the key. It is zero if the key has just changed hands.
 	Holder uid.Workflow
-	// Over: the holder has ended, and the time for which it kept the key is over.
+	// Over is true if the holder has ended and the time for which it kept the key is over, so the key can be freed.
 	Over bool
 }
 
@@ -26,10 +26,10 @@ func (e *KeyTakenError) Error() string {
 	return fmt.Sprintf("workflow %s holds the unique key, and may end at any time", e.Holder)
 }
 
-// Take gives the keys that are free to the first submissions that want them, in the
-// transaction that creates their runs. won are to be created in it; again have been
-// submitted before, and are to be created if they are missing. The others are
-// answered in their Out.
+// Take gives each free key to the first plan that wants it. Call it in the transaction that creates the runs.
+//
+// The caller must create the runs of won. The plans in repeated were submitted before, and the caller creates their
+// runs if they are missing. For all other plans, Take sets the result in Out.
 func Take(ctx context.Context, tx pgx.Tx, group []*create.Plan) (won, repeated []*create.Plan, err error) {
 	q := db.New(tx)
 	known, err := q.KnownSubmissions(ctx, idsOf(group))
@@ -41,35 +41,39 @@ func Take(ctx context.Context, tx pgx.Tx, group []*create.Plan) (won, repeated [
 		knownByID[known[i].WorkflowID] = &known[i]
 	}
 	var newPlans []*create.Plan
-	for _, p := range group {
-		switch k := knownByID[p.ID]; {
-		case k == nil:
-			newPlans = append(newPlans, p)
-		case k.Key != p.Unique.Key:
-			p.Out = model.Submitted{ID: p.ID, Err: fmt.Errorf("workflow %s %w with another unique key, %q", p.ID, model.ErrAlreadyExists, k.Key)}
-		case k.Waits:
-			p.Out = submittedAs(p, k.Run, model.HowWaits)
-		case k.Run != p.ID:
-			p.Out = submittedAs(p, k.Run, model.HowJoined)
+	for _, plan := range group {
+		switch earlier := knownByID[plan.ID]; {
+		case earlier == nil:
+			newPlans = append(newPlans, plan)
+		case earlier.Key != plan.Unique.Key:
+			plan.Out = model.Submitted{ID: plan.ID, Err: fmt.Errorf("workflow %s %w with another unique key, %q", plan.ID, model.ErrAlreadyExists, earlier.Key)}
+		case earlier.Waits:
+			plan.Out = submittedAs(plan, earlier.Run, model.HowWaits)
+		case earlier.Run != plan.ID:
+			plan.Out = submittedAs(plan, earlier.Run, model.HowJoined)
 		default:
-			repeated = append(repeated, p)
+			repeated = append(repeated, plan)
 		}
 	}
 	won, err = takeForNew(ctx, q, newPlans)
 	return won, repeated, err
 }
 
+// takeForNew does the work of Take for submissions that have not been seen before. It records in the table keyed those
+// that have won their key or joined its holder.
 func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (won []*create.Plan, err error) {
 	if len(newPlans) == 0 {
 		return nil, nil
 	}
 	var params db.TakeKeysParams
 	isRequested := map[string]bool{}
-	for _, p := range newPlans {
-		if u := p.Unique; !isRequested[u.Key] {
+	for _, plan := range newPlans {
+		if u := plan.Unique; !isRequested[u.Key] {
 			isRequested[u.Key] = true
-			params.Keys, params.Works = append(params.Keys, u.Key), append(params.Works, u.Work)
-			params.Ids, params.Fors = append(params.Ids, p.ID), append(params.Fors, u.For.Microseconds())
+			params.Keys = append(params.Keys, u.Key)
+			params.Works = append(params.Works, u.Work)
+			params.Ids = append(params.Ids, plan.ID)
+			params.Fors = append(params.Fors, u.For.Microseconds())
 		}
 	}
 	taken, err := q.TakeKeys(ctx, params)
@@ -89,18 +93,20 @@ func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (wo
 		hasWon[id] = true
 	}
 	var keyed db.NoteKeyedParams
-	for _, p := range newPlans {
-		run := p.ID
-		if hasWon[p.ID] {
-			won = append(won, p)
+	for _, plan := range newPlans {
+		run := plan.ID
+		if hasWon[plan.ID] {
+			won = append(won, plan)
 		} else {
-			run = resolveConflict(p, holders[p.Unique.Key])
+			run = resolveConflict(plan, holders[plan.Unique.Key])
 			if run == (uid.Workflow{}) {
 				continue
 			}
 		}
-		keyed.Ids, keyed.Runs = append(keyed.Ids, p.ID), append(keyed.Runs, run)
-		keyed.Keys, keyed.Works = append(keyed.Keys, p.Unique.Key), append(keyed.Works, p.Unique.Work)
+		keyed.Ids = append(keyed.Ids, plan.ID)
+		keyed.Runs = append(keyed.Runs, run)
+		keyed.Keys = append(keyed.Keys, plan.Unique.Key)
+		keyed.Works = append(keyed.Works, plan.Unique.Work)
 	}
 	if len(keyed.Ids) > 0 {
 		if err := q.NoteKeyed(ctx, keyed); err != nil {
@@ -110,7 +116,7 @@ func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (wo
 	return won, markFreeOnFailure(ctx, q, won)
 }
 
-// markFreeOnFailure notes which of some new holders lose their keys if they fail.
+// markFreeOnFailure records which of the new holders lose their keys before their time is over if they fail.
 func markFreeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) error {
 	var ids []uid.Workflow
 	for _, p := range plans {
@@ -124,19 +130,19 @@ func markFreeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan)
 	return q.FreeOnFailure(ctx, ids)
 }
 
-// resolveConflict answers a submission whose key another run holds, and returns that run if it
-// is joined.
+// resolveConflict sets the result of a plan that did not get its key. It returns the holder if the plan joins it, and
+// otherwise zero.
 func resolveConflict(plan *create.Plan, holder *db.KeyHoldersRow) (joined uid.Workflow) {
 	switch {
 	case holder == nil, holder.WorkflowID == plan.ID:
 		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{}}
 	case holder.Over:
 		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID, Over: true}}
-	case holder.WorkflowID == plan.Unique.From:
+	case holder.WorkflowID == plan.Unique.From: // the plan is its successor
 		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	case holder.Work != plan.Unique.Work, plan.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
 		plan.Out = model.Submitted{ID: plan.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, holder.WorkflowID, holder.Work, plan.Unique.Key)}
-	case plan.Unique.Body != nil, holder.Leaving:
+	case plan.Unique.Body != nil, holder.Leaving: // the plan may have to replace the holder, or wait for its end
 		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	default:
 		plan.Out = submittedAs(plan, holder.WorkflowID, model.HowJoined)
@@ -157,13 +163,14 @@ func idsOf(group []*create.Plan) []uid.Workflow {
 	return ids
 }
 
-// Created completes, in their transaction, the keys of submissions whose runs were
-// missing: they had waited, and hold their keys from now on for as long as they ask.
+// Created starts the time for which runs hold their keys. It is for the repeated plans of Take whose runs the
+// transaction has created: those have waited for their keys until now.
 func Created(ctx context.Context, tx pgx.Tx, plans []*create.Plan) error {
 	var params db.HoldKeysForParams
 	for _, plan := range plans {
 		if plan.Unique.For > 0 {
-			params.Ids, params.Fors = append(params.Ids, plan.ID), append(params.Fors, plan.Unique.For.Microseconds())
+			params.Ids = append(params.Ids, plan.ID)
+			params.Fors = append(params.Fors, plan.Unique.For.Microseconds())
 		}
 	}
 	if len(params.Ids) == 0 {

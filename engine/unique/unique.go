@@ -1,10 +1,8 @@
-// Package unique (internal to the engine, not API) owns the keys of work that exists only
-// once: which run holds a key (the table unique_keys), and which run answers for a
-// submission that had one (the table keyed).
+// Package unique (internal to the engine, not API) owns unique keys. The table unique_keys says which run holds a key.
+// The table keyed says which run does the work of each submission that had a key.
 //
-// A run takes its key in the transaction that creates it, and loses it in the one
-// that ends it. Whoever locks runs and keys locks the runs first, and keys in their
-// order. The package starts no goroutine.
+// A run takes its key in the transaction that creates it, and loses it in the one that ends it. To avoid deadlocks, a
+// transaction locks runs before keys, and keys in sorted order. The package starts no goroutine.
 package unique
 
 import (
@@ -20,35 +18,34 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Keys of one database. Safe for concurrent use.
+// Keys reads and changes the unique keys of one database. It is safe for concurrent use.
 type Keys struct {
-	pool *pgxpool.Pool
-	db   *db.Queries
+	pool    *pgxpool.Pool
+	queries *db.Queries
 
-	// Replace has a submission take the place of the run that holds its key, and
-	// answers with the run that does the work: the holder, if that has started. Only
-	// the leader can; ErrMoved if the key has gone to another run. It is set before
-	// the first submission.
+	// Replace lets a submission replace the run that holds its key. It returns the run that does the work, which is
+	// the holder if that has already started. It returns ErrMoved if the key has gone to another run. Only the leader
+	// can replace a run. The field must be set before the first submission.
 	Replace func(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error)
 }
 
-// New returns the keys that lie behind a pool.
-func New(pool *pgxpool.Pool) *Keys { return &Keys{pool: pool, db: db.New(pool)} }
+// New returns the Keys of the database to which pool connects.
+func New(pool *pgxpool.Pool) *Keys { return &Keys{pool: pool, queries: db.New(pool)} }
 
-// ErrMoved: the key is no longer where it was; look again.
+// ErrMoved is returned if a key has changed hands since the caller read it. The caller then tries again.
 var ErrMoved = errors.New("the unique key has gone to another run")
 
-// Find returns the run that holds a key, else the newest one that had it;
-// model.ErrNotFound if there is neither.
+// Find returns the run that holds a key, or else the newest run that had it. If there is neither, it returns
+// model.ErrNotFound.
 func (k *Keys) Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error) {
-	holders, err := k.db.HolderOf(ctx, key)
+	holders, err := k.queries.HolderOf(ctx, key)
 	if err != nil {
 		return run, false, fmt.Errorf("find unique key %q: %w", key, err)
 	}
 	if len(holders) > 0 {
 		return holders[0].WorkflowID, holders[0].Holds, nil
 	}
-	earlierRuns, err := k.db.LastOfKey(ctx, key)
+	earlierRuns, err := k.queries.LastOfKey(ctx, key)
 	if err != nil {
 		return run, false, fmt.Errorf("find unique key %q: %w", key, err)
 	}
@@ -60,7 +57,7 @@ func (k *Keys) Find(ctx context.Context, key string) (run uid.Workflow, holds bo
 
 // Of returns the keys with which these workflows and lone jobs were submitted.
 func (k *Keys) Of(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error) {
-	rows, err := k.db.KeysOfRuns(ctx, ids)
+	rows, err := k.queries.KeysOfRuns(ctx, ids)
 	if err != nil {
 		return nil, fmt.Errorf("unique keys of %d runs: %w", len(ids), err)
 	}
@@ -71,12 +68,12 @@ func (k *Keys) Of(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]str
 	return keys, nil
 }
 
-// RunOf says what became of a submission that is no run of that id. Its error is a
-// *model.JoinedError if another run answers for it, a *model.WaitsError if it waits for
-// the holder of its key, and ErrMoved if it has the key, and is there or comes from the
-// inbox; nil if nothing is known.
+// RunOf explains, as an error, why the caller has found no run with the id of a submission. It returns a
+// *model.JoinedError if another run does its work, and a *model.WaitsError if it waits for the holder of its key. It
+// returns ErrMoved if the submission has got the key, so its run exists by now or is in the inbox. It returns nil if
+// no submission with a key had that id.
 func (k *Keys) RunOf(ctx context.Context, id uid.Workflow) error {
-	rows, err := k.db.RunOf(ctx, id)
+	rows, err := k.queries.RunOf(ctx, id)
 	switch {
 	case err != nil:
 		return fmt.Errorf("run of submission %s: %w", id, err)
@@ -90,8 +87,8 @@ func (k *Keys) RunOf(ctx context.Context, id uid.Workflow) error {
 	return ErrMoved
 }
 
-// Forget the keys of runs that somebody deletes, and tell whether one of them held
-// one.
+// Forget removes the keys and the recorded submissions of runs that are being deleted. It reports whether one of the
+// runs held a key.
 func Forget(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (held bool, err error) {
 	q := db.New(tx)
 	n, err := q.ForgetKeys(ctx, ids)
@@ -101,10 +98,11 @@ func Forget(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (held bool, err 
 	return n > 0, err
 }
 
-// FreeOld sets keys free whose time is over, and for which nobody has asked.
-func (k *Keys) FreeOld(ctx context.Context) error { return k.db.FreeOldKeys(ctx) }
+// FreeOld frees the keys of ended runs whose time has been over for an hour. Otherwise only the next submission with
+// such a key would free it.
+func (k *Keys) FreeOld(ctx context.Context) error { return k.queries.FreeOldKeys(ctx) }
 
-// Retain forgets the submissions before an id that joined runs which are gone.
+// Retain deletes the records of submissions with ids below before, if they joined runs that have been deleted.
 func (k *Keys) Retain(ctx context.Context, before uid.Workflow) error {
-	return k.db.ForgetOldKeyed(ctx, before)
+	return k.queries.ForgetOldKeyed(ctx, before)
 }
