@@ -30,3 +30,11 @@ func AsInvalid(err error) error {
 	}
 	return fmt.Errorf("%w: %w", model.ErrInvalid, err)
 }
+
+// DescribeNode returns the words by which an error refers to a node.
+func DescribeNode(number int32, name string) string {
+	if name == "" {
+		return fmt.Sprintf("node %d", number)
+	}
+	return fmt.Sprintf("node %d (%s)", number, name)
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // addition has the nodes and edges that one transaction adds to one workflow.
@@ -307,74 +306,4 @@ func (a *addition) queueInserts(tx *pipelinedTx, g *graph) error {
 	err := errors.Join(rows.Queue(ctx, q), q.SetNextNode(ctx, db.SetNextNodeParams{ID: g.id, NextNode: nextNode}))
 	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 	return err
-}
-
-// promotedJob is what is needed to promote a lone job: to give it a row of workflows, and make it node 1 of that graph.
-// A transaction has one for each lone job that it locks, whether or not it goes on to promote the job.
-type promotedJob struct {
-	kind      int16 // kindOpenJob or kindFinishedJob
-	outcome   dag.Outcome
-	name      string
-	rootFlags int32 // the flags that the row of workflows gets
-}
-
-// putLone adds a lone job to the graph as node 1, below a root that has no row.
-func (g *graph) putLone(row db.LoneJobView) *promotedJob {
-	lone := &promotedJob{kind: row.Kind(), outcome: dag.Outcome(row.Outcome()), name: row.Name()}
-	flags := row.Flags()
-	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(row.State()), Outcome: lone.outcome, Hi: -1}
-	applyRuleFlags(&job, flags)
-	job.Released = true
-	if job.Flow {
-		job.Life = row.Life()
-	}
-	if job.Parked { // its row is blocked, but to the rules it is released
-		job.State = dag.Released
-	}
-	if lone.kind == kindFinishedJob {
-		flags |= tables.FlagReleased
-	}
-	g.headers = row.Opts()
-	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
-	g.implyRoot(lone, flags)
-	return lone
-}
-
-// implyRoot adds the root that a lone job with these flags would have if it were the only node of a graph.
-func (g *graph) implyRoot(lone *promotedJob, jobFlags int32) {
-	lone.rootFlags = tables.FlagReleased | jobFlags&(tables.FlagUnique|tables.FlagFlow)
-	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
-	if lone.kind == kindFinishedJob {
-		root.State = dag.Ended
-		root.Outcome = lone.outcome
-		root.NumSucceeded = lone.count(dag.Succeeded)
-		root.NumFailed = lone.count(dag.Failed)
-		root.NumCancelled = lone.count(dag.Cancelled)
-	}
-	g.nextNode = 2
-	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: lone.rootFlags, before: root}
-}
-
-// count returns how many members of the root have an outcome. That is 1 or 0, since the job is the only member.
-func (lone *promotedJob) count(outcome dag.Outcome) int32 {
-	if lone.outcome == outcome {
-		return 1
-	}
-	return 0
-}
-
-// queuePromotion queues the insert of the row of workflows, and the update that makes the job a member of it.
-func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
-	state := tables.StateReleased
-	adoptJobSQL := db.AdoptJobSQL
-	if lone.kind == kindFinishedJob {
-		state = tables.StateEnded
-		adoptJobSQL = db.AdoptFinishedJobSQL
-	}
-	createdAt := create.TimestampOfMicros(uid.Time(id).UnixMicro())
-	tx.queue(db.AdoptWorkflowSQL, id, createdAt, state, lone.rootFlags,
-		lone.count(dag.Succeeded), lone.count(dag.Failed), lone.count(dag.Cancelled), int16(lone.outcome))
-	tx.queue(adoptJobSQL, id)
 }

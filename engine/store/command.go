@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -31,38 +30,6 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 	}
 	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
-}
-
-// Retry runs a job again that has failed or was cancelled, or all such jobs in a batch; node 0 is the workflow.
-// With downstream, the jobs that ran after them run again too, and forget their steps. With fresh, all retried jobs
-// forget their steps. It returns how many jobs run again.
-func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
-	c := command{
-		name: nameRetry, id: id, node: node, leases: leased, fresh: fresh,
-		prepare: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
-	}
-	effects, jobs, err = s.runCommand(ctx, reign, &c)
-	return jobs, effects, err
-}
-
-// RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
-func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, effects model.Effects, err error) {
-	c := command{name: nameRetry, id: id, node: node, leases: leased}
-	c.prepare = func(cmd *lockedCommand) error {
-		if err := cmd.loadNodes(except...); err != nil {
-			return err
-		}
-		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node}}
-		for _, job := range except {
-			if n := cmd.graph.rows[job].before; n.IsBatch || n.Call || n.Outcome&(dag.Failed|dag.Cancelled) == 0 {
-				return fmt.Errorf("%w: except: node %d is not a job that has failed or was cancelled, or it is a call of a flow", model.ErrRefused, job)
-			}
-			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
-		}
-		return nil
-	}
-	effects, jobs, err = s.runCommand(ctx, reign, &c)
-	return jobs, effects, err
 }
 
 // GiveUp ends the hold of a node with HoldOnFailure. The edges that its failure has left open can then never fire.
@@ -112,47 +79,6 @@ type command struct {
 	prepare func(cmd *lockedCommand) error
 	// queueExtraWrites, if set, queues statements that follow those of the rules' decision.
 	queueExtraWrites func(tx *pipelinedTx, node dag.ID)
-}
-
-// maxLockTries is how often a transaction tries to lock a run. A try finds nothing if the run is a lone job that
-// becomes a graph at that moment.
-const maxLockTries = 3
-
-// beginWithLock begins a transaction, and locks the row of a workflow or lone job. The returned set has its graph,
-// and the promotedJob is nil unless it is a lone job. If there is no such run, the error is a bare model.ErrNotFound.
-func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Workflow) (*pipelinedTx, *graphSet, *promotedJob, error) {
-	for range maxLockTries {
-		tx, err := s.begin(ctx, reign)
-		if err != nil {
-			return nil, nil, nil, err
-		}
-		graphs := s.newGraphSet()
-		graphs.queueLocks(tx, []uid.Workflow{id})
-		if err := tx.send(ctx); err != nil {
-			tx.close()
-			return nil, nil, nil, err
-		}
-		g := graphs.get(id)
-		if _, locked := g.region.Node(dag.Root); locked {
-			return tx, graphs, nil, nil
-		}
-		var lone *promotedJob
-		put := func(row db.LoneJobView) { lone = g.putLone(row) }
-		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
-		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
-		if err := tx.send(ctx); err != nil {
-			tx.close()
-			return nil, nil, nil, err
-		}
-		if lone != nil {
-			g.rootImplied = true
-			return tx, graphs, lone, nil
-		}
-		// An append may have made the job a graph while this transaction waited for its row. The query then returns
-		// nothing, but the row stays locked. Workflows are locked before jobs, so the next try needs a new transaction.
-		tx.close()
-	}
-	return nil, nil, nil, model.ErrNotFound
 }
 
 // runCommand carries out a command in one transaction, and returns how many jobs run again because of it.
@@ -259,78 +185,5 @@ func (cmd *lockedCommand) decide(c *command) error {
 		return err
 	}
 	cmd.writer.addDecision(cmd.graph)
-	return nil
-}
-
-// completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
-// add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
-func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
-		return nil, err
-	}
-	overlapping, err := rejoinSchedules(ctx, tx, graphs.sorted()...)
-	if err != nil || tx.plan == nil {
-		return overlapping, err
-	}
-	// A dry run does not try to take the unique keys, so it has to ask whether they are free.
-	refused, err = runsWithTakenKeys(ctx, tx, graphs.sorted()...)
-	maps.Copy(refused, overlapping)
-	return refused, err
-}
-
-// SetPaused pauses or resumes a workflow. After a resume, the limits on how long its jobs may wait in their queues
-// count from the start again. A lone job becomes a graph, because the pause is a flag of the row of workflows.
-func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflow, paused bool) (effects model.Effects, err error) {
-	action := "resume"
-	if paused {
-		action = "pause"
-	}
-	fail := func(err error) (model.Effects, error) {
-		return model.Effects{}, fmt.Errorf("%s workflow %s: %w", action, id, err)
-	}
-	tx, graphs, lone, err := s.beginWithLock(ctx, &reign, id)
-	if err != nil {
-		return fail(err)
-	}
-	defer tx.close()
-	root := graphs.get(id).rows[dag.Root]
-	wasPaused := root.flags&tables.FlagPaused != 0
-	switch {
-	case root.before.State == dag.Ended:
-		return fail(fmt.Errorf("%w: the workflow has ended", model.ErrRefused))
-	case wasPaused == paused:
-		return model.Effects{}, nil
-	}
-	if lone != nil {
-		lone.queuePromotion(tx, id)
-	}
-	tx.queue(db.SetWorkflowFlagsSQL, root.flags^tables.FlagPaused, id)
-	tx.queue(db.AddAuditSQL, id, int32(dag.Root), action, "", access.From(ctx).Name)
-	if !paused {
-		if err := s.restartWaitTimeouts(ctx, tx, id); err != nil {
-			return fail(err)
-		}
-	}
-	if err := tx.commit(ctx); err != nil {
-		return fail(err)
-	}
-	return model.Effects{Touched: []uid.Workflow{id}}, nil
-}
-
-// restartWaitTimeouts lets the wait timeouts of a workflow's jobs count from now, or from run_at if that is later.
-// Otherwise the time of the pause would count, and jobs could fail as soon as it ends.
-func (s *Store) restartWaitTimeouts(ctx context.Context, tx *pipelinedTx, id uid.Workflow) error {
-	var nodes []int32
-	var timeoutsMicros []int64
-	queueQuery(tx, db.WaitingJobsQuery, id).forEach(func(row db.WaitingJobsView) {
-		if timeout := durationMicros(decodeJobOptions(row.Opts()).GetWaitTimeout()); timeout > 0 {
-			nodes = append(nodes, row.Node())
-			timeoutsMicros = append(timeoutsMicros, timeout)
-		}
-	})
-	if err := tx.send(ctx); err != nil || len(nodes) == 0 {
-		return err
-	}
-	tx.queue(db.SetWaitsSQL, id, nodes, timeoutsMicros)
 	return nil
 }

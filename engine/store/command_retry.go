@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"maps"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -11,6 +12,38 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
+
+// Retry runs a job again that has failed or was cancelled, or all such jobs in a batch; node 0 is the workflow.
+// With downstream, the jobs that ran after them run again too, and forget their steps. With fresh, all retried jobs
+// forget their steps. It returns how many jobs run again.
+func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
+	c := command{
+		name: nameRetry, id: id, node: node, leases: leased, fresh: fresh,
+		prepare: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
+	}
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
+	return jobs, effects, err
+}
+
+// RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
+func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, effects model.Effects, err error) {
+	c := command{name: nameRetry, id: id, node: node, leases: leased}
+	c.prepare = func(cmd *lockedCommand) error {
+		if err := cmd.loadNodes(except...); err != nil {
+			return err
+		}
+		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node}}
+		for _, job := range except {
+			if n := cmd.graph.rows[job].before; n.IsBatch || n.Call || n.Outcome&(dag.Failed|dag.Cancelled) == 0 {
+				return fmt.Errorf("%w: except: node %d is not a job that has failed or was cancelled, or it is a call of a flow", model.ErrRefused, job)
+			}
+			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
+		}
+		return nil
+	}
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
+	return jobs, effects, err
+}
 
 // RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
 func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leased Leases) (model.Effects, error) {
@@ -63,4 +96,20 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 		return "the stored calls of the flow rest on its old arguments; retry it with fresh, which forgets them"
 	}
 	return ""
+}
+
+// completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
+// add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
+func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
+		return nil, err
+	}
+	overlapping, err := rejoinSchedules(ctx, tx, graphs.sorted()...)
+	if err != nil || tx.plan == nil {
+		return overlapping, err
+	}
+	// A dry run does not try to take the unique keys, so it has to ask whether they are free.
+	refused, err = runsWithTakenKeys(ctx, tx, graphs.sorted()...)
+	maps.Copy(refused, overlapping)
+	return refused, err
 }

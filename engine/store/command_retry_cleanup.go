@@ -18,24 +18,6 @@ type retryCleanup struct {
 	additions   jobList // the nodes that these have added count as replaced
 }
 
-// jobList is a list of nodes in the form that statements take: the job at index i is ids[i] and nodes[i].
-type jobList struct {
-	ids   []uid.Workflow
-	nodes []int32
-}
-
-func (l *jobList) add(id uid.Workflow, node dag.ID) {
-	l.ids = append(l.ids, id)
-	l.nodes = append(l.nodes, int32(node))
-}
-
-// queue queues a statement that takes the list as its arguments, unless the list is empty.
-func (l *jobList) queue(tx *pipelinedTx, sql string) {
-	if len(l.ids) > 0 {
-		tx.queue(sql, l.ids, l.nodes)
-	}
-}
-
 // add notes what has to be removed for a job that the rules have reset. If its parents may now give it other results,
 // nothing that it has made from the old ones may stay.
 func (cleanup *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
@@ -107,4 +89,29 @@ func (g *graph) jobsWithOtherInputs() []int32 {
 		}
 	}
 	return jobs
+}
+
+// queueWaitCleanup removes what was stored for the waits that the decision gives a new life. They lose the signals that
+// were kept for them. A wait that has to wait for its parents again also loses its links for approvals, because its
+// question was about results that are now replaced.
+func (g *graph) queueWaitCleanup(tx *pipelinedTx) {
+	var restarted, blockedAgain []int32
+	for i := range g.decision.Changes {
+		n := &g.decision.Changes[i].Node
+		if !n.Wait {
+			continue
+		}
+		if was := g.rows[n.ID].before; n.Life != was.Life {
+			restarted = append(restarted, int32(n.ID))
+			if was.Released && n.State == dag.Blocked {
+				blockedAgain = append(blockedAgain, int32(n.ID))
+			}
+		}
+	}
+	if len(restarted) > 0 {
+		tx.queue(db.DropSignalsSQL, g.id, restarted)
+	}
+	if len(blockedAgain) > 0 {
+		tx.queue(db.DropLinksSQL, g.id, blockedAgain)
+	}
 }

@@ -75,3 +75,8 @@ func wrapIfFenced(err error) error {
 	}
 	return err
 }
+
+// Refused reports whether an error refuses a submission for good, so that repeating it cannot help.
+func Refused(err error) bool {
+	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists)
+}

@@ -13,14 +13,9 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-// InboxChannel is notified when rows are committed to the table submissions. Of transactions
-// that commit at the same time, only the first notifies: see heddle_wake_leader in the schema.
-const InboxChannel = "heddle_submissions"
 
 // maxImportBytes is about how much one import holds in memory, unless a single submission has more.
 const maxImportBytes = 32 << 20
@@ -147,45 +142,6 @@ func (s *Store) removeImported(ctx context.Context, q *db.Queries, results []mod
 	return q.RemoveSubmissions(ctx, finished)
 }
 
-// PublishLimits stores this engine's limits as the comment of the table submissions, where programs read them that
-// submit in their own transactions. Of several engines, the last one to start counts. Features that the comment
-// already lists stay in it, so an engine that starts takes back nothing that the leader has announced.
-func (s *Store) PublishLimits(ctx context.Context, limits bounds.Engine) error {
-	_, differs, err := limitsComment(ctx, s.flushQueries, limits)
-	if err == nil && differs {
-		err = pgx.BeginFunc(ctx, s.flushPool, func(tx pgx.Tx) error { return writeLimitsComment(ctx, tx, limits) })
-	}
-	if err != nil {
-		return fmt.Errorf("publish the limits of submissions: %w", err)
-	}
-	return nil
-}
-
-// limitsComment returns the comment that the table submissions should have, and whether the present one differs.
-func limitsComment(ctx context.Context, q *db.Queries, limits bounds.Engine) (comment string, differs bool, err error) {
-	present, err := q.SubmissionLimits(ctx)
-	if err != nil {
-		return "", false, err
-	}
-	comment = limits.With(bounds.ReadEngine(present)).String()
-	return comment, comment != present, nil
-}
-
-// writeLimitsComment reads the comment again under the lock that COMMENT takes, and then writes it. Otherwise it could
-// overwrite what another engine has written in the same moment.
-func writeLimitsComment(ctx context.Context, tx pgx.Tx, limits bounds.Engine) error {
-	if _, err := tx.Exec(ctx, "LOCK TABLE submissions IN SHARE UPDATE EXCLUSIVE MODE"); err != nil {
-		return err
-	}
-	comment, differs, err := limitsComment(ctx, db.New(tx), limits)
-	if err != nil || !differs {
-		return err
-	}
-	// COMMENT takes no parameters. This one has only plain words and numbers, so it needs no escaping.
-	_, err = tx.Exec(ctx, "COMMENT ON TABLE submissions IS '"+comment+"'")
-	return err
-}
-
 // Submitted reports whether a submission is still in the inbox. If an import has locked it, it waits for that import.
 func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
 	_, err := s.queries.AwaitSubmission(ctx, id)
@@ -196,11 +152,6 @@ func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
 		return false, fmt.Errorf("submission %s: %w", id, err)
 	}
 	return true, nil
-}
-
-// Refused reports whether an error refuses a submission for good, so that repeating it cannot help.
-func Refused(err error) bool {
-	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists)
 }
 
 // isDataException reports whether the database cannot store a value of a submission, such as letters that its encoding
@@ -231,48 +182,4 @@ func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsR
 		return model.Submission{}, tables.Invalid("it holds the id %s", sub.ID)
 	}
 	return sub, nil
-}
-
-// listenRetryDelay is how long Listen waits before it connects again.
-const listenRetryDelay = time.Second
-
-// Listen calls wake whenever submissions have been committed to the inbox, until ctx ends. It uses a connection of its
-// own, and connects again if that is lost. It also calls wake after each connect, since it may have missed a notification.
-func (s *Store) Listen(ctx context.Context, wake func()) error {
-	warned := false
-	for {
-		err := s.listen(ctx, wake)
-		if ctx.Err() != nil {
-			return nil
-		}
-		if !warned {
-			s.log.WarnContext(ctx, "lost the connection that listens for submissions", "error", err)
-			warned = true
-		}
-		timer := time.NewTimer(listenRetryDelay)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
-		}
-	}
-}
-
-// listen calls wake for the notifications of one connection, until that fails.
-func (s *Store) listen(ctx context.Context, wake func()) error {
-	conn, err := s.server.ConnectToListen(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close(context.WithoutCancel(ctx))
-	if _, err := conn.Exec(ctx, "LISTEN "+pgx.Identifier{InboxChannel}.Sanitize()); err != nil {
-		return err
-	}
-	for {
-		wake()
-		if _, err := conn.WaitForNotification(ctx); err != nil {
-			return err
-		}
-	}
 }

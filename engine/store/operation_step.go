@@ -1,19 +1,15 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sort"
 
-	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -60,10 +56,6 @@ func (r *stepResult) addChanged(id uid.Workflow, node int32) {
 	r.changedIDs = append(r.changedIDs, id)
 	r.changedNodes = append(r.changedNodes, node)
 }
-
-// errJobPromoted says that a run could not be locked, perhaps because it was a lone job that has just become a graph.
-// The caller tries again in a new transaction; beginWithLock explains why.
-var errJobPromoted = errors.New("a lone job became a graph meanwhile")
 
 // Operate carries out a step and updates the operation's record, in one transaction. Jobs to which the action no longer
 // applies are passed over and counted.
@@ -129,246 +121,6 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		return fail(err)
 	}
 	return effects, nil
-}
-
-// lockJobs locks the runs of jobs, and loads the jobs. To avoid deadlocks, it locks graphs before lone jobs, and each in
-// the order of their ids. It also returns the ids of the runs that it has not found.
-func (s *Store) lockJobs(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (graphs *graphSet, missing []uid.Workflow, err error) {
-	graphs = s.newGraphSet()
-	var ids []uid.Workflow
-	var nodes db.NodesByNumberParams
-	for _, j := range jobs {
-		ids = append(ids, j.Workflow)
-		nodes.Ids = append(nodes.Ids, j.Workflow)
-		nodes.Nodes = append(nodes.Nodes, j.Node)
-	}
-	slices.SortFunc(ids, uid.Compare)
-	ids = slices.Compact(ids)
-	if len(ids) == 0 {
-		return graphs, nil, tx.send(ctx)
-	}
-	graphs.queueLocks(tx, ids)
-	if err := tx.send(ctx); err != nil {
-		return nil, nil, err
-	}
-	for _, id := range ids {
-		g := graphs.get(id)
-		if _, locked := g.region.Node(dag.Root); locked {
-			continue
-		}
-		put := func(r db.LoneJobView) {
-			g.putLone(r)
-			g.rootImplied = true
-		}
-		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
-		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
-	}
-	queueQuery(tx, db.NodesByNumberQuery, nodes.Ids, nodes.Nodes).forEach(func(r db.NodeView) {
-		if g := graphs.get(r.WorkflowID()); !g.rootImplied {
-			g.putNode(r)
-		}
-	})
-	if err := tx.send(ctx); err != nil {
-		return nil, nil, err
-	}
-	for _, id := range ids {
-		if _, locked := graphs.get(id).region.Node(dag.Root); !locked {
-			missing = append(missing, id)
-			delete(graphs.byID, id)
-		}
-	}
-	return graphs, missing, nil
-}
-
-// operateByRules carries out a retry, cancel or dismissal. The rules decide about all jobs of a workflow together.
-func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, result *stepResult) (model.Effects, error) {
-	writer := &decisionWriter{}
-	if err := graphs.addStepEvents(ctx, tx, writer, op, step.Jobs, result); err != nil {
-		return model.Effects{}, err
-	}
-	leasesOf := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
-	if err := graphs.decideDroppingRefused(ctx, tx, leasesOf, result); err != nil {
-		return model.Effects{}, err
-	}
-	refused, err := graphs.completeRetries(ctx, tx, leasesOf)
-	if err != nil {
-		return model.Effects{}, err
-	}
-	for _, g := range graphs.sorted() {
-		why := refused[g.id]
-		for _, event := range g.events {
-			if why != nil {
-				result.passOver(uid.Job{Workflow: g.id, Node: int32(event.Node)}, why)
-			} else {
-				result.addChanged(g.id, int32(event.Node))
-			}
-		}
-		if why != nil {
-			g.events = nil // so writeStep skips the graph
-		}
-	}
-	effects, err := graphs.writeStep(ctx, tx, writer)
-	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
-		for i, id := range result.changedIDs {
-			tx.queueSetResult(uid.Job{Workflow: id, Node: result.changedNodes[i]}, nil)
-		}
-	}
-	return effects, err
-}
-
-// addStepEvents adds the operation's event for each job that it applies to, and passes over the other jobs.
-// It queues the read of the batches around the jobs, which the rules will need.
-func (graphs *graphSet) addStepEvents(ctx context.Context, tx *pipelinedTx, writer *decisionWriter, op *model.Operation, jobs []uid.Job, result *stepResult) error {
-	futile, err := graphs.futileJobs(ctx, tx, op, jobs)
-	if err != nil {
-		return err
-	}
-	var batches jobList
-	for _, job := range jobs {
-		g := graphs.byID[job.Workflow]
-		if g == nil {
-			result.passedOver++
-			continue
-		}
-		node := dag.ID(job.Node)
-		row, loaded := g.rows[node]
-		if !loaded || !actionApplies(op.Request.GetAction(), &row) {
-			result.passedOver++
-			continue
-		}
-		if futile[job] != nil {
-			result.passOver(job, futile[job])
-			continue
-		}
-		g.events = append(g.events, eventOf(op, node))
-		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
-			cancel := lockedCommand{tx: tx, graph: g, writer: writer, node: node}
-			cancel.liftFlowPause()
-		}
-		if row.before.Batch > dag.Root {
-			batches.add(job.Workflow, row.before.Batch)
-		}
-	}
-	graphs.queueBatchReads(tx, batches)
-	return nil
-}
-
-// decideDroppingRefused lets the rules decide, and passes over the jobs whose events they refuse. The rules refuse all
-// events of a graph if they refuse one, so it drops one event of such a graph at a time and asks again.
-func (graphs *graphSet) decideDroppingRefused(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error), result *stepResult) error {
-	for {
-		refused, err := graphs.decide(ctx, tx, leasesOf)
-		if err != nil || len(refused) == 0 {
-			return err
-		}
-		for id, refusal := range refused {
-			dropped, err := dropFirstRefusedEvent(ctx, tx, graphs.byID[id], graphs.cascadeLimit, leasesOf, refusal)
-			if err != nil {
-				return err
-			}
-			result.passOver(dropped.job, dropped.why)
-		}
-	}
-}
-
-// futileJobs returns the jobs for which the rules would allow the operation although it is of no use, with the reasons.
-func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
-	reasons := map[uid.Job]error{}
-	var flows jobList
-	for _, j := range jobs {
-		g := graphs.byID[j.Workflow]
-		if g == nil {
-			continue
-		}
-		n := g.rows[dag.ID(j.Node)].before
-		if n.Flow {
-			flows.add(j.Workflow, n.ID)
-		}
-		cancelled := n.Cancelled || (n.Stopping && !op.Request.GetForce()) // force would still skip the undo functions
-		liftsPause := g.isTopLevelFlow(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
-		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && cancelled && !liftsPause {
-			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
-		}
-	}
-	switch op.Request.GetAction() {
-	case heddlev1.Action_ACTION_DISMISS:
-		waived, err := waivedFlows(ctx, tx, jobs)
-		for j := range waived {
-			reasons[j] = flow.ErrWaived
-		}
-		return reasons, err
-	case heddlev1.Action_ACTION_RETRY:
-		marks, err := marksOf(ctx, tx, flows)
-		for j, mark := range marks {
-			if mark == heddlev1.Mark_MARK_UNDONE {
-				reasons[j] = errors.New(reasonAlreadyUndone)
-			}
-		}
-		return reasons, err
-	}
-	return reasons, nil
-}
-
-// writeStep writes the decisions of the graphs that have events. A dry run describes them instead.
-func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
-	changed := withEvents(graphs.sorted())
-	for _, g := range changed {
-		writer.addDecision(g)
-		g.queueWaitCleanup(tx)
-	}
-	if tx.plan != nil {
-		return model.Effects{}, (&planDescriber{tx: tx, writer: writer}).describe(ctx, changed...)
-	}
-	writer.queue(tx)
-	if err := tx.send(ctx); err != nil { // the statements return the ready jobs, which the effects need
-		return model.Effects{}, err
-	}
-	return writer.effects.build(), nil
-}
-
-// dropFirstRefusedEvent removes the first event of a graph that the rules refuse, and returns its job with the reason.
-// It finds the event by a binary search for the shortest prefix of the events that is refused.
-// refusal is the error with which the rules have refused all the events together.
-func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, cascadeLimit int32, leasesOf func(uid.Workflow) (Leases, error), refusal error) (passedOverJob, error) {
-	onlyGraph := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}, cascadeLimit: cascadeLimit}
-	events := g.events
-	var decideErr error
-	first := sort.Search(len(events)-1, func(i int) bool {
-		if decideErr != nil {
-			return true
-		}
-		g.events = events[:i+1]
-		g.decided = false
-		var refused map[uid.Workflow]error
-		refused, decideErr = onlyGraph.decide(ctx, tx, leasesOf)
-		refusal = cmp.Or(refused[g.id], refusal)
-		return len(refused) > 0
-	})
-	g.events = slices.Delete(slices.Clone(events), first, first+1)
-	g.decision = dag.Decision{}
-	g.decided = false
-	return passedOverJob{uid.Job{Workflow: g.id, Node: int32(events[first].Node)}, refusal}, decideErr
-}
-
-// actionApplies reports whether a node is a job in a state that the action is meant for. The rules may still refuse it.
-func actionApplies(action heddlev1.Action, row *nodeRow) bool {
-	switch {
-	case row.kind == kindBatch:
-		return false
-	case action == heddlev1.Action_ACTION_CANCEL:
-		return row.kind == kindOpenJob
-	}
-	return row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
-}
-
-func eventOf(op *model.Operation, node dag.ID) dag.Event {
-	switch op.Request.GetAction() {
-	case heddlev1.Action_ACTION_CANCEL:
-		return dag.Event{Kind: dag.Cancel, Node: node, Force: op.Request.GetForce()}
-	case heddlev1.Action_ACTION_DISMISS:
-		return dag.Event{Kind: dag.Dismiss, Node: node}
-	}
-	return dag.Event{Kind: dag.Retry, Node: node, Downstream: op.Request.GetDownstream()}
 }
 
 // auditActions has the names under which the audit records the actions of operations.

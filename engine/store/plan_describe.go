@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/flows"
@@ -313,11 +312,6 @@ func (tx *pipelinedTx) describeStep(result *stepResult) {
 		why := model.Reason(passed.why)
 		tx.plan.PassOver(passed.job, tables.ErrorGroup(why), why)
 	}
-}
-
-// withEvents returns the graphs that have something to write.
-func withEvents(graphs []*graph) []*graph {
-	return slices.DeleteFunc(graphs, func(g *graph) bool { return len(g.events) == 0 })
 }
 
 // describePosts finds the flows of a step that would get the message of an operation. It has work only in a dry run.

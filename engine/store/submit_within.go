@@ -10,39 +10,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/unique"
-	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-// Within calls do in a transaction that begins with the fence, and commits. After model.ErrDoubt, the transaction may be
-// durable or not. After any other error, nothing has been written.
-func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
-	tx, err := s.flushPool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback(context.WithoutCancel(ctx))
-	if _, err := tx.Exec(ctx, db.FenceSQL, int64(reign.Epoch), reign.Timeline); err != nil {
-		return wrapIfFenced(err)
-	}
-	if err := do(tx); err != nil {
-		return err
-	}
-	return pg.Commit(ctx, tx)
-}
-
-// Pipeline is like Within, for statements that do not depend on each other's results. It takes one round trip.
-func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error {
-	tx, err := s.begin(ctx, &reign)
-	if err != nil {
-		return err
-	}
-	defer tx.close()
-	queue(tx.batch)
-	return tx.commit(ctx)
-}
 
 // Creation is what CreateWithin has written.
 type Creation struct {

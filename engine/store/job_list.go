@@ -1,0 +1,24 @@
+package store
+
+import (
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// jobList is a list of nodes in the form that statements take: the job at index i is ids[i] and nodes[i].
+type jobList struct {
+	ids   []uid.Workflow
+	nodes []int32
+}
+
+func (l *jobList) add(id uid.Workflow, node dag.ID) {
+	l.ids = append(l.ids, id)
+	l.nodes = append(l.nodes, int32(node))
+}
+
+// queue queues a statement that takes the list as its arguments, unless the list is empty.
+func (l *jobList) queue(tx *pipelinedTx, sql string) {
+	if len(l.ids) > 0 {
+		tx.queue(sql, l.ids, l.nodes)
+	}
+}
