@@ -53,15 +53,15 @@ func QueueCards(ctx context.Context, q *db.Queries, graphs []*Plan) error {
 		if p.Cards == nil {
 			continue
 		}
-		pic := p.Cards.picture
+		picture := p.Cards.picture
 		err := q.InsertGroupRanges(ctx, db.InsertGroupRangesParams{
-			WorkflowID: p.ID, Los: p.Cards.rangeStarts, Grps: p.Cards.rangeCards, Groups: int32(pic.Groups), Merged: string(pic.Merged),
+			WorkflowID: p.ID, Los: p.Cards.rangeStarts, Grps: p.Cards.rangeCards, Groups: int32(picture.Groups), Merged: string(picture.Merged),
 		})
 		if err != nil {
 			return err
 		}
-		for i := range pic.Cards {
-			c := &pic.Cards[i]
+		for i := range picture.Cards {
+			c := &picture.Cards[i]
 			groups.WorkflowIds = append(groups.WorkflowIds, p.ID)
 			groups.Grps = append(groups.Grps, int32(i))
 			groups.Batches = append(groups.Batches, int32(c.Batch))
@@ -80,7 +80,7 @@ func QueueCards(ctx context.Context, q *db.Queries, graphs []*Plan) error {
 			groups.Labels = append(groups.Labels, c.Label)
 			groups.Kinds = append(groups.Kinds, c.Kind)
 		}
-		for _, e := range pic.Edges {
+		for _, e := range picture.Edges {
 			edges.WorkflowIds = append(edges.WorkflowIds, p.ID)
 			edges.FromGrps = append(edges.FromGrps, e.From)
 			edges.ToGrps = append(edges.ToGrps, e.To)

@@ -62,19 +62,19 @@ func (d *Digest) bytes(b []byte) {
 }
 
 // options hashes encoded options without the headers of a trace, which differ when a submission is repeated.
-func (d *Digest) options(b []byte) {
-	if !bytes.Contains(b, []byte(header.Trace)) {
-		d.bytes(b)
+func (d *Digest) options(encoded []byte) {
+	if !bytes.Contains(encoded, []byte(header.Trace)) {
+		d.bytes(encoded)
 		return
 	}
-	if !bytes.Equal(b, d.lastTracedOpts) {
-		d.lastTracedOpts = b
-		d.lastUntracedOpts = b
-		var o heddlev1.JobOptions
-		if proto.Unmarshal(b, &o) == nil {
-			header.DropTrace(o.GetHeaders())
-			if plain, err := (proto.MarshalOptions{Deterministic: true}).Marshal(&o); err == nil {
-				d.lastUntracedOpts = plain
+	if !bytes.Equal(encoded, d.lastTracedOpts) {
+		d.lastTracedOpts = encoded
+		d.lastUntracedOpts = encoded
+		var decoded heddlev1.JobOptions
+		if proto.Unmarshal(encoded, &decoded) == nil {
+			header.DropTrace(decoded.GetHeaders())
+			if untraced, err := (proto.MarshalOptions{Deterministic: true}).Marshal(&decoded); err == nil {
+				d.lastUntracedOpts = untraced
 			}
 		}
 	}

@@ -60,15 +60,15 @@ func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 		def.Flow = n.Job.Flow
 	}
 	node := g.structure.Add(def)
-	var inherited int16
+	var inheritedPriority int16
 	if i, ok := g.batchIndex[n.Container]; ok {
-		inherited = g.Batches[i].Priority
+		inheritedPriority = g.Batches[i].Priority
 	}
 	if n.Batch != nil {
-		return nil, g.addBatch(n, node, inherited)
+		return nil, g.addBatch(n, node, inheritedPriority)
 	}
 	released := node.State == dag.Released
-	row, err := g.PlanJob(g.LastNode, n, int32(n.Container), inherited, released)
+	row, err := g.PlanJob(g.LastNode, n, int32(n.Container), inheritedPriority, released)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 	return &row, nil
 }
 
-func (g *GraphPlanner) addBatch(n *model.NewNode, node dag.Node, inherited int16) error {
+func (g *GraphPlanner) addBatch(n *model.NewNode, node dag.Node, inheritedPriority int16) error {
 	if err := tables.CheckText("name", n.Name, tables.MaxNameBytes); err != nil {
 		return fmt.Errorf("%s: %w", DescribeNode(g.LastNode, n.Name), err)
 	}
@@ -91,7 +91,7 @@ func (g *GraphPlanner) addBatch(n *model.NewNode, node dag.Node, inherited int16
 	g.batchIndex[dag.ID(g.LastNode)] = int32(len(g.Batches))
 	g.Batches = append(g.Batches, BatchRow{
 		Node: g.LastNode, Parent: int32(n.Container), need: node.Need, slack: node.Slack, Join: n.Join,
-		Priority: FirstPriority(n.Batch.Priority, inherited), Name: n.Name,
+		Priority: FirstPriority(n.Batch.Priority, inheritedPriority), Name: n.Name,
 	})
 	return nil
 }
@@ -143,7 +143,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 			row.need = 0
 			row.slack = 0
 			if node.Total == 0 && !node.Open {
-				p.Settle = append(p.Settle, dag.Event{Kind: dag.Settle, Node: node.ID})
+				p.EmptyBatchEvents = append(p.EmptyBatchEvents, dag.Event{Kind: dag.Settle, Node: node.ID})
 			}
 		}
 	}
@@ -158,9 +158,9 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 	return nil
 }
 
-// Degrees counts the parents and the children of each node. Index 0 is node 1. It ignores the ends of edges that are
+// CountParentsAndChildren counts the parents and the children of each node. Index 0 is node 1. It ignores the ends of edges that are
 // not nodes of the graph, since Finish reports those.
-func Degrees(nodes int, edges []dag.Edge) (parents, children []int32) {
+func CountParentsAndChildren(nodes int, edges []dag.Edge) (parents, children []int32) {
 	parents = make([]int32, nodes)
 	children = make([]int32, nodes)
 	for _, e := range edges {

@@ -52,7 +52,7 @@ func (r *Rows) AddBatch(id uid.Workflow, now int64, b *BatchRow) {
 		r.batches = append(r.batches, db.InsertBatchesParams{})
 		last++
 	}
-	addBatch(&r.batches[last], id, now, b)
+	appendBatchParams(&r.batches[last], id, now, b)
 }
 
 // RowsOf returns all rows of the plans, except their root batches. Those are rows of workflows; see AddWorkflow.
@@ -80,7 +80,7 @@ func (r *Rows) Queue(ctx context.Context, q *db.Queries) error {
 	errs := []error{r.QueueBatches(ctx, q), r.queueJobs(ctx, q), r.queueEdges(ctx, q), r.Tags.Insert(ctx, q)}
 	var payloads db.InsertPayloadsParams
 	for _, j := range r.jobs {
-		addPayload(&payloads, j.id, j.JobRow)
+		appendPayloadParams(&payloads, j.id, j.JobRow)
 	}
 	if len(payloads.Nodes) > 0 {
 		errs = append(errs, q.InsertPayloads(ctx, payloads))
@@ -108,7 +108,7 @@ func (r *Rows) queueJobs(ctx context.Context, q *db.Queries) error {
 // JobParams returns the jobs as the arguments of an INSERT.
 func (r *Rows) JobParams() (rows db.InsertJobsParams) {
 	for _, j := range r.jobs {
-		addJob(&rows, j.id, j.JobRow)
+		appendJobParams(&rows, j.id, j.JobRow)
 	}
 	return rows
 }
@@ -119,7 +119,7 @@ func (r *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
 	}
 	var rows db.InsertEdgesParams
 	for _, e := range r.edges {
-		addEdge(&rows, e.id, e.Edge)
+		appendEdgeParams(&rows, e.id, e.Edge)
 	}
 	return q.InsertEdges(ctx, rows)
 }
@@ -127,8 +127,8 @@ func (r *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
 // Write inserts all rows in a transaction. Tables that get few rows share one round trip, and those that get many use COPY.
 // queueMore may add statements to that round trip.
 func (r *Rows) Write(ctx context.Context, tx pgx.Tx, queueMore func(q *db.Queries) error) error {
-	batch := &Pipe{}
-	q := db.New(batch)
+	pipe := &Pipe{}
+	q := db.New(pipe)
 	errs := []error{r.QueueBatches(ctx, q)}
 	if len(r.jobs) < MinRowsForCopy {
 		errs = append(errs, r.queueJobs(ctx, q), r.Tags.Insert(ctx, q))
@@ -139,8 +139,8 @@ func (r *Rows) Write(ctx context.Context, tx pgx.Tx, queueMore func(q *db.Querie
 	if err := errors.Join(append(errs, queueMore(q))...); err != nil {
 		return err
 	}
-	if batch.Len() > 0 {
-		if err := tx.SendBatch(ctx, &batch.Batch).Close(); err != nil {
+	if pipe.Len() > 0 {
+		if err := tx.SendBatch(ctx, &pipe.Batch).Close(); err != nil {
 			return err
 		}
 	}

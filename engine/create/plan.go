@@ -25,8 +25,8 @@ type Plan struct {
 	Edges    []dag.Edge
 	Cards    *cards // nil if they are computed only when somebody looks at the graph
 	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
-	// Settle has an event for each batch that is released without members. The rules must end those after the insert.
-	Settle []dag.Event
+	// EmptyBatchEvents has an event for each batch that is released without members. The rules must end those after the insert.
+	EmptyBatchEvents []dag.Event
 	// Edition is that of the dictionary of routes when the plan was made. If the database has lost routes since, the
 	// numbers of the routes in the rows may be wrong.
 	Edition uint64
@@ -35,9 +35,9 @@ type Plan struct {
 	Ready []dispatch.Row
 	Lanes Lanes
 
-	Doubt bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
-	Out   model.Submitted // the result for the submitter
-	Done  func()          // the committer calls it when Out is set
+	HadDoubtfulCommit bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
+	Out               model.Submitted // the result for the submitter
+	OnResult          func()          // the committer calls it when Out is set
 }
 
 // AddReady notes a job that can start at once, for the dispatcher. Beyond model.ReadyLimit jobs, it notes only the
@@ -53,7 +53,7 @@ func (p *Plan) AddReady(row *JobRow) {
 
 // MarkCreated sets the result of a plan whose rows have been committed.
 func (p *Plan) MarkCreated() {
-	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.Settle) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
+	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.EmptyBatchEvents) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
 		p.Out.How = model.HowCreated
 		p.Out.Run = p.ID

@@ -112,13 +112,13 @@ func (p *Planner) checkJob(n *model.NewNode) error {
 // Deadlines returns the deadline over all attempts of a job, and the time at which the job fails if it is still waiting
 // in its queue. Both limits count from the later of released and runAt (T3). Times are microseconds since the Unix
 // epoch, and 0 means that there is no limit.
-func Deadlines(runAt, released int64, wait, deadline time.Duration) (deadlineAt, expiresAt int64) {
+func Deadlines(runAt, releasedAt int64, waitTimeout, deadline time.Duration) (deadlineAt, expiresAt int64) {
 	if deadline > 0 {
-		deadlineAt = max(released, runAt) + deadline.Microseconds()
+		deadlineAt = max(releasedAt, runAt) + deadline.Microseconds()
 		expiresAt = deadlineAt
 	}
-	if wait > 0 {
-		if at := max(released, runAt) + wait.Microseconds(); expiresAt == 0 || at < expiresAt {
+	if waitTimeout > 0 {
+		if at := max(releasedAt, runAt) + waitTimeout.Microseconds(); expiresAt == 0 || at < expiresAt {
 			expiresAt = at
 		}
 	}

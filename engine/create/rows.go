@@ -69,7 +69,7 @@ func TimestampOfMicros(micros int64) pgtype.Timestamptz {
 	return pgtype.Timestamptz{Time: time.UnixMicro(micros).UTC(), Valid: true}
 }
 
-func addJob(p *db.InsertJobsParams, id uid.Workflow, j *JobRow) {
+func appendJobParams(p *db.InsertJobsParams, id uid.Workflow, j *JobRow) {
 	p.WorkflowIds = append(p.WorkflowIds, id)
 	p.RunAts = append(p.RunAts, TimestampOfMicros(j.RunAt))
 	p.ExpiresAts = append(p.ExpiresAts, TimestampOfMicros(j.ExpiresAt))
@@ -90,7 +90,7 @@ func addJob(p *db.InsertJobsParams, id uid.Workflow, j *JobRow) {
 	p.Opts = append(p.Opts, j.opts)
 }
 
-func addPayload(p *db.InsertPayloadsParams, id uid.Workflow, j *JobRow) {
+func appendPayloadParams(p *db.InsertPayloadsParams, id uid.Workflow, j *JobRow) {
 	if j.Payload == nil {
 		return
 	}
@@ -116,7 +116,7 @@ func AddWorkflow(p *db.InsertWorkflowsParams, plan *Plan) {
 	p.Headers = append(p.Headers, plan.Headers)
 }
 
-func addBatch(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow) {
+func appendBatchParams(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow) {
 	state := tables.StateBlocked
 	var started int64
 	if b.released {
@@ -141,7 +141,7 @@ func addBatch(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow
 	p.Names = append(p.Names, b.Name)
 }
 
-func addEdge(p *db.InsertEdgesParams, id uid.Workflow, e dag.Edge) {
+func appendEdgeParams(p *db.InsertEdgesParams, id uid.Workflow, e dag.Edge) {
 	p.WorkflowIds = append(p.WorkflowIds, id)
 	p.Parents = append(p.Parents, int32(e.Parent))
 	p.Children = append(p.Children, int32(e.Child))

@@ -61,7 +61,7 @@ func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 	if len(chunk.Nodes) == 0 {
 		return tables.Invalid("the graph has no nodes")
 	}
-	names, err := create.RoutesOf(nil, 1, chunk.Nodes)
+	routes, err := create.RoutesOf(nil, 1, chunk.Nodes)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 			return fmt.Errorf("%s: %w", create.DescribeNode(-int32(i)-1, n.Name), err)
 		}
 	}
-	return s.routes.Add(ctx, names)
+	return s.routes.Add(ctx, routes)
 }
 
 // planAppend adds the rows of a chunk to g.addition, with the next free numbers. It returns the event that tells the

@@ -42,7 +42,7 @@ func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, 
 	return effects, err
 }
 
-// Seal closes an open batch; node 0 is the workflow.
+// Seal declares that an open batch gets no further members, so that it can end; node 0 is the workflow.
 func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
 		name: "seal", id: id, node: node,
@@ -140,6 +140,7 @@ func (cmd *lockedCommand) dryRun(c *command) error {
 	return err
 }
 
+// decideAndCommit decides a command, and commits the decision together with its entry of the audit.
 func (cmd *lockedCommand) decideAndCommit(c *command) error {
 	if err := cmd.decide(c); err != nil {
 		return err

@@ -101,8 +101,8 @@ func removeWorkflows(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64,
 // removeStructure removes the rows of workflows and batches, and the other rows that only graphs have, except edges.
 // None of these tables is partitioned, so retention cannot drop them with a day.
 func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
-	batch := &create.Pipe{}
-	q := db.New(batch)
+	pipe := &create.Pipe{}
+	q := db.New(pipe)
 	var err error
 	for _, remove := range []func(context.Context, []uid.Workflow) error{
 		q.RemoveWorkflows, q.RemoveBatches, q.RemoveGroups, q.RemoveGroupEdges, q.RemoveGroupRanges,
@@ -113,7 +113,7 @@ func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
 	if err != nil {
 		return err
 	}
-	return tx.SendBatch(ctx, &batch.Batch).Close()
+	return tx.SendBatch(ctx, &pipe.Batch).Close()
 }
 
 // removeHistory removes the finished jobs of runs with their payloads, attempts, edges, logs and the like.
@@ -124,8 +124,8 @@ func removeHistory(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, e
 	if err != nil {
 		return 0, err
 	}
-	batch := &create.Pipe{}
-	q := db.New(batch)
+	pipe := &create.Pipe{}
+	q := db.New(pipe)
 	err = errors.Join(
 		q.RemovePayloads(ctx, db.RemovePayloadsParams(span)),
 		q.RemoveAttempts(ctx, db.RemoveAttemptsParams(span)),
@@ -141,5 +141,5 @@ func removeHistory(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (int64, e
 	if err != nil {
 		return 0, err
 	}
-	return removed, tx.SendBatch(ctx, &batch.Batch).Close()
+	return removed, tx.SendBatch(ctx, &pipe.Batch).Close()
 }

@@ -22,17 +22,17 @@ import (
 
 // Dismiss declares a failed or cancelled job succeeded, with a result that may be nil. For a child of a flow, or a job
 // of its Map, that has succeeded, it replaces the result. For an open flow, it waives the undo functions that are missing.
-func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte, leased ...fsm.Lease) (model.Effects, error) {
-	return s.DismissInside(ctx, reign, id, node, "", result, leased)
+func (s *Store) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, result []byte, leases ...fsm.Lease) (model.Effects, error) {
+	return s.DismissInside(ctx, reign, id, node, "", result, leases)
 }
 
 // DismissInside is Dismiss for what has no path of its own: the step of a flow that has this name, or the job of a Map
 // that has this number. An empty name stands for the node itself.
-func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, name string, result []byte, leased Leases) (effects model.Effects, err error) {
+func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, name string, result []byte, leases Leases) (effects model.Effects, err error) {
 	if len(result) > s.config.MaxBody {
 		return effects, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
-	c := command{name: "dismiss", id: id, node: node, leases: leased, skipAudit: true}
+	c := command{name: "dismiss", id: id, node: node, leases: leases, skipAudit: true}
 	c.prepare = func(cmd *lockedCommand) error {
 		d := &dismissal{lockedCommand: cmd, result: result, action: "dismiss", note: access.Note(ctx)}
 		c.queueExtraWrites = d.queueWrites
@@ -68,6 +68,7 @@ func (d *dismissal) prepare(name string) error {
 	return d.dismissJob()
 }
 
+// queueWrites queues the change and its entry of the audit.
 func (d *dismissal) queueWrites(tx *pipelinedTx, _ dag.ID) {
 	d.queueChange(tx)
 	tx.queue(db.AddAuditSQL, d.graph.id, int32(d.node), d.action, d.note, access.From(d.ctx).Name)

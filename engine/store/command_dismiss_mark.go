@@ -11,7 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// DismissMark says that somebody has dealt with the mark of a flow. A repeat changes nothing.
+// DismissMark records that somebody has dealt with the mark of a flow. A repeat changes nothing.
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
 	c := command{name: nameDismissMark, id: id, node: node}
 	c.prepare = func(cmd *lockedCommand) error {
@@ -24,7 +24,8 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case !row.before.Flow:
 			return fmt.Errorf("%w: this is not a flow, so it has no mark; name the path of a flow", model.ErrRefused)
 		}
-		ids, nodes := []uid.Workflow{id}, []int32{int32(cmd.node)}
+		ids := []uid.Workflow{id}
+		nodes := []int32{int32(cmd.node)}
 		rows, err := db.New(cmd.tx.conn).FlowTroubles(ctx, db.FlowTroublesParams{Ids: ids, Nodes: nodes})
 		switch {
 		case err != nil:
@@ -32,7 +33,7 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case len(rows) == 0 || rows[0].Mark == 0:
 			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
 		}
-		c.skipAudit = !rows[0].MarkOpen // nothing changes
+		c.skipAudit = !rows[0].MarkOpen // closing a mark that is not open changes nothing
 		cmd.tx.queue(db.CloseMarksSQL, ids, nodes)
 		cmd.writer.effects.Touched = append(cmd.writer.effects.Touched, id)
 		return nil

@@ -19,9 +19,9 @@ import (
 
 // LeaveOut keeps jobs from ever starting again. It also stores keys in the workflow, and jobs that are added later with
 // one of those keys are left out too. A repeat changes nothing.
-func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leased Leases) (model.LeftOut, model.Effects, error) {
+func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leases Leases) (model.LeftOut, model.Effects, error) {
 	var result model.LeftOut
-	c := command{name: "leave out jobs of", id: id, leases: leased, skipAudit: true}
+	c := command{name: "leave out jobs of", id: id, leases: leases, skipAudit: true}
 	c.prepare = func(cmd *lockedCommand) (err error) {
 		cmd.promoteLoneJob()
 		cmd.queueLeftOutKeys(req.Keys)
@@ -49,6 +49,7 @@ func (cmd *lockedCommand) promoteLoneJob() {
 	}
 }
 
+// queueLeftOutKeys stores the keys by which jobs that are added later are left out.
 func (cmd *lockedCommand) queueLeftOutKeys(keys []string) {
 	if len(keys) == 0 {
 		return

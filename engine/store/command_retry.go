@@ -16,25 +16,28 @@ import (
 // Retry runs a job again that has failed or was cancelled, or all such jobs in a batch; node 0 is the workflow.
 // With downstream, the jobs that ran after them run again too, and forget their steps. With fresh, all retried jobs
 // forget their steps. It returns how many jobs run again.
-func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leased Leases) (jobs int, effects model.Effects, err error) {
+func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leases Leases) (jobs int, effects model.Effects, err error) {
 	c := command{
-		name: nameRetry, id: id, node: node, leases: leased, fresh: fresh,
+		name: nameRetry, id: id, node: node, leases: leases, fresh: fresh,
 		prepare: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
 	}
 	effects, jobs, err = s.runCommand(ctx, reign, &c)
 	return jobs, effects, err
 }
 
-// RetryExcept retries a batch, 0 being the workflow, and cancels some of its jobs again before they can start.
-func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leased Leases) (jobs int, effects model.Effects, err error) {
-	c := command{name: nameRetry, id: id, node: node, leases: leased}
+// RetryExcept is like Retry for a batch, but the jobs in except do not run again. They are reset with the others, and
+// cancelled in the same transaction.
+func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leases Leases) (jobs int, effects model.Effects, err error) {
+	c := command{name: nameRetry, id: id, node: node, leases: leases}
 	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(except...); err != nil {
 			return err
 		}
 		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node}}
 		for _, job := range except {
-			if n := cmd.graph.rows[job].before; n.IsBatch || n.Call || n.Outcome&(dag.Failed|dag.Cancelled) == 0 {
+			excepted := cmd.graph.rows[job].before
+			failedOrCancelled := excepted.Outcome&(dag.Failed|dag.Cancelled) != 0
+			if excepted.IsBatch || excepted.Call || !failedOrCancelled {
 				return fmt.Errorf("%w: except: node %d is not a job that has failed or was cancelled, or it is a call of a flow", model.ErrRefused, job)
 			}
 			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
@@ -46,8 +49,8 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 }
 
 // RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
-func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leased Leases) (model.Effects, error) {
-	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leases: leased, fresh: fresh}
+func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leases Leases) (model.Effects, error) {
+	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leases: leases, fresh: fresh}
 	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err

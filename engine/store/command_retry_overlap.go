@@ -17,7 +17,10 @@ import (
 
 // revivesRun reports whether the run had ended, and the decision lets it continue.
 func (g *graph) revivesRun() bool {
-	return g.decided && g.rows[dag.Root].before.State == dag.Ended && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
+	if !g.decided || g.rows[dag.Root].before.State != dag.Ended {
+		return false
+	}
+	return slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool {
 		return c.Node.ID == dag.Root && c.Node.State != dag.Ended
 	})
 }
@@ -63,7 +66,8 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 	for _, r := range runs {
 		other, hasOpenRun := openRunOf[r.Schedule]
 		name, isExclusive := exclusiveNames[r.Schedule]
-		if isExclusive && hasOpenRun && recur.Asked(r.Filled) != recur.Beside {
+		mayOverlap := recur.Asked(r.Filled) == recur.Beside // somebody has asked for this run even beside others
+		if isExclusive && hasOpenRun && !mayOverlap {
 			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and its run %s is still going; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
 				model.ErrRefused, name, other)
 			continue
@@ -77,6 +81,7 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 }
 
 // lockExclusiveSchedules locks all the schedules, and returns the names of those whose runs must not overlap.
+// A schedule that cannot be decoded counts among those.
 func lockExclusiveSchedules(ctx context.Context, q *db.Queries, ids []int64) (map[int64]string, error) {
 	rows, err := q.LockSchedulesByID(ctx, ids)
 	names := map[int64]string{}

@@ -20,7 +20,7 @@ var errNothingFailing = fmt.Errorf("%w: none of the flow's calls is waiting for 
 
 // RunNow makes a job due that is scheduled for later or is waiting for another attempt. A job that is already due stays
 // as it is. For a parked flow, it makes the jobs inside it due that are waiting for another attempt.
-func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leased Leases) (model.Effects, error) {
+func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leases Leases) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("run now job %s: %w", job, err)
 	}
@@ -29,7 +29,7 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 		if err != nil {
 			return fail(err)
 		}
-		effects, err := s.runOneNow(ctx, tx, job, leased)
+		effects, err := s.runOneNow(ctx, tx, job, leases)
 		tx.close()
 		if plan := model.PlanOf(ctx); plan != nil && tooLargeToPlan(err) {
 			*plan = model.Plan{Jobs: 1}
@@ -49,7 +49,7 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 }
 
 // runOneNow is one try of RunNow. It commits the transaction if it has changed something.
-func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leased Leases) (effects model.Effects, err error) {
+func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leases Leases) (effects model.Effects, err error) {
 	graphs, missing, err := s.lockJobs(ctx, tx, []uid.Job{job})
 	if err != nil {
 		return effects, err
@@ -67,7 +67,7 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
 	case row.before.State == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
-	case graphs.get(job.Workflow).isRunning(leased, job.Node):
+	case graphs.get(job.Workflow).isRunning(leases, job.Node):
 		return effects, fmt.Errorf("%w: the job is already running", model.ErrRefused)
 	}
 	var result stepResult
@@ -90,7 +90,8 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	return effects, tx.commit(ctx)
 }
 
-// MakeDue makes the scheduled jobs of a step due, for the engine itself. It passes over those that are gone.
+// MakeDue is like RunNow for the jobs of a step, but writes no entry of the audit, because the engine itself asks for it.
+// It passes over the jobs that no longer exist.
 func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationStep) (model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
@@ -184,8 +185,8 @@ func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step
 		}
 	}
 	notDue := map[uid.Job][]uid.Job{}
-	later, err := tx.queries().JobsNotYetDue(ctx, db.JobsNotYetDueParams{Ids: released.ids, Nodes: released.nodes})
-	for _, r := range later {
+	scheduled, err := tx.queries().JobsNotYetDue(ctx, db.JobsNotYetDueParams{Ids: released.ids, Nodes: released.nodes})
+	for _, r := range scheduled {
 		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
 		notDue[job] = []uid.Job{job}
 	}

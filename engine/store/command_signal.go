@@ -56,12 +56,14 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 	}
 	writer.queue(tx)
 	for i, sent := range signals {
-		id, node := sent.Job.Workflow, sent.Job.Node
+		id := sent.Job.Workflow
+		node := sent.Job.Node
 		switch {
-		case refused[id] != nil: // as when two signals race for a join that needs one
+		case refused[id] != nil: // the rules refuse, such as if two signals lead to a join that needs only one
 			states[i] = heddlev1.State_STATE_UNSPECIFIED
 		case states[i] == heddlev1.State_STATE_BLOCKED:
-			tx.queue(db.KeepSignalSQL, id, node, false, sent.Value, sent.By)
+			const rejected = false
+			tx.queue(db.KeepSignalSQL, id, node, rejected, sent.Value, sent.By)
 		case states[i] == heddlev1.State_STATE_SUCCEEDED:
 			tx.queueSetResult(sent.Job, sent.Value)
 			tx.queue(db.AddAuditSQL, id, node, "signal", "", sent.By)
@@ -94,7 +96,7 @@ func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, s
 			return
 		}
 		switch {
-		case signals[i].Name != "" && signals[i].Name != awaitedName:
+		case signals[i].Name != "" && signals[i].Name != awaitedName: // the wait is for another signal
 		case r.State() == tables.StateBlocked:
 			states[i] = heddlev1.State_STATE_BLOCKED
 		default:

@@ -62,7 +62,8 @@ func (p *roundPlanner) startRunForMessage(start *startRequest) error {
 
 // continueInPlace lets a flow inside a larger graph forget its calls, and begin a new lap with the arguments of Again.
 func (p *roundPlanner) continueInPlace() error {
-	id, node := p.graph.id, int32(p.id)
+	id := p.graph.id
+	node := int32(p.id)
 	round := p.item.Round
 	p.addRareWrite(db.SetArgsSQL, id, node, round.ContinueArgs)
 	if round.ContinueOptions != nil {

@@ -71,13 +71,15 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	writer := &decisionWriter{}
 	stored := map[messageKey]bool{}
 	for _, i := range todo {
-		post, result := &posts[i], &results[i]
+		post := &posts[i]
+		result := &results[i]
 		key := messageKey{result.Scope, post.Signal, post.ID}
 		if stored[key] {
 			continue
 		}
 		to := addresseeOf(post, result)
-		g, id := graphs.get(to.Workflow), dag.ID(to.Node)
+		g := graphs.get(to.Workflow)
+		id := dag.ID(to.Node)
 		mailbox := mailboxes[to]
 		result.Err = g.checkMessage(id, mailbox, post)
 		if result.Err != nil {

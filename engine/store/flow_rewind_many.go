@@ -50,7 +50,7 @@ func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *mod
 	}
 
 	writer := &decisionWriter{}
-	for _, g := range withEvents(graphs.sorted()) {
+	for _, g := range graphsWithEvents(graphs.sorted()) {
 		for _, cmd := range accepted[g.id] {
 			if reason := refused[g.id]; reason != nil {
 				g.events = nil

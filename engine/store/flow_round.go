@@ -111,7 +111,9 @@ func (f *flush) queueMailReads(tx *pipelinedTx, plan *roundsPlan) {
 	beingTaken := []int64{}
 	for k := range plan.items {
 		item := &f.items[plan.items[k].index]
-		ord, id, node := int32(k), item.Job.Workflow, item.Job.Node
+		ord := int32(k)
+		id := item.Job.Workflow
+		node := item.Job.Node
 		mayFreeUniqueKey := !item.WillRetry && item.Flags&tables.FlagUnique != 0
 		if mayFreeUniqueKey && !isOverdueBeforeBeginning(item) {
 			starts.Ords = append(starts.Ords, ord)

@@ -14,6 +14,8 @@ import (
 
 // Two sorts of rounds are simple: one that only stores a step, and the plain success of a lone flow. The rules have
 // nothing to decide about them, so a statement can check and write them without a read before it.
+// If their rows are as expected, flow.RoundEnd can only say KeepRunning for the first and EndSucceeded for the second.
+// Any other round goes the usual way, and asks it.
 
 // allAreSimpleRounds reports whether writeSimpleRounds can take these items.
 func (f *flush) allAreSimpleRounds(todo []int) bool {

@@ -13,7 +13,8 @@ import (
 // storeRound plans the writes of all that a round brings: calls with their nodes, replies, published state and more.
 func (p *roundPlanner) storeRound(round *model.Round) error {
 	g := p.graph
-	id, node := g.id, int32(p.id)
+	id := g.id
+	node := int32(p.id)
 	p.flowRow.update.hasWritten = true
 	p.flowRow.update.addedCallBytes = int32(p.found.conflicts.addedBytes(round))
 

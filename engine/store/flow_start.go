@@ -45,7 +45,8 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		}
 		var messages messageParams
 		for k, submitted := range creation.Each() {
-			post, result := &posts[postIndexes[k]], &results[postIndexes[k]]
+			post := &posts[postIndexes[k]]
+			result := &results[postIndexes[k]]
 			switch {
 			case submitted.Joined || submitted.Moving:
 				// Another run has taken the key since Post looked, so the result stays model.ErrKeyBusy.

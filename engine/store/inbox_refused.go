@@ -26,10 +26,10 @@ const maxRefusalBytes = 4 << 10
 
 // prepareRefusals returns the refusals to store for the results of an import, and creates the partitions and the route
 // that they need. An id whose time is too far off has no partition, so its refusal is only logged.
-func (s *Store) prepareRefusals(ctx context.Context, out []model.Submitted, writtenAt map[uid.Workflow]time.Time) (p db.KeepRefusalsParams, err error) {
-	for i := range out {
-		id := out[i].ID
-		why := out[i].Err
+func (s *Store) prepareRefusals(ctx context.Context, results []model.Submitted, writtenAt map[uid.Workflow]time.Time) (p db.KeepRefusalsParams, err error) {
+	for i := range results {
+		id := results[i].ID
+		why := results[i].Err
 		needsRefusal := errors.Is(why, model.ErrInvalid) || errors.Is(why, model.ErrKeyTaken)
 		if !needsRefusal || checkID(id, writtenAt[id]) != nil {
 			continue
@@ -50,7 +50,7 @@ func (s *Store) prepareRefusals(ctx context.Context, out []model.Submitted, writ
 	return p, nil
 }
 
-// refusalText is what is kept of the reason: text that fits into a row.
+// refusalText returns the error to store with a refusal. It is shortened, and has only characters that Postgres accepts.
 func refusalText(why error) string {
 	text := "the submission was refused: " + strings.TrimPrefix(why.Error(), model.ErrInvalid.Error()+": ")
 	if len(text) > maxRefusalBytes {
@@ -65,12 +65,12 @@ func (g *graph) isRefusal() bool { return g.rows[1].flags&tables.FlagRefused != 
 var errNothingToChange = fmt.Errorf("%w: the submission was refused, so there is no job to change; submit the work again", model.ErrRefused)
 
 // replaceRefusals handles the submissions that have failed because their ids are taken. Where a refusal has the id, it
-// deletes that, submits again, and replaces the result in out. So a user can correct a submission and keep its id.
-func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, out []model.Submitted, writtenAt func(uid.Workflow) time.Time) {
+// deletes that, submits again, and replaces its result. So a user can correct a submission and keep its id.
+func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, results []model.Submitted, writtenAt func(uid.Workflow) time.Time) {
 	var takenIDs []uid.Workflow
-	for i := range out {
-		if errors.Is(out[i].Err, model.ErrAlreadyExists) && !errors.Is(out[i].Err, model.ErrKeyTaken) {
-			takenIDs = append(takenIDs, out[i].ID)
+	for i := range results {
+		if errors.Is(results[i].Err, model.ErrAlreadyExists) && !errors.Is(results[i].Err, model.ErrKeyTaken) {
+			takenIDs = append(takenIDs, results[i].ID)
 		}
 	}
 	if len(takenIDs) == 0 {
@@ -82,15 +82,15 @@ func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, ou
 	}
 	var resubmitted []model.Submission
 	var indexes []int
-	for i := range out {
+	for i := range results {
 		for _, id := range freedIDs {
-			if out[i].ID == id && errors.Is(out[i].Err, model.ErrAlreadyExists) {
+			if results[i].ID == id && errors.Is(results[i].Err, model.ErrAlreadyExists) {
 				resubmitted = append(resubmitted, subs[i])
 				indexes = append(indexes, i)
 			}
 		}
 	}
-	for i, done := range s.submitOnce(ctx, resubmitted, writtenAt) {
-		out[indexes[i]] = done
+	for i, result := range s.submitOnce(ctx, resubmitted, writtenAt) {
+		results[indexes[i]] = result
 	}
 }

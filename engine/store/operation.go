@@ -84,11 +84,11 @@ func checkSameOperation(row *db.Operation, body []byte) error {
 
 // StopOperation asks the leader to stop an operation. One that has ended stays as it is.
 func (s *Store) StopOperation(ctx context.Context, id uid.Workflow, author string) error {
-	n, err := s.queries.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
-	if err == nil && n == 0 {
-		var known []db.Operation
-		known, err = s.queries.GetOperation(ctx, id)
-		if err == nil && len(known) == 0 { // else it has ended
+	stopped, err := s.queries.StopOperation(ctx, db.StopOperationParams{ID: id, Author: &author})
+	if err == nil && stopped == 0 {
+		var existing []db.Operation
+		existing, err = s.queries.GetOperation(ctx, id)
+		if err == nil && len(existing) == 0 { // one that exists has already ended, which is not an error
 			err = fmt.Errorf("operation %s: %w", id, model.ErrNotFound)
 		}
 	}

@@ -64,7 +64,8 @@ func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operat
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
 			effects, err = s.operateDelete(ctx, reign, op, step)
 		} else {
-			effects, err = s.operate(ctx, reign, op, step, try == maxLockTries)
+			lastTry := try == maxLockTries
+			effects, err = s.operate(ctx, reign, op, step, lastTry)
 		}
 		if !errors.Is(err, errJobPromoted) {
 			break
@@ -149,7 +150,12 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	if step.Trying && len(result.changedIDs) > 0 {
 		tx.queue(db.NoteTriedSQL, result.changedIDs, result.changedNodes, op.ID)
 	}
-	p := advanceParams(op, step, int64(len(result.changedIDs))+step.Posted, result.passedOver)
+	changed := int64(len(result.changedIDs)) + step.Posted
+	queueAdvance(tx, advanceParams(op, step, changed, result.passedOver))
+}
+
+// queueAdvance queues the update of an operation's record.
+func queueAdvance(tx *pipelinedTx, p db.AdvanceOperationParams) {
 	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
 }
 
@@ -221,7 +227,7 @@ func (s *Store) EndOperation(ctx context.Context, reign model.Reign, op *model.O
 		return err
 	}
 	defer tx.close()
-	tx.queue(db.AdvanceOperationSQL, int64(0), int64(0), int64(0), int64(0), "", op.Cursor, true, op.ID)
+	queueAdvance(tx, db.AdvanceOperationParams{ID: op.ID, Cursor: op.Cursor, Finished: true})
 	if err := tx.commit(ctx); err != nil {
 		return fmt.Errorf("end operation %s: %w", op.ID, err)
 	}

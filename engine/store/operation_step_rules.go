@@ -75,7 +75,7 @@ func (graphs *graphSet) addStepEvents(ctx context.Context, tx *pipelinedTx, writ
 			result.passOver(job, futile[job])
 			continue
 		}
-		g.events = append(g.events, eventOf(op, node))
+		g.events = append(g.events, eventOfOperation(op, node))
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
 			cancel := lockedCommand{tx: tx, graph: g, writer: writer, node: node}
 			cancel.liftFlowPause()
@@ -99,7 +99,8 @@ func actionApplies(action heddlev1.Action, row *nodeRow) bool {
 	return row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
 }
 
-func eventOf(op *model.Operation, node dag.ID) dag.Event {
+// eventOfOperation returns the event that applies a cancel, dismissal or retry to one job.
+func eventOfOperation(op *model.Operation, node dag.ID) dag.Event {
 	switch op.Request.GetAction() {
 	case heddlev1.Action_ACTION_CANCEL:
 		return dag.Event{Kind: dag.Cancel, Node: node, Force: op.Request.GetForce()}
@@ -136,7 +137,7 @@ func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *mod
 		}
 		return reasons, err
 	case heddlev1.Action_ACTION_RETRY:
-		marks, err := marksOf(ctx, tx, flows)
+		marks, err := readMarks(ctx, tx, flows)
 		for j, mark := range marks {
 			if mark == heddlev1.Mark_MARK_UNDONE {
 				reasons[j] = errors.New(reasonAlreadyUndone)
@@ -191,7 +192,7 @@ func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, casca
 
 // writeStep writes the decisions of the graphs that have events. A dry run describes them instead.
 func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
-	changed := withEvents(graphs.sorted())
+	changed := graphsWithEvents(graphs.sorted())
 	for _, g := range changed {
 		writer.addDecision(g)
 		g.queueWaitCleanup(tx)
@@ -206,7 +207,7 @@ func (graphs *graphSet) writeStep(ctx context.Context, tx *pipelinedTx, writer *
 	return writer.effects.build(), nil
 }
 
-// withEvents returns the graphs that have something to write.
-func withEvents(graphs []*graph) []*graph {
+// graphsWithEvents returns the graphs that have something to write.
+func graphsWithEvents(graphs []*graph) []*graph {
 	return slices.DeleteFunc(graphs, func(g *graph) bool { return len(g.events) == 0 })
 }

@@ -77,14 +77,15 @@ func (s *Store) ensureDay(ctx context.Context, d tables.Day) error {
 
 func dateOf(d tables.Day) pgtype.Date { return pgtype.Date{Time: d.Time(), Valid: true} }
 
+// ensureDays creates the missing partitions of a range of days, including both ends.
 func (s *Store) ensureDays(ctx context.Context, from, to tables.Day) error {
-	made, err := s.flushQueries.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: dateOf(from), Last: dateOf(to)})
+	tablesCreated, err := s.flushQueries.EnsurePartitions(ctx, db.EnsurePartitionsParams{First: dateOf(from), Last: dateOf(to)})
 	if err != nil {
 		return fmt.Errorf("partitions of %s to %s: %w", from.Time().Format(time.DateOnly), to.Time().Format(time.DateOnly), err)
 	}
 	s.knownDays.add(from, to)
-	if made > 0 {
-		s.log.InfoContext(ctx, "partitions created", "from", from.Time().Format(time.DateOnly), "to", to.Time().Format(time.DateOnly), "tables", made)
+	if tablesCreated > 0 {
+		s.log.InfoContext(ctx, "partitions created", "from", from.Time().Format(time.DateOnly), "to", to.Time().Format(time.DateOnly), "tables", tablesCreated)
 	}
 	return nil
 }

@@ -51,11 +51,11 @@ func (p period) String() string {
 // periodsUntil lists the partitions of a table that begin on a day or before it, in order.
 func (s *Store) periodsUntil(ctx context.Context, parent string, d tables.Day) ([]period, error) {
 	rows, err := s.queries.ListPartitions(ctx, db.ListPartitionsParams{Parent: parent, Day: dateOf(d)})
-	all := make([]period, len(rows))
+	periods := make([]period, len(rows))
 	for i, r := range rows {
-		all[i] = period{tables.DayOf(r.FirstDay.Time), tables.DayOf(r.LastDay.Time), r.Merged}
+		periods[i] = period{tables.DayOf(r.FirstDay.Time), tables.DayOf(r.LastDay.Time), r.Merged}
 	}
-	return all, err
+	return periods, err
 }
 
 // MergeOldDays keeps the number of partitions bounded, although long runs keep old days from being dropped. It moves the
@@ -70,41 +70,41 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 		return err
 	}
 	newestToMerge := tables.DayOf(now.Add(-max(keep, MinRetention))) - mergeAfterDays - 1
-	rest, err := s.periodsUntil(ctx, historyTable, newestToMerge)
+	remaining, err := s.periodsUntil(ctx, historyTable, newestToMerge)
 	if err != nil {
 		return fmt.Errorf("merge partitions: %w", err)
 	}
-	for len(rest) > 0 {
-		n, err := s.countMergeable(ctx, rest)
+	for len(remaining) > 0 {
+		n, err := s.countMergeable(ctx, remaining)
 		if err != nil {
 			return fmt.Errorf("merge partitions: %w", err)
 		}
-		if n == 0 || (n == 1 && rest[0].merged) { // the first partition is too large, or nothing can be added to it
-			rest = rest[1:]
+		if n == 0 || (n == 1 && remaining[0].merged) { // the first partition is too large, or nothing can be added to it
+			remaining = remaining[1:]
 			continue
 		}
-		whole := period{first: rest[0].first, last: rest[n-1].last, merged: true}
-		switch err := s.mergePeriod(ctx, whole); {
+		merged := period{first: remaining[0].first, last: remaining[n-1].last, merged: true}
+		switch err := s.mergePeriod(ctx, merged); {
 		case err == nil:
-			s.log.InfoContext(ctx, "partitions merged", "days", whole.String())
-			rest = rest[n-1:] // the next merge adds further days to this partition
-			rest[0] = whole
+			s.log.InfoContext(ctx, "partitions merged", "days", merged.String())
+			remaining = remaining[n-1:] // the next merge adds further days to this partition
+			remaining[0] = merged
 		case ctx.Err() == nil && slices.Contains([]string{codeLockNotAvailable, codeQueryCanceled}, pg.Code(err)):
 			s.log.WarnContext(ctx, "partitions not merged, retention tries again later; if this goes on for days, look for long transactions in pg_stat_activity",
-				"days", whole.String(), "error", err)
+				"days", merged.String(), "error", err)
 			return nil
 		default:
-			return fmt.Errorf("merge partitions of %s: %w", whole, err)
+			return fmt.Errorf("merge partitions of %s: %w", merged, err)
 		}
 	}
 	return nil
 }
 
 // countMergeable returns how many partitions, from the first on, one merge can take.
-func (s *Store) countMergeable(ctx context.Context, all []period) (int, error) {
-	all = all[:min(len(all), maxMergeDays)]
+func (s *Store) countMergeable(ctx context.Context, periods []period) (int, error) {
+	periods = periods[:min(len(periods), maxMergeDays)]
 	weightLeft := int64(maxMergeWeight)
-	for i, p := range all {
+	for i, p := range periods {
 		if i == 0 && p.merged {
 			continue // its rows do not move
 		}
@@ -118,18 +118,18 @@ func (s *Store) countMergeable(ctx context.Context, all []period) (int, error) {
 			return i, err
 		}
 	}
-	return len(all), nil
+	return len(periods), nil
 }
 
 // withPartitionPruning runs queries in a transaction in which Postgres plans them for their actual values. They then lock
 // only the partitions of their ids. A generic plan would lock every partition, which may overflow the lock table of Postgres.
-func (s *Store) withPartitionPruning(ctx context.Context, read func(*db.Queries) error) error {
+func (s *Store) withPartitionPruning(ctx context.Context, run func(*db.Queries) error) error {
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if err := q.PlanForValues(ctx); err != nil {
 			return err
 		}
-		return read(q)
+		return run(q)
 	})
 }
 
@@ -144,6 +144,7 @@ func (s *Store) mergePeriod(ctx context.Context, p period) error {
 	return nil
 }
 
+// mergeTable merges the partitions that one table has for a period.
 func (s *Store) mergeTable(ctx context.Context, parent string, p period) error {
 	params := db.MergeParams{Parent: parent, First: dateOf(p.first), Last: dateOf(p.last)}
 	return pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {

@@ -80,6 +80,7 @@ func (c planConn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows,
 	return c.DBTX.Query(ctx, queryForPlan(sql), args...)
 }
 
+// tooLargeToPlan reports whether an error says that a dry run has passed its limits.
 func tooLargeToPlan(err error) bool {
 	return errors.Is(err, errTooLargeToPlan) || pg.Code(err) == codeQueryCanceled
 }

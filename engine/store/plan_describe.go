@@ -43,7 +43,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 			*plan = model.Plan{Futile: reasonAlreadyUndone}
 		}
 	case nameDismissMark:
-		if c.skipAudit {
+		if c.skipAudit { // DismissMark sets that if the mark is not open
 			plan.Futile = "the mark is no problem, or has been dismissed"
 		} else {
 			plan.Jobs = 1
@@ -108,6 +108,7 @@ type planDescriber struct {
 	cascades db.CountCancelledMembersParams
 }
 
+// describe goes through the decisions of the graphs, and then reads what is needed to say what they would cause.
 func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	d.forced = map[uid.Job]bool{}
 	for _, g := range graphs {
@@ -229,13 +230,13 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 	return err
 }
 
-// readRevivedFlows finds the flows that a retry would bring back after they have begun to undo their work.
+// readRevivedFlows finds the flows that a retry would revive after they have begun to undo their work.
 func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
 	forgets := map[uid.Job]bool{}
 	for i, id := range d.writer.flows.forgottenCalls.Ids {
 		forgets[uid.Job{Workflow: id, Node: d.writer.flows.forgottenCalls.Nodes[i]}] = true
 	}
-	marks, err := marksOf(ctx, d.tx, d.writer.flows.marks.revived)
+	marks, err := readMarks(ctx, d.tx, d.writer.flows.marks.revived)
 	for job, mark := range marks {
 		switch {
 		case forgets[job]: // it does its work again
@@ -248,8 +249,8 @@ func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
 	return err
 }
 
-// marksOf returns the marks of flows, without those that are left from before a retry.
-func marksOf(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
+// readMarks returns the marks of flows, without those that are left from before a retry.
+func readMarks(ctx context.Context, tx *pipelinedTx, jobs jobList) (map[uid.Job]heddlev1.Mark, error) {
 	if len(jobs.ids) == 0 {
 		return nil, nil
 	}
@@ -284,7 +285,7 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 			d.tx.plan.RepeatCall(flow.WithoutNumber(r.Name))
 		case c.GetMessage() != 0:
 			d.tx.plan.ReceivedAgain++
-		case c.GetUndo() || !flow.IsWork(c.GetType()):
+		case c.GetUndo() || !flow.IsWork(c.GetType()): // these do not count as repeated work
 		case r.ChildHasWorked || (!flow.HasNode(c.GetType()) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED):
 			d.tx.plan.RepeatCall(flow.WithoutNumber(c.GetName()))
 		}

@@ -26,7 +26,7 @@ func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body [
 	return nil
 }
 
-// CountParts counts the parts that are kept of a request.
+// CountParts returns how many parts of a request are stored.
 func (s *Store) CountParts(ctx context.Context, request [16]byte) (int, error) {
 	n, err := s.queries.CountParts(ctx, uid.Workflow(request))
 	if err != nil {

@@ -81,7 +81,7 @@ const historyTable = "finished_jobs"
 // daysOfHistory returns the days that have a partition of the history, in order. On the way, it finishes what an
 // interrupted call of Retain has left: it drops detached tables, and the other partitions of days that have no history.
 func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
-	names, err := s.queries.PartitionTables(ctx)
+	partitionTables, err := s.queries.PartitionTables(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -92,15 +92,15 @@ func (s *Store) daysOfHistory(ctx context.Context) ([]tables.Day, error) {
 	var days []tables.Day
 	var otherPartitions []partition
 	hasHistory := map[tables.Day]bool{}
-	for _, t := range names {
-		i := strings.LastIndexByte(t.Name, '_')
-		at, err := time.Parse("20060102", t.Name[i+1:])
+	for _, table := range partitionTables {
+		i := strings.LastIndexByte(table.Name, '_')
+		date, err := time.Parse("20060102", table.Name[i+1:])
 		if err != nil {
 			continue // the name does not end with a day, so this is not a daily partition
 		}
-		p := partition{t.Name[:i], tables.DayOf(at)}
-		attached := t.Attached
-		if t.Leaving { // a concurrent detach was interrupted
+		p := partition{table.Name[:i], tables.DayOf(date)}
+		attached := table.Attached
+		if table.Leaving { // a concurrent detach was interrupted
 			if err := s.execUtility(ctx, alterPartitionSQL(p.parent, "DETACH PARTITION", p.day)+" FINALIZE"); err != nil {
 				return nil, err
 			}
@@ -224,8 +224,8 @@ func (s *Store) dropDetached(ctx context.Context, parent string, d tables.Day) (
 }
 
 // alterPartitionSQL returns the statement that attaches or detaches the partition of a day.
-func alterPartitionSQL(parent, what string, d tables.Day) string {
-	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + what + " " + pgx.Identifier{parent + d.Suffix()}.Sanitize()
+func alterPartitionSQL(parent, action string, d tables.Day) string {
+	return "ALTER TABLE " + pgx.Identifier{parent}.Sanitize() + " " + action + " " + pgx.Identifier{parent + d.Suffix()}.Sanitize()
 }
 
 // removeExpiredRows deletes the graphs and lone jobs in a span of ids that have ended before its cutoff. It is for
@@ -245,7 +245,7 @@ func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) 
 				return err
 			}
 			n, err = removeHistory(ctx, tx, ids)
-			span.First = ids[len(ids)-1] // the next chunk need not read the jobs that stay once more
+			span.First = ids[len(ids)-1] // the next chunk continues here, so jobs that must stay are read only once
 			return err
 		})
 		removed += n
@@ -259,11 +259,11 @@ func (s *Store) removeExpiredRows(ctx context.Context, span db.DayPinnedParams) 
 // so it also has to delete rows whose run no longer exists.
 func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (removed int64, err error) {
 	// After an interrupted merge, the first table has merged the most days.
-	all, err := s.periodsUntil(ctx, mergeOrder[0], tables.DayOf(cutoff))
+	periods, err := s.periodsUntil(ctx, mergeOrder[0], tables.DayOf(cutoff))
 	if err != nil {
 		return 0, fmt.Errorf("retention: %w", err)
 	}
-	for _, p := range all {
+	for _, p := range periods {
 		if !p.merged {
 			continue
 		}
@@ -284,15 +284,15 @@ func (s *Store) removeExpiredFromMerged(ctx context.Context, cutoff time.Time) (
 // removeLeftovers deletes the rows in a span of ids that belong to no run, such as log lines that arrived after their
 // workflow was removed.
 func (s *Store) removeLeftovers(ctx context.Context, first, last uid.Workflow) error {
-	var all []uid.Workflow
+	var leftovers []uid.Workflow
 	err := s.withPartitionPruning(ctx, func(q *db.Queries) (err error) {
-		all, err = q.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
+		leftovers, err = q.FindLeftovers(ctx, db.FindLeftoversParams{First: first, Last: last})
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for ids := range slices.Chunk(all, retentionMaxWorkflows) {
+	for ids := range slices.Chunk(leftovers, retentionMaxWorkflows) {
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 			_, err := removeHistory(ctx, tx, ids)
 			return err
@@ -316,13 +316,13 @@ func (s *Store) removeExpiredGraphs(ctx context.Context, span db.DayPinnedParams
 	for {
 		more := false
 		err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
-			taken, err := db.New(tx).TakeEndedWorkflows(ctx, db.TakeEndedWorkflowsParams{
+			locked, err := db.New(tx).TakeEndedWorkflows(ctx, db.TakeEndedWorkflowsParams{
 				First: span.First, Last: span.Last, Cutoff: span.Cutoff, MaxRows: retentionMaxWorkflows,
 			})
 			if err != nil {
 				return err
 			}
-			if len(taken) == 0 {
+			if len(locked) == 0 {
 				// This pass is over. If it has removed anything, another one begins, for the rows that others had locked.
 				// Within a pass, span.First advances, so that no chunk has to read past the rows that earlier ones have deleted.
 				more = span.First != spanStart
@@ -332,7 +332,7 @@ func (s *Store) removeExpiredGraphs(ctx context.Context, span db.DayPinnedParams
 			more = true
 			var ids []uid.Workflow
 			nodes := int32(0)
-			for _, workflow := range taken {
+			for _, workflow := range locked {
 				if nodes >= retentionMaxNodes {
 					break
 				}

@@ -20,7 +20,7 @@ type MinuteSum struct {
 	Times                                 tables.Times
 }
 
-// toPostgresArray turns a printed slice into an array of Postgres.
+// toPostgresArray turns a slice as fmt prints it, such as [1 2], into the text of a Postgres array, such as {1,2}.
 var toPostgresArray = strings.NewReplacer("[", "{", " ", ",", "]", "}")
 
 // AddMinutes adds sums to the stored statistics. It is not idempotent: if a call is repeated after an error, although it
@@ -61,9 +61,9 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 	if _, err := s.queries.RemoveMinutes(ctx, tables.TimeParam(now.Add(-statsRetention))); err != nil {
 		return fmt.Errorf("remove old statistics: %w", err)
 	}
-	before := now.Add(-tables.StatsByMinuteFor).Truncate(time.Hour)
+	cutoff := now.Add(-tables.StatsByMinuteFor).Truncate(time.Hour)
 	for {
-		oldest, err := s.queries.OldestMinute(ctx, tables.TimeParam(before))
+		oldest, err := s.queries.OldestMinute(ctx, tables.TimeParam(cutoff))
 		if err != nil {
 			return fmt.Errorf("sum up old statistics: %w", err)
 		}
@@ -72,8 +72,8 @@ func (s *Store) RetainMinutes(ctx context.Context) error {
 		}
 		from := oldest[0].Time.Truncate(time.Hour)
 		to := from.Add(24 * time.Hour) // one statement combines at most a day
-		if to.After(before) {
-			to = before
+		if to.After(cutoff) {
+			to = cutoff
 		}
 		if err := s.queries.SumHours(ctx, db.SumHoursParams{FromAt: tables.TimeParam(from), ToAt: tables.TimeParam(to)}); err != nil {
 			return fmt.Errorf("sum up the statistics of %s: %w", from.Format(time.RFC3339), err)

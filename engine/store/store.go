@@ -2,8 +2,8 @@
 // the ends of attempts, commands and operations. It also creates partitions, and removes
 // what is past the retention. Each change is one transaction.
 //
-// The prefix of a file says which transactions it is about. tx.go and the files that begin
-// with "graph" are what most of them share; graph.go is a good place to begin.
+// The prefix of a file says which transactions it is about. The files that begin with "tx" and
+// "graph" are what most of them share; graph.go is a good place to begin.
 //
 // Open starts the goroutines that commit submissions in groups; Close waits for
 // them. Every method may be called from several goroutines. The package assumes

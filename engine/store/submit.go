@@ -26,26 +26,26 @@ func (s *Store) Submit(ctx context.Context, subs []model.Submission) []model.Sub
 // submit is Submit for submissions that may have been made earlier. The time in each id must be close to what writtenAt
 // returns for it. If writtenAt is nil, it must be close to now.
 func (s *Store) submit(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
-	out := s.submitOnce(ctx, subs, writtenAt)
-	s.replaceRefusals(ctx, subs, out, writtenAt)
-	s.Keys.Settle(ctx, subs, out, func(some []model.Submission) []model.Submitted { return s.submitOnce(ctx, some, writtenAt) })
-	return out
+	results := s.submitOnce(ctx, subs, writtenAt)
+	s.replaceRefusals(ctx, subs, results, writtenAt)
+	s.Keys.Settle(ctx, subs, results, func(some []model.Submission) []model.Submitted { return s.submitOnce(ctx, some, writtenAt) })
+	return results
 }
 
 // submitOnce plans submissions, queues them for the committers, and waits for their results. It does nothing about
 // conflicts with refusals or with the holders of unique keys.
 func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, writtenAt func(uid.Workflow) time.Time) []model.Submitted {
-	out := make([]model.Submitted, len(subs))
+	results := make([]model.Submitted, len(subs))
 	for i := range subs {
-		out[i].ID = subs[i].ID
+		results[i].ID = subs[i].ID
 	}
 	now, err := s.clock.Now(ctx)
 	if err != nil {
-		return failAll(out, err)
+		return failRemaining(results, err)
 	}
 	var pending atomic.Int64
 	finished := make(chan struct{})
-	done := func() {
+	onResult := func() {
 		if pending.Add(-1) == 0 {
 			close(finished)
 		}
@@ -59,44 +59,44 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 		}
 		p, err := s.planSubmission(ctx, &subs[i], now, submittedAt)
 		if err != nil {
-			out[i].Err = err
+			results[i].Err = err
 			continue
 		}
-		p.Done = done
+		p.OnResult = onResult
 		plans = append(plans, p)
 		indexes = append(indexes, i)
 	}
 	if len(plans) == 0 {
-		return out
+		return results
 	}
 	pending.Store(int64(len(plans)))
 	var keyed []*create.Plan
-	others := plans
+	plain := plans
 	if slices.ContainsFunc(plans, func(p *create.Plan) bool { return p.Unique != nil }) {
-		keyed, others = splitByUniqueKey(plans)
+		keyed, plain = splitByUniqueKey(plans)
 	}
-	if !s.plainSubmits.put(others) || !s.keyedSubmits.put(keyed) {
-		return failAll(out, errClosed)
+	if !s.plainSubmits.put(plain) || !s.keyedSubmits.put(keyed) {
+		return failRemaining(results, errClosed)
 	}
 	select {
 	case <-finished:
 		for i, p := range plans {
-			out[indexes[i]] = p.Out
+			results[indexes[i]] = p.Out
 		}
 	case <-ctx.Done():
 		for _, i := range indexes {
-			out[i].Err = context.Cause(ctx)
+			results[i].Err = context.Cause(ctx)
 		}
 	}
-	return out
+	return results
 }
 
-// failAll sets err in all results that have no error yet.
-func failAll(out []model.Submitted, err error) []model.Submitted {
-	for i := range out {
-		if out[i].Err == nil {
-			out[i].Err = err
+// failRemaining sets err in all results that have no error yet.
+func failRemaining(results []model.Submitted, err error) []model.Submitted {
+	for i := range results {
+		if results[i].Err == nil {
+			results[i].Err = err
 		}
 	}
-	return out
+	return results
 }

@@ -13,70 +13,74 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxSubmitTries is how often a group is written again after errors that another
-// try may not meet, and after a COMMIT in doubt.
+// maxSubmitTries is how often a group is written at most, if it fails with transient errors or a doubtful COMMIT.
 const maxSubmitTries = 5
 
-// commitGroups is the loop of one committer.
+// commitGroups is the loop of one committer. It writes the groups of a queue until that is closed and empty.
 func (s *Store) commitGroups(queue *submitQueue) {
 	for {
 		group := queue.nextGroup()
 		if group == nil {
 			return
 		}
-		// Ids in order: two groups that hold the same ones wait for each other
-		// in one direction only.
+		// Two groups may have the same ids. If they inserted them in different orders, they could deadlock.
 		slices.SortFunc(group, func(a, b *create.Plan) int { return uid.Compare(a.ID, b.ID) })
 		s.commitGroup(group)
 		for _, p := range group {
-			p.Done()
+			p.OnResult()
 		}
 	}
 }
 
-// commitGroup writes a group and fills in every answer. It first writes as if
-// all were new; whatever speaks against that, it asks again with the same ids,
-// in the form that finds out what is there already.
+// commitGroup writes a group, and sets the result of each plan. The first try usually assumes that all ids are new,
+// which is faster. Later tries check which submissions are stored already, so none is written twice (I8).
 func (s *Store) commitGroup(group []*create.Plan) {
 	ctx := context.WithoutCancel(s.openCtx) // a closing store finishes what it has begun
-	write, rewrite := s.writeNew, s.writeIdempotently
-	if group[0].Unique != nil { // so have all
-		write, rewrite = s.writeKeyed, s.writeKeyed
-	} else if slices.ContainsFunc(group, func(p *create.Plan) bool { return p.Repeat || p.Doubt }) {
-		write = rewrite
+	write := s.writeNew
+	writeOnRetry := s.writeIdempotently
+	switch {
+	case group[0].Unique != nil: // submissions with unique keys have their own queue, so all of the group have one
+		write = s.writeKeyed
+		writeOnRetry = s.writeKeyed
+	case slices.ContainsFunc(group, mayBeStored):
+		write = writeOnRetry
 	}
 	for try := 1; ; try++ {
 		err := write(ctx, group)
-		again := false
+		shouldRetry := false
 		switch code := pg.Code(err); {
 		case err == nil:
 			return
-		case errors.Is(err, model.ErrOutdated):
+		case errors.Is(err, model.ErrOutdated): // the plans have wrong numbers of routes, so another try cannot help
 		case errors.Is(err, model.ErrDoubt):
 			for _, p := range group {
-				p.Doubt = true
+				p.HadDoubtfulCommit = true
 			}
-			again = s.waitBeforeRetry(try)
+			shouldRetry = s.waitBeforeRetry(try)
 		case code == pg.CodeUnique || pg.Passing(err):
-			again = true
-		case pg.LostConnection(err), sqlstate.Of(code).Renew:
-			again = s.waitBeforeRetry(try) // before the COMMIT
+			shouldRetry = true
+		case pg.LostConnection(err), sqlstate.Of(code).Renew: // the connection has failed before the COMMIT
+			shouldRetry = s.waitBeforeRetry(try)
 		case len(group) > 1 && pg.CausedByData(err):
-			for _, p := range group { // find out whose fault it is
+			// Each submission gets a transaction of its own, so that only those fail which are at fault.
+			for _, p := range group {
 				s.commitGroup([]*create.Plan{p})
 			}
 			return
 		}
-		if !again || try == maxSubmitTries {
+		if !shouldRetry || try == maxSubmitTries {
 			s.failGroup(group, err)
 			return
 		}
-		write = rewrite
+		write = writeOnRetry
 	}
 }
 
-// waitBeforeRetry waits longer with each try; false when the store closes, or the server is
-// silent: then the callers had better try another node.
+// mayBeStored reports whether an earlier try, of the submitter or of this engine, may have written the submission.
+func mayBeStored(p *create.Plan) bool { return p.Repeat || p.HadDoubtfulCommit }
+
+// waitBeforeRetry sleeps, for longer with each try, and reports whether another try should follow. It returns false if
+// the store closes or Postgres has stopped answering, so that the submitters can soon try another engine.
 func (s *Store) waitBeforeRetry(try int) bool {
 	if s.server.Gone() {
 		return false
@@ -91,13 +95,14 @@ func (s *Store) waitBeforeRetry(try int) bool {
 	}
 }
 
+// failGroup makes err the result of every plan of a group.
 func (s *Store) failGroup(group []*create.Plan, err error) {
 	for _, p := range group {
 		p.Out = model.Submitted{ID: p.ID, Err: submitError(p.ID, err)}
 	}
 }
 
-// splitGraphsAndLone splits a group.
+// splitGraphsAndLone divides plans into those of graphs and those of lone jobs.
 func splitGraphsAndLone(group []*create.Plan) (graphs, lone []*create.Plan) {
 	for _, p := range group {
 		if p.Lone {

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
+// insertWorkflows inserts the rows of workflows for graphs. It fails with a unique violation if one exists.
 func (s *Store) insertWorkflows(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) error {
 	var workflows db.InsertWorkflowsParams
 	for _, p := range graphs {
@@ -57,10 +58,10 @@ func (s *Store) insertContents(ctx context.Context, tx pgx.Tx, graphs, lone []*c
 func (s *Store) settleEmptyBatches(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([]settleEffects, error) {
 	var all []settleEffects
 	for _, p := range graphs {
-		if len(p.Settle) == 0 {
+		if len(p.EmptyBatchEvents) == 0 {
 			continue
 		}
-		effects, err := s.Decide(ctx, tx, p.ID, p.Settle...)
+		effects, err := s.Decide(ctx, tx, p.ID, p.EmptyBatchEvents...)
 		if err != nil {
 			return nil, fmt.Errorf("settle %s: %w", p.ID, err)
 		}

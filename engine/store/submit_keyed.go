@@ -41,8 +41,9 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 		switch {
 		case isNew[p.ID]:
 			createdOnRepeat = append(createdOnRepeat, p)
-		case p.Out.Err == nil:
-			p.Out.How, p.Out.Run = model.HowCreated, p.ID
+		case p.Out.Err == nil: // the first submission with this id has created the run
+			p.Out.How = model.HowCreated
+			p.Out.Run = p.ID
 		}
 	}
 	var conflicting []uid.Workflow // these ids belong to runs that were submitted without a key
@@ -63,11 +64,11 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 // takeKeyOfStream takes the unique key of a streamed submission. That is the last step of its transaction, so that nobody
 // waits for the key while the sender is slow. If it gets the key, the Run of the result is the submission's own id.
 // If another run holds the key, it rolls the transaction back, and the submission joins that run or fails.
-func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, header *model.Submission) (done model.Submitted, err error) {
+func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Plan, header *model.Submission) (result model.Submitted, err error) {
 	won, repeated, err := unique.Take(ctx, tx, []*create.Plan{plan})
 	if err == nil && len(won)+len(repeated) > 0 {
 		var ends unique.Ends
-		if len(plan.Settle) > 0 { // it may have ended at once
+		if len(plan.EmptyBatchEvents) > 0 { // a graph with empty batches may have ended at once
 			ends.Ended(plan.ID, tables.FlagUnique)
 		}
 		batch := &pgx.Batch{}
@@ -76,25 +77,25 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 	}
 	err = errors.Join(err, tx.Rollback(ctx))
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	out := []model.Submitted{plan.Out}
+	results := []model.Submitted{plan.Out}
 	// A stream cannot be submitted a second time from here. If the key has become free, the sender has to repeat it.
-	s.Keys.Settle(ctx, []model.Submission{*header}, out, func([]model.Submission) []model.Submitted {
+	s.Keys.Settle(ctx, []model.Submission{*header}, results, func([]model.Submission) []model.Submitted {
 		return []model.Submitted{{ID: plan.ID, Err: model.ErrKeyBusy}}
 	})
-	if out[0].Err != nil || out[0].How != model.HowJoined {
-		return out[0], out[0].Err
+	if results[0].Err != nil || results[0].How != model.HowJoined {
+		return results[0], results[0].Err
 	}
 	var joinedEarlier *model.JoinedError
 	if errors.As(s.Keys.RunOf(ctx, plan.ID), &joinedEarlier) {
-		return out[0], nil
+		return results[0], nil
 	}
-	done, err = s.Keys.Join(ctx, header, out[0].Run)
+	result, err = s.Keys.Join(ctx, header, results[0].Run)
 	if errors.Is(err, unique.ErrMoved) {
 		err = model.ErrKeyBusy
 	}
-	return done, err
+	return result, err
 }
 
 // errRunStarted says that it is too late to replace or drop a run.

@@ -24,12 +24,12 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	if err := checkID(sub.ID, submittedAt); err != nil {
 		return nil, err
 	}
-	names, err := create.RoutesOf(nil, 1, sub.Nodes)
+	routes, err := create.RoutesOf(nil, 1, sub.Nodes)
 	if err != nil {
 		return nil, err
 	}
 	edition := s.routes.Edition()
-	if err := s.routes.Add(ctx, names); err != nil {
+	if err := s.routes.Add(ctx, routes); err != nil {
 		return nil, err
 	}
 	if err := s.ensureDay(ctx, tables.DayOf(uid.Time(sub.ID))); err != nil {
@@ -48,6 +48,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	return p, nil
 }
 
+// planLone plans a lone job, which gets a row of jobs and none of workflows.
 func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, error) {
 	if len(sub.Nodes) != 1 || sub.Nodes[0].Job == nil || len(sub.Edges) != 0 {
 		return nil, tables.Invalid("a lone job is one job without edges: got %d nodes and %d edges", len(sub.Nodes), len(sub.Edges))
@@ -70,18 +71,18 @@ func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, er
 
 // planGraph plans a graph that is not streamed. It has all edges, so it counts the parents and children of each node itself.
 func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, error) {
-	g, err := create.NewGraphPlanner(s.plannerConfig(), sub, now)
+	planner, err := create.NewGraphPlanner(s.plannerConfig(), sub, now)
 	if err != nil {
 		return nil, err
 	}
 	p := &create.Plan{ID: sub.ID, Repeat: sub.Repeat, Now: now.UnixMicro(), Name: sub.Name, Headers: sub.Headers}
-	parents, children := create.Degrees(len(sub.Nodes), sub.Edges)
+	parents, children := create.CountParentsAndChildren(len(sub.Nodes), sub.Edges)
 	p.Jobs = make([]create.JobRow, 0, len(sub.Nodes))
 	for i := range sub.Nodes {
 		n := sub.Nodes[i]
 		n.Parents = parents[i]
 		n.Children = children[i]
-		row, err := g.AddNode(&n)
+		row, err := planner.AddNode(&n)
 		if err != nil {
 			return nil, err
 		}
@@ -95,9 +96,9 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 	}
 	p.Edges = make([]dag.Edge, len(sub.Edges))
 	for i, e := range sub.Edges {
-		p.Edges[i] = g.AddEdge(e)
+		p.Edges[i] = planner.AddEdge(e)
 	}
-	if err := g.Finish(p); err != nil {
+	if err := planner.Finish(p); err != nil {
 		return nil, err
 	}
 	p.Batches[0].Flags |= create.RunFlags(sub)

@@ -39,8 +39,8 @@ func (s *Store) setResultsOfRepeats(ctx context.Context, q *db.Queries, repeats 
 		}
 	}
 	for _, p := range repeats {
-		p.Out = model.Submitted{ID: p.ID, Created: p.Doubt, Nodes: p.Nodes}
-		if p.Doubt {
+		p.Out = model.Submitted{ID: p.ID, Created: p.HadDoubtfulCommit, Nodes: p.Nodes}
+		if p.HadDoubtfulCommit {
 			// The doubtful COMMIT has probably created the run, and its jobs may have started since. So the dispatcher
 			// gets only their streams, and reads the rows from the table.
 			for i := range p.Ready {

@@ -46,12 +46,12 @@ func (s *Store) compareStream(ctx context.Context, header *model.Submission, nex
 	if !same {
 		return none, alreadyExists(header.ID)
 	}
-	done := model.Submitted{ID: header.ID, Nodes: int32(nodes)}
+	result := model.Submitted{ID: header.ID, Nodes: int32(nodes)}
 	if header.Unique != nil {
-		done.How = model.HowCreated
-		done.Run = header.ID
+		result.How = model.HowCreated
+		result.Run = header.ID
 	}
-	return done, nil
+	return result, nil
 }
 
 // resolveDoubtfulStream finds out what has become of a doubtful COMMIT (C11). It returns nil if the graph is durable,

@@ -22,7 +22,7 @@ import (
 
 // announced counts the edges of nodes, as a stream must.
 func announced(nodes []model.NewNode, edges []dag.Edge) []model.NewNode {
-	parents, children := create.Degrees(len(nodes), edges)
+	parents, children := create.CountParentsAndChildren(len(nodes), edges)
 	nodes = append([]model.NewNode(nil), nodes...)
 	for i := range nodes {
 		nodes[i].Parents, nodes[i].Children = parents[i], children[i]

@@ -42,11 +42,11 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if err != nil {
 		return err
 	}
-	found, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
+	duplicates, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return err
 	}
-	if len(found) > 0 {
+	if len(duplicates) > 0 {
 		return errRepeated
 	}
 	if err := pg.Commit(ctx, tx); err != nil {
@@ -70,8 +70,8 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 	if err := s.routes.Current(lone); err != nil {
 		return err
 	}
-	batch := &create.Pipe{}
-	if err := create.RowsOf(lone).Queue(ctx, db.New(batch)); err != nil {
+	pipe := &create.Pipe{}
+	if err := create.RowsOf(lone).Queue(ctx, db.New(pipe)); err != nil {
 		return err
 	}
 	existed := map[uid.Workflow]bool{}
@@ -82,12 +82,12 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 		}
 		return err
 	}
-	all := tables.SpanOf(planIDs(lone))
-	batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, all.Ids), all.Ids, all.First, all.Last).Query(collect)
-	batch.Queue(db.TextDeleteMisplacedJobs, all.Ids).Query(collect)
-	s.clock.Take(&batch.Batch)           // the database's clock is read on the way, if that is due
+	span := tables.SpanOf(planIDs(lone))
+	pipe.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, span.Ids), span.Ids, span.First, span.Last).Query(collect)
+	pipe.Queue(db.TextDeleteMisplacedJobs, span.Ids).Query(collect)
+	s.clock.Take(&pipe.Batch)            // the database's clock is read on the way, if that is due
 	pg.TakeWarning(conn.Conn().PgConn()) // drops an earlier warning, which would make this commit look doubtful
-	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &batch.Batch).Close()); err != nil {
+	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close()); err != nil {
 		return err
 	}
 	var repeats []*create.Plan
@@ -158,11 +158,11 @@ func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Pla
 	if err != nil {
 		return nil, nil, err
 	}
-	rest := create.RowsOf(newLone) // claimIDs has inserted their rows of jobs
-	if err := rest.CopyPayloads(ctx, tx); err != nil {
+	loneRows := create.RowsOf(newLone) // claimIDs has inserted their rows of jobs
+	if err := loneRows.CopyPayloads(ctx, tx); err != nil {
 		return nil, nil, err
 	}
-	if err := rest.Tags.Insert(ctx, db.New(tx)); err != nil {
+	if err := loneRows.Tags.Insert(ctx, db.New(tx)); err != nil {
 		return nil, nil, err
 	}
 	return created, effects, s.setResultsOfRepeats(ctx, db.New(tx), repeats)
@@ -178,29 +178,29 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 		for _, p := range graphs {
 			create.AddWorkflow(&workflows, p)
 		}
-		made, err := q.InsertNewWorkflows(ctx, db.InsertNewWorkflowsParams(workflows))
+		inserted, err := q.InsertNewWorkflows(ctx, db.InsertNewWorkflowsParams(workflows))
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range made {
+		for _, id := range inserted {
 			isNew[id] = true
 		}
 	}
 	if len(lone) > 0 {
-		made, err := q.InsertNewJobs(ctx, db.InsertNewJobsParams(create.RowsOf(lone).JobParams()))
+		inserted, err := q.InsertNewJobs(ctx, db.InsertNewJobsParams(create.RowsOf(lone).JobParams()))
 		if err != nil {
 			return nil, err
 		}
-		for _, row := range made {
+		for _, row := range inserted {
 			isNew[row.WorkflowID] = true
 		}
 	}
-	found, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
+	duplicates, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return nil, err
 	}
 	var mistaken []uid.Workflow // these were inserted, although another table has the id
-	for _, id := range found {
+	for _, id := range duplicates {
 		if isNew[id] {
 			delete(isNew, id)
 			mistaken = append(mistaken, id)
@@ -215,16 +215,16 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 }
 
 // idsAmongPlans returns those of the ids that belong to one of the plans.
-func idsAmongPlans(found []uid.Workflow, plans []*create.Plan) []uid.Workflow {
-	var some []uid.Workflow
+func idsAmongPlans(ids []uid.Workflow, plans []*create.Plan) []uid.Workflow {
+	var matching []uid.Workflow
 	for _, p := range plans {
-		for _, id := range found {
+		for _, id := range ids {
 			if id == p.ID {
-				some = append(some, id)
+				matching = append(matching, id)
 			}
 		}
 	}
-	return some
+	return matching
 }
 
 // findDuplicateIDs returns those of the ids just inserted that another table already has: a lone job's in the history or
@@ -233,18 +233,18 @@ func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []
 	batch := &pgx.Batch{}
 	var found []uid.Workflow
 	collect := func(rows pgx.Rows) error {
-		some, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])
-		found = append(found, some...)
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])
+		found = append(found, ids...)
 		return err
 	}
 	if len(lone) > 0 {
-		all := tables.SpanOf(lone)
-		batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, lone), all.Ids, all.First, all.Last).Query(collect)
+		span := tables.SpanOf(lone)
+		batch.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, lone), span.Ids, span.First, span.Last).Query(collect)
 		batch.Queue(db.TextDeleteMisplacedJobs, lone).Query(collect)
 	}
 	if len(graphs) > 0 {
-		all := tables.SpanOf(graphs)
-		batch.Queue(tables.WithDayPartitions(db.TextFindLoneJobs, graphs), all.Ids, all.First, all.Last).Query(collect)
+		span := tables.SpanOf(graphs)
+		batch.Queue(tables.WithDayPartitions(db.TextFindLoneJobs, graphs), span.Ids, span.First, span.Last).Query(collect)
 	}
 	s.clock.Take(batch)
 	err := tx.SendBatch(ctx, batch).Close()
