@@ -27,7 +27,7 @@ type Plan struct {
 	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
 	// EmptyBatchEvents has an event for each batch that is released without members. The rules must end those after the insert.
 	EmptyBatchEvents []dag.Event
-	// Edition is that of the dictionary of routes when the plan was made. If the database has lost routes since, the
+	// Edition is the version of the dictionary of routes that the plan was made with. If the database has lost routes since, the
 	// numbers of the routes in the rows may be wrong.
 	Edition uint64
 
@@ -37,7 +37,7 @@ type Plan struct {
 
 	HadDoubtfulCommit bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
 	Out               model.Submitted // the result for the submitter
-	OnResult          func()          // the committer calls it when Out is set
+	OnResult          func()          // the committer calls it when the result is set
 }
 
 // AddReady notes a job that can start at once, for the dispatcher. Beyond model.ReadyLimit jobs, it notes only the

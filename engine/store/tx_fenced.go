@@ -27,7 +27,8 @@ func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx
 	return pg.Commit(ctx, tx)
 }
 
-// Pipeline is like Within, for statements that do not depend on each other's results. It takes one round trip.
+// Pipeline sends the fence, the statements that queue adds, and the COMMIT in one round trip. So the statements cannot
+// depend on each other's results.
 func (s *Store) Pipeline(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
