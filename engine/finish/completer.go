@@ -1,12 +1,10 @@
-// Package finish (internal to the engine, not API) owns the way of an attempt from its end
-// to the written fact: it takes the reports of workers and what the scheduler finds,
-// applies the jobs' retry policies, and writes the ends in groups. What nobody runs any
-// more ends here too, when its time is up.
+// Package finish (internal to the engine, not API) turns the ends of attempts into rows of the database. It takes
+// the reports of workers, and the lost and overdue attempts that the scheduler finds. It applies the retry policies
+// of their jobs, and writes them in groups. It also ends jobs and waits that have expired.
 //
-// A Completer starts one goroutine per flusher and one for the ends that the
-// scheduler finds; Stop waits for them. Its methods may be called by anyone, at
-// the same time. Only the leader's ends are written: the others are to be
-// reported again.
+// A Completer starts one goroutine per flusher, and one for the ends that no worker has reported. Stop waits for
+// them. Its methods may be called by anyone, at the same time. Only the leader writes ends: any other engine asks
+// the worker to send its reports again.
 package finish
 
 import (
@@ -29,25 +27,24 @@ import (
 )
 
 const (
-	// maxFlushItems is the most ends of attempts that one transaction takes, and
-	// flushBytes about the most results and texts: the server takes a gigabyte in
-	// a message, and ends the connection of who sends more.
+	// One transaction writes at most maxFlushItems ends, with about maxFlushBytes of results and errors. Postgres closes
+	// a connection that sends a message of more than a gigabyte.
 	maxFlushItems = 2000
 	maxFlushBytes = 32 << 20
-	// maxPendingItems and pendingBytes bound the reports that wait in one lane; what
-	// comes beyond is asked to come again.
+	// maxPendingItems and maxPendingBytes bound the reports that wait for one flusher. Workers have to send further ones
+	// again.
 	maxPendingItems = 100_000
 	maxPendingBytes = 256 << 20
 )
 
-// Store is what ends are written to.
+// Store is the part of store.Store that a Completer needs.
 type Store interface {
 	Flush(ctx context.Context, reign model.Reign, finishes []model.Finish) ([]model.Flushed, model.Effects, error)
 	Leases(ctx context.Context, leases []fsm.Lease) ([]takeover.LeaseFact, error)
 	Expired(ctx context.Context, limit int) (due []takeover.ExpiredJob, next time.Time, err error)
 }
 
-// Scheduler keeps the leases whose attempts end. *raftsched.Current is one.
+// Scheduler keeps the leases of the running attempts. *raftsched.Current implements it.
 type Scheduler interface {
 	Admit(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
 	LeaseOf(job uid.Job) (lease fsm.Lease, worker string, ok bool)
@@ -58,22 +55,22 @@ type Scheduler interface {
 	Fenced(epoch uint64)
 }
 
-// Config of a Completer. All fields must be set.
+// Config configures a Completer. All fields must be set.
 type Config struct {
 	Store Store
-	// Reign is the one under which this node may write, if it leads.
+	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
-	// Now is the database's clock, in microseconds since the Unix epoch.
+	// Now returns the time of the database, in microseconds since the Unix epoch.
 	Now func() int64
-	// Worker names the worker of a session.
+	// Worker returns the name of a session's worker.
 	Worker func(session uint64) string
-	// Throttled closes a resource that turned a job away, if the jobs of its lane use it.
+	// Throttled closes a resource that has turned a job away, for as long as wait. It does nothing and returns false if
+	// the job does not use that resource.
 	Throttled func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (used bool, err error)
-	// Refusals says how often a job was throttled since its last attempt that counted, and
-	// since when.
+	// Refusals returns how often a job was throttled since its last attempt that counted, and when that began.
 	Refusals func(ctx context.Context, job uid.Job) (times int, since time.Time, err error)
-	// KeptBack says which full resources keep the jobs of a stream from starting;
-	// empty: none does.
+	// KeptBack returns a text that names the full resources which keep the jobs of a stream from starting, or "" if
+	// there are none.
 	KeptBack func(dispatch.LanePriority) string
 	// Done returns the results of those jobs that a handler has finished in a transaction
 	// of its own.
@@ -84,66 +81,66 @@ type Config struct {
 	// WakeFlows makes parked flows due, and StopOverdue cancels a flow whose deadline is over.
 	WakeFlows   func(context.Context, []uid.Job) error
 	StopOverdue func(context.Context, uid.Job) error
-	// Wait is how long a report waits for its answer.
+	// Wait is how long Report waits for the flush. After that, the worker has to send the report again.
 	Wait time.Duration
-	// Written is told what a flush has written, before the reports are answered.
+	// Written is called after each flush, before the workers get their responses.
 	Written func(finishes []model.Finish, flushed []model.Flushed)
-	// Effects is told what else a flush has changed, after the reports were
-	// answered.
+	// Effects is called with the effects of each flush, after the workers have got their responses.
 	Effects func(*model.Effects)
 	Logger  *slog.Logger
 }
 
-// Completer makes the ends of attempts durable. Reports are divided by their
-// workflow among a few flushers, so that two flushers never meet on a row. Each
-// flusher writes one group at a time; what comes meanwhile is its next group.
+// Completer makes the ends of attempts durable. It divides them among a few flushers by their workflows, so that two
+// flushers never wait for each other's rows. Each flusher writes one group at a time, and the ends that arrive
+// meanwhile form its next group.
 type Completer struct {
 	cfg    Config
 	sched  Scheduler
 	leased leaseCache
 
-	overrunLog logthrottle.Log
+	overrunLog logthrottle.Log // limits the warnings about overrun time limits, per worker
 
-	seed     maphash.Seed
+	seed     maphash.Seed // for flusherFor
 	flushers []*flusher
-	finished atomic.Int64 // attempts ended, for the vacuum
-	givenUp  atomic.Int64 // ends of attempts that the stop left unwritten, or in doubt
+	finished atomic.Int64 // how many attempts have ended
+	givenUp  atomic.Int64 // how many ends were left unwritten or in doubt, because the engine stopped
 
-	unreported struct { // ends that the scheduler found
+	unreported struct { // the ends that End has received and runUnreported has yet to take
 		sync.Mutex
 		ends []raftsched.End
 		wake chan struct{}
 	}
-	ctx      context.Context // ends when the completer is to give up
+	ctx      context.Context // ends when Stop no longer waits for pending ends
 	cancel   context.CancelFunc
-	stopping chan struct{} // no more reports are taken
+	stopping chan struct{} // closed when Stop begins
 	stopOnce sync.Once
 	wg       sync.WaitGroup
 }
 
-// item is one end of an attempt on its way: it goes from hand to hand, and who
-// has it may change it.
+// item is the end of one attempt on its way to the database. It has no lock, since it belongs to one goroutine at a
+// time: first to the one that creates it, then to its flusher.
 type item struct {
-	finish    model.Finish
-	lease     fsm.Lease // ID 0: not leased (expired)
+	finish    model.Finish // what is written; applyPolicy completes it from end and job
+	lease     fsm.Lease    // its ID is 0 if the job has expired without a lease
 	end       attemptEnd
 	job       leasedJob
-	isDecided bool // finish is decided already (expiry)
-	call      *reportCall
-	index     int
-	size      int // bytes that it keeps
+	isDecided bool        // finish is complete, and no retry policy applies
+	call      *reportCall // who waits for the response; nil if the scheduler has found the end
+	index     int         // in call.results
+	size      int         // about how many bytes of memory it holds
 }
 
-// reportCall collects the answers to the reports of one call.
+// reportCall collects the responses to the reports of one call.
 type reportCall struct {
 	mu          sync.Mutex
 	unanswered  int
 	results     []model.Reported
-	isAbandoned bool // the caller has gone; the answers are nobody's
-	done        chan struct{}
+	isAbandoned bool          // the caller no longer waits, so later responses are dropped
+	done        chan struct{} // closed when every report has its response
 }
 
-// respond gives the answer to one report. Nobody may be waiting for it any more.
+// respond sets the response to the report at index i. It does nothing if c is nil or abandoned, or if the report has
+// a response already.
 func (c *reportCall) respond(i int, r model.Reported) {
 	if c == nil {
 		return
@@ -160,7 +157,8 @@ func (c *reportCall) respond(i int, r model.Reported) {
 	}
 }
 
-// abandon ends the call: what has no answer yet is to be sent again.
+// abandon stops collecting and returns the responses. The reports that have none yet get the verdict Resend, with
+// the reason why.
 func (c *reportCall) abandon(why string) []model.Reported {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,6 +171,8 @@ func (c *reportCall) abandon(why string) []model.Reported {
 	return c.results
 }
 
+// hasNoCaller reports whether the call was abandoned. It is false if c is nil: an end that the scheduler has found
+// must be written although nobody waits for it.
 func (c *reportCall) hasNoCaller() bool {
 	if c == nil {
 		return false
@@ -188,11 +188,9 @@ func invalid(why string) model.Reported {
 	return model.Reported{Verdict: model.Invalid, Reason: why}
 }
 
-var (
-	reportStale = model.Reported{Verdict: model.Stale, Reason: "the lease is gone"}
-)
+var reportStale = model.Reported{Verdict: model.Stale, Reason: "the lease is gone"}
 
-// New makes a completer; nothing runs before Start.
+// New returns a completer that does nothing until Start is called.
 func New(config Config) *Completer {
 	c := &Completer{cfg: config, stopping: make(chan struct{}), seed: maphash.MakeSeed()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -200,7 +198,7 @@ func New(config Config) *Completer {
 	return c
 }
 
-// Start begins to write, with so many transactions side by side at most.
+// Start starts the completer's goroutines. flushers is how many transactions may run at the same time.
 func (c *Completer) Start(sched Scheduler, flushers int) {
 	c.sched = sched
 	for range flushers {
@@ -211,9 +209,8 @@ func (c *Completer) Start(sched Scheduler, flushers int) {
 	c.wg.Go(c.runUnreported)
 }
 
-// Stop takes no more reports, writes what waits, and returns when all is
-// written or ctx has ended. It tells how many ends were given up then. A flush
-// that waits for the database must be broken off by whoever ends ctx.
+// Stop writes the pending ends, and returns when that is done or ctx has ended. It returns how many ends were not
+// written. If a flush hangs in the database, whoever ends ctx must also break its connection.
 func (c *Completer) Stop(ctx context.Context) (unwritten int) {
 	c.stopOnce.Do(func() { close(c.stopping) })
 	drained := make(chan struct{})
@@ -229,21 +226,21 @@ func (c *Completer) Stop(ctx context.Context) (unwritten int) {
 	<-drained
 	unwritten = int(c.givenUp.Load())
 	for _, f := range c.flushers {
-		f.mu.Lock() // a report that was not turned away in time may still come
+		f.mu.Lock() // a late report may still be added
 		unwritten += len(f.pending)
 		f.mu.Unlock()
 	}
 	return unwritten
 }
 
-// Granted notes the rows of new leases, so that their reports read nothing. Call
-// it before the worker learns of them.
+// Granted caches the rows of newly leased jobs, so that their reports need no read. Call it before the worker gets
+// the jobs.
 func (c *Completer) Granted(grants []raftsched.Grant) { c.leased.addGrants(grants) }
 
-// Told notes jobs whose holders were told to cancel.
+// Told notes that the workers of these jobs were asked to cancel them. Their attempts are then not retried.
 func (c *Completer) Told(jobs []uid.Job) { c.leased.markCancelRequested(jobs) }
 
-// Sweep forgets the rows of leases that ended without a report.
+// Sweep drops the cached rows of leases that have ended without a report.
 func (c *Completer) Sweep() {
 	c.leased.sweep(func(job uid.Job) (uint64, bool) {
 		lease, _, ok := c.sched.LeaseOf(job)
@@ -251,7 +248,7 @@ func (c *Completer) Sweep() {
 	})
 }
 
-// Finished is how many attempts have ended here.
+// Finished returns how many attempts have ended on this engine since it started.
 func (c *Completer) Finished() int64 { return c.finished.Load() }
 
 // Report implements api.Completer.
@@ -275,8 +272,7 @@ func (c *Completer) Report(ctx context.Context, session uint64, reports []model.
 	}
 }
 
-// enqueue checks the leases of reports and hands the admitted ones to their
-// flushers; the others are answered.
+// enqueue passes the reports with valid leases to their flushers, and responds to the others at once.
 func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model.Report, call *reportCall) error {
 	claimed := make([]raftsched.HeldLease, len(reports))
 	for i := range reports {
@@ -301,8 +297,14 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 			continue
 		}
 		it := &all[i]
-		it.finish.Job, it.finish.Turn, it.finish.Worker, it.finish.Steps = leases[i].Job, leases[i].Turn, worker, r.Steps
-		it.lease, it.end.Report, it.call, it.index, it.size = leases[i], *r, call, i, reportSize(r)
+		*it = item{
+			finish: model.Finish{Job: leases[i].Job, Turn: leases[i].Turn, Worker: worker, Steps: r.Steps},
+			lease:  leases[i],
+			end:    attemptEnd{Report: *r},
+			call:   call,
+			index:  i,
+			size:   reportSize(r),
+		}
 		items = append(items, it)
 		admitted = append(admitted, leases[i])
 	}
@@ -321,7 +323,7 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 	return nil
 }
 
-// reportSize is how many bytes a report keeps.
+// reportSize returns about how many bytes of memory a report holds.
 func reportSize(r *model.Report) int {
 	size := len(r.Result) + len(r.Error)
 	if r.Round != nil {
@@ -338,14 +340,16 @@ func reportSize(r *model.Report) int {
 	return size
 }
 
-// loadJobs fills in what is known of the items' jobs.
+// loadJobs sets the job of each item, and the route and waiting time for the statistics. leases has the lease of
+// each item.
 func (c *Completer) loadJobs(ctx context.Context, items []*item, leases []fsm.Lease) error {
 	jobs, err := c.leasedJobs(ctx, leases)
 	if err != nil {
 		return errors.New("cannot read the database")
 	}
 	for i, it := range items {
-		it.job, it.finish.Route = jobs[i], jobs[i].lane.Route
+		it.job = jobs[i]
+		it.finish.Route = jobs[i].lane.Route
 		if it.lease.GrantedAt != 0 && it.job.runAt != 0 {
 			it.finish.Waited = time.Duration(max(it.lease.GrantedAt-it.job.runAt, 0)) * time.Microsecond
 		}
@@ -353,8 +357,8 @@ func (c *Completer) loadJobs(ctx context.Context, items []*item, leases []fsm.Le
 	return nil
 }
 
-// leasedJobs gives what is known of leased jobs; rows that this node did not grant
-// itself are read. A job whose row is gone has the zero lease and batch -1.
+// leasedJobs returns the job of each lease, from the cache or else from the database. A job that no longer has a row
+// at the lease's turn gets the lease id 0 and the batch -1.
 func (c *Completer) leasedJobs(ctx context.Context, leases []fsm.Lease) ([]leasedJob, error) {
 	jobs := make([]leasedJob, len(leases))
 	missing := c.leased.find(leases, jobs)
@@ -399,6 +403,7 @@ func (c *Completer) push(items []*item) {
 	}
 }
 
+// flusherFor returns the index of the flusher that writes all ends of a workflow.
 func (c *Completer) flusherFor(id uid.Workflow) int {
 	return int(maphash.Bytes(c.seed, id[:]) % uint64(len(c.flushers)))
 }
@@ -411,8 +416,8 @@ func (c *Completer) End(ends []raftsched.End) {
 	pace.Wake(c.unreported.wake)
 }
 
-// runUnreported turns the ends that the scheduler found into items. Their rows may
-// have to be read, which End must not wait for.
+// runUnreported passes the ends that the scheduler has found to the flushers, until the completer stops. It has a
+// goroutine of its own because it may have to read their rows, and End must not block the scheduler.
 func (c *Completer) runUnreported() {
 	backoff := pace.NewBackoff(100*time.Millisecond, 5*time.Second)
 	for {
@@ -425,7 +430,7 @@ func (c *Completer) runUnreported() {
 		ends := c.unreported.ends
 		c.unreported.ends = nil
 		c.unreported.Unlock()
-		now := c.cfg.Now() // also if the rows cannot be read for a while
+		now := c.cfg.Now() // taken once, so that failed reads do not make the attempts look longer
 		for len(ends) > 0 {
 			n := min(len(ends), maxFlushItems)
 			if err := c.enqueueUnreported(ends[:n], now); err != nil {
@@ -440,18 +445,21 @@ func (c *Completer) runUnreported() {
 	}
 }
 
-// postponeBlockingTimeouts leaves out the attempts that have overrun their time limit and have a place. Their handlers still
-// run: the leader would have taken back a lease that heartbeats do not name. The scheduler asks again for each.
+// postponeBlockingTimeouts returns ends without the timeouts of jobs that keep others from starting, through a
+// limit, a unique key or a schedule's overlap.
+//
+// Such a handler is still running, or the leader would have taken back its lease. Ending the attempt would let a
+// second job start beside it. The scheduler reports the timeout again later.
 func (c *Completer) postponeBlockingTimeouts(ends []raftsched.End) (rest []raftsched.End, err error) {
 	for _, e := range ends {
-		stays := false
+		blocksOthers := false
 		if e.Reason == raftsched.EndTimeout {
-			stays, err = c.cfg.BlocksOthers(c.ctx, e.Lease.Job)
+			blocksOthers, err = c.cfg.BlocksOthers(c.ctx, e.Lease.Job)
 			if err != nil {
 				return nil, err
 			}
 		}
-		if !stays {
+		if !blocksOthers {
 			rest = append(rest, e)
 			continue
 		}
@@ -463,6 +471,7 @@ func (c *Completer) postponeBlockingTimeouts(ends []raftsched.End) (rest []rafts
 	return rest, nil
 }
 
+// enqueueUnreported passes ends to their flushers. now is when the scheduler found them.
 func (c *Completer) enqueueUnreported(ends []raftsched.End, now int64) error {
 	ends, err := c.postponeBlockingTimeouts(ends)
 	if err != nil {

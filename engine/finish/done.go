@@ -5,7 +5,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// flush writes the ends of a group, once it is known which jobs are done already.
+// flush writes the ends of a group in one transaction. It first corrects those that applyDoneInTx finds.
 func (f *flusher) flush(reign model.Reign, group []*item, finishes []model.Finish) ([]model.Flushed, model.Effects, error) {
 	if err := f.applyDoneInTx(group, finishes); err != nil {
 		return nil, model.Effects{}, err
@@ -13,14 +13,17 @@ func (f *flusher) flush(reign model.Reign, group []*item, finishes []model.Finis
 	return f.c.cfg.Store.Flush(f.c.ctx, reign, finishes)
 }
 
-// applyDoneInTx looks for jobs that a handler has finished in a transaction of its own. They
-// have succeeded with the result from there, whatever the present attempt came to. Only
-// workers that do such things, lost ones and jobs that would fail are worth a look.
+// applyDoneInTx finds the jobs that a handler has finished in a database transaction of its own. It turns their ends
+// into successes with the result of that transaction, however the present attempt has ended.
+//
+// To save a read in most flushes, it only checks a job if its worker says that it may be done, if the worker was
+// lost, or if the job would end without success.
 func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 	var jobs []uid.Job
 	for i := range finishes {
 		e := &finishes[i]
-		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || !e.WillRetry && e.Ending != model.EndSucceeded) {
+		endsWithoutSuccess := !e.WillRetry && e.Ending != model.EndSucceeded
+		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || endsWithoutSuccess) {
 			jobs = append(jobs, e.Job)
 		}
 	}
@@ -34,7 +37,12 @@ func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 	for i := range finishes {
 		e := &finishes[i]
 		if result, ok := done[e.Job]; ok {
-			e.Ending, e.WillRetry, e.Result, e.Error, e.Delay, e.Wait = model.EndSucceeded, false, result, "", 0, 0
+			e.Ending = model.EndSucceeded
+			e.Result = result
+			e.Error = ""
+			e.WillRetry = false
+			e.Delay = 0
+			e.Wait = 0
 		}
 	}
 	return nil

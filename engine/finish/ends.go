@@ -13,11 +13,13 @@ import (
 // worker's report, or what the scheduler found.
 type attemptEnd struct {
 	model.Report
-	foundAt int64 // when the scheduler found it, by the database's clock in microseconds; 0: Ago tells
+	// foundAt is when the scheduler found the end, in microseconds by the database's clock. It is 0 for a worker's
+	// report, which has Ago instead.
+	foundAt int64
 }
 
-// unreportedEnd is the end that the scheduler found at now for a leased job. The
-// attempt began with its lease.
+// unreportedEnd describes an attempt that the scheduler has found at now to be lost or past its time limit. The
+// attempt is taken to have begun with its lease.
 func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 	end := attemptEnd{Report: model.Report{Job: found.Lease.Job, Lease: found.Lease.ID, Ran: -1}, foundAt: now}
 	if found.Lease.GrantedAt > 0 {
@@ -36,20 +38,29 @@ func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 	if found.Worker != "" {
 		end.Error = fmt.Sprintf("the worker %q was lost", found.Worker)
 	}
-	end.After = new(time.Duration) // the job is not to blame: it starts elsewhere at once
+	end.After = new(time.Duration) // the job is not to blame, so it is retried without a delay
 	return end
 }
 
-// applyPolicy applies the job's policy to the end of an attempt. The order of
-// precedence is success, cancel, deadline, not retryable, retry (T5). now is
-// the database's clock in microseconds; rnd in [0, 1) places the jitter.
+// applyPolicy decides by the job's retry policy what follows the end of an attempt, and sets that in finish. The
+// order of precedence is success, cancel, deadline, not retryable, retry (T5). now is the time of the database in
+// microseconds. jitter is a random number in [0, 1).
 func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64, jitter float64) {
-	if end.Ending == model.EndReleased && job.hasOverrun { // or it would take its place again, for ever
+	// A job that is given back does not use up an attempt. One whose handler hangs would then block others again after
+	// each restart of its worker.
+	if end.Ending == model.EndReleased && job.hasOverrun {
 		end.Ending, end.Error = model.EndTimeout, "the attempt overran its time limit, and its handler had not returned when the worker stopped"
 	}
-	finish.Batch, finish.Flags = job.batch, job.flags
-	finish.Ending, finish.Error, finish.Ran, finish.Ago = end.Ending, end.Error, end.Ran, end.Ago
-	finish.WillRetry, finish.Delay, finish.Wait = false, 0, 0 // an earlier try may have decided otherwise
+	finish.Batch = job.batch
+	finish.Flags = job.flags
+	finish.Ending = end.Ending
+	finish.Error = end.Error
+	finish.Ran = end.Ran
+	finish.Ago = end.Ago
+	// If a flush has failed, this is the second call for finish, and the first may have decided on a retry.
+	finish.WillRetry = false
+	finish.Delay = 0
+	finish.Wait = 0
 	finish.CutOff = end.CutOff || end.Ending == model.EndLost || end.Ending == model.EndTimeout
 	if end.foundAt != 0 {
 		finish.Ago = time.Duration(max(now-end.foundAt, 0)) * time.Microsecond
@@ -78,7 +89,9 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 		Counts: !end.Ending.Uncounted(), After: end.After, Error: end.Error, Before: int(job.attempt), Most: int(job.maxAttempts), Retry: options.Retry,
 		Left: time.Duration(job.deadlineAt-now) * time.Microsecond, HasDeadline: job.deadlineAt != 0,
 	}, jitter)
-	finish.WillRetry, finish.Delay, finish.Error = next.Again, next.Delay, next.Error
+	finish.WillRetry = next.Again
+	finish.Delay = next.Delay
+	finish.Error = next.Error
 	if next.Again {
 		finish.Wait = options.Wait
 	}

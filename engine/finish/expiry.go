@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	// expiryPageSize is how many expired jobs are looked for at once.
+	// expiryPageSize is how many expired jobs one query reads.
 	expiryPageSize = 1000
-	// deadlineGrace is how long after its job's deadline a worker's own report is
-	// awaited.
+	// deadlineGrace is how long the leader waits for the worker's own report after the deadline of a running job.
 	deadlineGrace = 10 * time.Second
 )
 
-// Expire ends the waits that are over and the jobs whose wait in the queue or deadline is, and answers
-// when the next job's will be. Jobs that a worker holds wait no more, though
-// nothing in their rows says so; they end here only if their worker is silent
-// about a deadline that is over.
+// Expire ends the waits and sleeps whose time is over, and fails the jobs that have waited too long in their queue
+// or are past their deadline. It returns when the next job expires.
+//
+// A leased job is no longer waiting, although its row does not show that. Expire ends its attempt only if the
+// deadline is over and the worker has not reported it.
 func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
-	stillExpired := 0 // of those found before: leased, or not to be written
+	// Jobs that are leased, or whose end was refused, stay expired and are read again with every page.
+	stillExpired := 0
 	for {
-		limit := expiryPageSize + 2*stillExpired // however many these are, they are read a few times only
+		limit := expiryPageSize + 2*stillExpired // the doubling keeps the number of pages small
 		expired, next, err := c.cfg.Store.Expired(ctx, limit)
 		if err != nil {
 			return time.Time{}, err
@@ -57,8 +58,8 @@ func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
 	}
 }
 
-// holdExpired holds the jobs that no worker holds, to end them, and lists the leases
-// of the others.
+// holdExpired keeps the dispatcher from granting the expired jobs that have no lease, until release is called, and
+// returns an item to end each of them. It also returns the leases of the other jobs.
 func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJob) (toEnd []*item, leased []fsm.Lease, release func(), err error) {
 	var releases []func()
 	release = func() {
@@ -91,13 +92,13 @@ func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJ
 		case model.RouteApproval:
 			f.Error = "nobody decided in time"
 		default:
-			full, asked := whyBlocked[job.Lane]
-			if !asked {
-				full = c.cfg.KeptBack(job.Lane)
-				whyBlocked[job.Lane] = full
+			why, isKnown := whyBlocked[job.Lane]
+			if !isKnown {
+				why = c.cfg.KeptBack(job.Lane)
+				whyBlocked[job.Lane] = why
 			}
-			if full != "" {
-				f.Error += "; " + full
+			if why != "" {
+				f.Error += "; " + why
 			}
 		}
 		toEnd = append(toEnd, &item{finish: f})
@@ -105,12 +106,15 @@ func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJ
 	return toEnd, leased, release, nil
 }
 
-// writeExpired writes ends of jobs that nobody runs. It returns when they are
-// written, or ctx has ended, and tells how many no transaction takes.
+// writeExpired writes the ends of jobs that have no lease, and waits until that is done or ctx has ended. It returns
+// how many of them the store has refused.
 func (c *Completer) writeExpired(ctx context.Context, items []*item) (refused int, err error) {
 	call := &reportCall{unanswered: len(items), results: make([]model.Reported, len(items)), done: make(chan struct{})}
 	for i, it := range items {
-		it.lease, it.isDecided, it.call, it.index = fsm.Lease{Job: it.finish.Job, Turn: it.finish.Turn}, true, call, i
+		it.lease = fsm.Lease{Job: it.finish.Job, Turn: it.finish.Turn}
+		it.isDecided = true
+		it.call = call
+		it.index = i
 	}
 	c.push(items)
 	select {
@@ -124,7 +128,8 @@ func (c *Completer) writeExpired(ctx context.Context, items []*item) (refused in
 	why := ""
 	for i := range call.results {
 		if r := &call.results[i]; r.Verdict == model.Invalid {
-			refused, why = refused+1, r.Reason
+			refused++
+			why = r.Reason
 		}
 	}
 	if refused > 0 {
@@ -133,8 +138,8 @@ func (c *Completer) writeExpired(ctx context.Context, items []*item) (refused in
 	return refused, nil
 }
 
-// endOverdue ends attempts whose worker should have ended them at the deadline
-// of their job.
+// endOverdue ends the attempts whose jobs are more than deadlineGrace past their deadline, as timeouts. It leaves
+// flows to expireFlows.
 func (c *Completer) endOverdue(ctx context.Context, leased []fsm.Lease) error {
 	if len(leased) == 0 {
 		return nil

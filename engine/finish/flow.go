@@ -17,8 +17,9 @@ func isFlowRound(e *attemptEnd, j *leasedJob) bool {
 	return j.flags&tables.FlagFlow != 0 || e.Round != nil || e.Ending == model.EndParked
 }
 
-// applyFlowPolicy is decide for a flow. Only its function ends it: panics and lost workers would leave
-// its work half done, so it is tried again for as long as it takes. The store sees to cancels.
+// applyFlowPolicy is the part of applyPolicy for flows. Only its own function ends a flow. If panics or lost workers
+// could end it, its work would stay half done, so such rounds are retried without a limit. The store applies
+// cancels.
 func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitter float64) {
 	finish.Round, finish.WillRetry = end.Round, true
 	switch {
@@ -27,6 +28,7 @@ func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitt
 	case end.Round != nil && (end.Final || end.Ending == model.EndCancelled):
 		finish.WillRetry = false
 	case end.Ending == model.EndStored, end.Ending == model.EndParked, end.Ending == model.EndReleased:
+		// Nothing has failed, so there is no delay.
 	case end.After != nil && (end.Ending != model.EndLost || job.attempt == 0):
 		finish.Delay = max(*end.After-end.Ago, 0)
 	default:
@@ -45,7 +47,8 @@ func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitt
 // maxStuckDelay bounds the delay of a stuck flow, so that a corrected release is noticed within minutes.
 const maxStuckDelay = 3 * time.Minute
 
-// flowDelay is that of the policy. It stops growing where the attempts of a job would be used up.
+// flowDelay returns the delay before a flow's next attempt, by its retry policy. The delay stops growing at the
+// attempt that would be the last one of a job.
 func flowDelay(j *leasedJob, jitter float64) time.Duration {
 	policy := retry.Decode(j.opts).Retry
 	return retry.Delay(policy, min(int(j.attempt)+1, retry.Attempts(policy)), jitter)

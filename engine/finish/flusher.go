@@ -16,16 +16,16 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// flusher writes the ends of attempts of its share of the workflows, a group in
-// a transaction, one transaction at a time.
+// flusher writes the ends of attempts for its share of the workflows. It writes one group at a time, each in one
+// transaction.
 type flusher struct {
 	c    *Completer
 	wake chan struct{}
 
 	mu           sync.Mutex
 	pending      []*item
-	pendingBytes int     // that they keep
-	buffer       []*item // where pending begins again when it is empty
+	pendingBytes int     // the sum of their sizes
+	buffer       []*item // the start of pending's array, for reuse once pending is empty
 }
 
 // push appends items to the next group.
@@ -33,16 +33,17 @@ func (f *flusher) push(items []*item) {
 	f.mu.Lock()
 	oldCap := cap(f.pending)
 	for _, it := range items {
-		// Only reports can be refused: nobody else would come again. One that is
-		// alone is taken, whatever its size.
-		if it.call == nil || len(f.pending) == 0 || len(f.pending) < maxPendingItems && f.pendingBytes+it.size <= maxPendingBytes {
+		// An end without a caller is always accepted, since nobody would send it again. So is a report of any size
+		// if nothing is pending, since it could otherwise never be written.
+		hasRoom := len(f.pending) < maxPendingItems && f.pendingBytes+it.size <= maxPendingBytes
+		if it.call == nil || len(f.pending) == 0 || hasRoom {
 			f.pending = append(f.pending, it)
 			f.pendingBytes += it.size
 			continue
 		}
 		it.call.respond(it.index, resend("too many reports are waiting"))
 	}
-	if cap(f.pending) != oldCap { // it has moved; a huge one is not kept
+	if cap(f.pending) != oldCap { // append has made a new array; reuse it unless it is huge
 		f.buffer = f.pending[:0]
 		if cap(f.buffer) > 4*maxFlushItems {
 			f.buffer = nil
@@ -52,6 +53,7 @@ func (f *flusher) push(items []*item) {
 	pace.Wake(f.wake)
 }
 
+// run writes group after group, until the completer stops.
 func (f *flusher) run() {
 	var group []*item
 	var seen fsm.JobMap[bool]
@@ -59,7 +61,7 @@ func (f *flusher) run() {
 		select {
 		case <-f.wake:
 		case <-f.c.stopping:
-			// What came before the end is still written.
+			// The ends that were pushed before Stop are still written.
 			select {
 			case <-f.wake:
 			default:
@@ -74,7 +76,7 @@ func (f *flusher) run() {
 				break
 			}
 			f.write(group)
-			clear(group) // let go of results
+			clear(group) // lets the garbage collector free the results
 			if f.c.ctx.Err() != nil {
 				return
 			}
@@ -82,14 +84,17 @@ func (f *flusher) run() {
 	}
 }
 
-// nextGroup takes the next group: each job at most once, so that a report sent
-// twice meets its own fact in a later transaction. What nobody waits for any
-// more is left out.
+// nextGroup moves the items for the next transaction from pending to group, and drops those whose caller has gone.
+// seen is scratch space.
+//
+// A group has each job at most once. A report that was sent twice stays pending, so that a later transaction finds
+// its end already written.
 func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 	seen.Clear()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next, repeats := 0, 0 // what is behind next stays; before it, the repeats
+	// The loop collects the repeated reports in pending[:repeats]. It has not come to pending[next:] yet.
+	next, repeats := 0, 0
 	bytesLeft := maxFlushBytes
 	for ; next < len(f.pending) && len(group) < maxFlushItems; next++ {
 		it := f.pending[next]
@@ -112,7 +117,7 @@ func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 		bytesLeft -= it.size
 	}
 	copy(f.pending[next-repeats:next], f.pending[:repeats])
-	clear(f.pending[:next-repeats]) // let go of results
+	clear(f.pending[:next-repeats]) // lets the garbage collector free the results
 	f.pending = f.pending[next-repeats:]
 	if len(f.pending) == 0 {
 		f.pending = f.buffer[:0]
@@ -120,7 +125,8 @@ func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 	return group
 }
 
-// write writes a group until its fate is known or nobody waits for it.
+// write writes a group and responds to its reports. After a transient error it tries again, for as long as somebody
+// waits. After any other error it halves the group, until the item that causes it is alone.
 func (f *flusher) write(group []*item) {
 	c := f.c
 	backoff := pace.NewBackoff(50*time.Millisecond, 2*time.Second)
@@ -128,8 +134,7 @@ func (f *flusher) write(group []*item) {
 	for len(group) > 0 {
 		reign, leading := c.cfg.Reign()
 		if !leading {
-			// Reports are sent again; what the scheduler found, the next reign
-			// finds anew.
+			// Workers send their reports to the next leader, which also finds the unreported ends itself.
 			f.askToResend(group, "this node is not the leader")
 			return
 		}
@@ -138,8 +143,8 @@ func (f *flusher) write(group []*item) {
 		flushed, effects, err := f.flush(reign, group, finishes)
 		wasInDoubt = wasInDoubt || errors.Is(err, model.ErrDoubt)
 		for tries := 0; errors.Is(err, model.ErrDoubt); tries++ {
-			// The very same flush, until a COMMIT answers: the turn makes it
-			// idempotent, and only a later COMMIT proves the earlier one.
+			// Repeat the very same flush until a COMMIT is confirmed. The turn makes that safe, and nothing else proves that the
+			// ends are durable.
 			if tries == 0 {
 				c.cfg.Logger.Warn("flush may or may not have succeeded, repeating it", "reports", len(group), "error", err)
 			}
@@ -155,7 +160,7 @@ func (f *flusher) write(group []*item) {
 			if n := backoff.Tries(); n > 0 {
 				c.cfg.Logger.Info("flush succeeded after failures", "reports", len(group), "tries", n+1)
 			}
-			// What a try in doubt had written is not told again.
+			// If a try in doubt has committed, its effects are lost, and it may have started cascades.
 			effects.Cascades = effects.Cascades || wasInDoubt
 			f.afterCommit(group, finishes, flushed, &effects, mark)
 			return
@@ -175,7 +180,7 @@ func (f *flusher) write(group []*item) {
 			}
 			group = f.withoutAbandoned(group)
 		case len(group) > 1:
-			// One of them is at fault: halves find it.
+			// One of the items causes the error. Halve the group to find it.
 			c.sched.End(mark)
 			half := len(group) / 2
 			f.write(group[:half])
@@ -189,13 +194,13 @@ func (f *flusher) write(group []*item) {
 	}
 }
 
-// applyPolicies applies the policies of a group.
+// applyPolicies applies the retry policy to each item of a group, and returns what has to be written.
 func (f *flusher) applyPolicies(group []*item) []model.Finish {
 	finishes := make([]model.Finish, len(group))
 	now := f.c.cfg.Now()
 	for i, it := range group {
 		if !it.isDecided {
-			if it.end.Ending != model.EndSucceeded { // else nobody asks
+			if it.end.Ending != model.EndSucceeded { // a success counts even after a cancel (T5)
 				it.job.cancelRequested = it.job.cancelRequested || f.c.leased.isCancelRequested(it.lease)
 			}
 			applyPolicy(&it.finish, it.end, it.job, now, rand.Float64())
@@ -205,7 +210,8 @@ func (f *flusher) applyPolicies(group []*item) []model.Finish {
 	return finishes
 }
 
-// afterCommit hands on what a committed flush changed, and then answers.
+// afterCommit tells the scheduler what a flush has changed, responds to the reports, and then passes on the other
+// effects.
 func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []model.Flushed, effects *model.Effects, mark raftsched.Mark) {
 	c := f.c
 	ended := make([]fsm.Lease, 0, len(group))
@@ -213,7 +219,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 	for i := range group {
 		switch {
 		case flushed[i].Err != nil:
-			// Nothing was written of it; the lease stands.
+			// Nothing of this end was written, so its lease stays valid.
 		case finishes[i].Ending == model.EndStored:
 			// The round goes on under its lease.
 		case group[i].lease.ID != 0:
@@ -239,7 +245,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 	c.cfg.Effects(effects)
 }
 
-// refuse answers a report that is itself at fault.
+// refuse responds that a report is invalid. If the item has no caller, it logs the error instead.
 func (f *flusher) refuse(it *item, err error) {
 	if it.call == nil {
 		f.c.cfg.Logger.Error("cannot record how an attempt ended", "job", it.lease.Job.String(), "error", err)
@@ -247,9 +253,9 @@ func (f *flusher) refuse(it *item, err error) {
 	it.call.respond(it.index, invalid(err.Error()))
 }
 
-// handleUnwritable ends the way of an item that no transaction takes. A worker is told,
-// and sends another report. What the scheduler found must come to an end all
-// the same: it is tried as a failure without any text, once.
+// handleUnwritable refuses an item that the database does not accept even alone. A worker then sends another report.
+// Nobody does that for an end that the scheduler has found, so it is tried once more, as a final failure with a
+// fixed error text.
 func (f *flusher) handleUnwritable(it *item, err error) {
 	f.refuse(it, err)
 	if it.call != nil || it.isDecided {
@@ -257,22 +263,26 @@ func (f *flusher) handleUnwritable(it *item, err error) {
 	}
 	it.isDecided = true
 	it.size = 0
-	it.finish.Ending, it.finish.WillRetry, it.finish.Error, it.finish.Result, it.finish.Then = model.EndFailed, false, "the attempt was lost, and how it ended could not be recorded", nil, nil
+	it.finish.Ending = model.EndFailed
+	it.finish.WillRetry = false
+	it.finish.Error = "the attempt was lost, and how it ended could not be recorded"
+	it.finish.Result = nil
+	it.finish.Then = nil
 	f.push([]*item{it})
 }
 
-// withoutAbandoned keeps the items somebody waits for.
+// withoutAbandoned removes the items whose caller has gone. It changes group in place.
 func (f *flusher) withoutAbandoned(group []*item) []*item {
-	kept := group[:0]
+	remaining := group[:0]
 	for _, it := range group {
 		if !it.call.hasNoCaller() {
-			kept = append(kept, it)
+			remaining = append(remaining, it)
 		}
 	}
-	return kept
+	return remaining
 }
 
-// giveUp a group, for the engine stops.
+// giveUp drops a group because the engine is stopping, and counts its items for Stop.
 func (f *flusher) giveUp(group []*item, why string) {
 	f.c.givenUp.Add(int64(len(group)))
 	f.askToResend(group, why)

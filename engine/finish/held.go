@@ -10,20 +10,19 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// leasedJob is what the end of an attempt needs to know of its job's row as it
-// was granted.
+// leasedJob has those columns of a job's row that are needed when its attempt ends, as they were at the grant.
 type leasedJob struct {
 	leaseID         uint64
-	deadlineAt      int64 // microseconds of the database clock; 0: none
-	runAt           int64 // microseconds of the database clock
+	deadlineAt      int64 // in microseconds by the database's clock; 0 if the job has no deadline
+	runAt           int64 // when the job became due, by the same clock
 	lane            dispatch.Lane
 	batch           int32
 	flags           int32
 	attempt         int16
 	maxAttempts     int16
-	cancelRequested bool // a cancel was requested while it ran
-	hasOverrun      bool // its handler has gone on long after its time limit
-	opts            []byte
+	cancelRequested bool   // a cancel was requested while it ran
+	hasOverrun      bool   // its handler has gone on long after its time limit
+	opts            []byte // the encoded JobOptions, with the retry policy
 }
 
 func newLeasedJob(lease uint64, r *dispatch.Row) leasedJob {
@@ -34,15 +33,14 @@ func newLeasedJob(lease uint64, r *dispatch.Row) leasedJob {
 	}
 }
 
-// leaseCache remembers the rows of granted jobs, so that a report costs no read.
-// It is a cache: what is missing (after a restart) is read from Postgres, and
-// what outlives its lease is swept out. Safe for concurrent use.
+// leaseCache keeps the rows of leased jobs, so that a report costs no read. A row that is missing, as after a
+// restart, is read from Postgres. It is safe for concurrent use.
 type leaseCache struct {
 	mu   sync.RWMutex
 	jobs fsm.JobMap[leasedJob]
 }
 
-// addGrants notes the rows of new leases, before their worker sees them.
+// addGrants adds the rows of newly leased jobs.
 func (c *leaseCache) addGrants(grants []raftsched.Grant) {
 	if len(grants) == 0 {
 		return
@@ -54,18 +52,19 @@ func (c *leaseCache) addGrants(grants []raftsched.Grant) {
 	}
 }
 
-// put notes one row that was read.
+// put adds a row that was read from the database. It keeps the marks that the same lease has got meanwhile.
 func (c *leaseCache) put(job uid.Job, j leasedJob) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.jobs.At(job)
 	if old.leaseID == j.leaseID {
-		j.cancelRequested, j.hasOverrun = j.cancelRequested || old.cancelRequested, old.hasOverrun
+		j.cancelRequested = j.cancelRequested || old.cancelRequested
+		j.hasOverrun = old.hasOverrun
 	}
 	*old = j
 }
 
-// find fills what is known of the leases and gives the indexes of the others.
+// find sets into[i] to the cached row of leases[i], and returns the indexes of the leases that have none.
 func (c *leaseCache) find(leases []fsm.Lease, into []leasedJob) (missing []int) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -80,7 +79,7 @@ func (c *leaseCache) find(leases []fsm.Lease, into []leasedJob) (missing []int) 
 	return missing
 }
 
-// markCancelRequested marks jobs whose holders were told to cancel.
+// markCancelRequested marks jobs whose workers were asked to cancel them.
 func (c *leaseCache) markCancelRequested(jobs []uid.Job) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +99,7 @@ func (c *leaseCache) markOverrun(lease fsm.Lease) {
 	}
 }
 
-// isCancelRequested reports whether the holder of a lease was told to cancel.
+// isCancelRequested reports whether the worker of a lease was asked to cancel its job.
 func (c *leaseCache) isCancelRequested(lease fsm.Lease) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -108,7 +107,7 @@ func (c *leaseCache) isCancelRequested(lease fsm.Lease) bool {
 	return j != nil && j.leaseID == lease.ID && j.cancelRequested
 }
 
-// remove forgets leases whose facts are written.
+// remove drops the rows of leases whose ends are written.
 func (c *leaseCache) remove(leases []fsm.Lease) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,17 +118,17 @@ func (c *leaseCache) remove(leases []fsm.Lease) {
 	}
 }
 
-// sweep forgets jobs whose lease stands no more: grants that never reached their
-// worker, sessions that gave theirs back.
+// sweep drops the rows of leases that no longer exist, such as those of grants that never reached their worker, or
+// that a session has given back. It does not hold the lock while it calls currentLease.
 func (c *leaseCache) sweep(currentLease func(uid.Job) (lease uint64, ok bool)) {
-	type noted struct {
+	type cachedLease struct {
 		job   uid.Job
 		lease uint64
 	}
 	c.mu.RLock()
-	all := make([]noted, 0, c.jobs.Len())
+	all := make([]cachedLease, 0, c.jobs.Len())
 	for id, j := range c.jobs.All() {
-		all = append(all, noted{id, j.leaseID})
+		all = append(all, cachedLease{id, j.leaseID})
 	}
 	c.mu.RUnlock()
 	for _, entry := range all {

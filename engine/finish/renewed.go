@@ -5,7 +5,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Renewed notes that the row of a leased job now allows so many attempts, because it has stored a step.
+// Renewed raises the limit of attempts in the cached row of a lease. A job that stores a step gets all its attempts
+// again (T2).
 func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
 	c.leased.mu.Lock()
 	defer c.leased.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// applyThrottle closes the resource that turned a job away, before the job is ready again. The
-// job then waits behind the others.
+// applyThrottle handles a report which says that a resource has turned the job away. It closes the resource before
+// the job is ready again, and makes the attempt one that does not count. A job that was turned away too often fails
+// instead.
 func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
 	end := &it.end
 	if end.Throttled == "" || end.After == nil {
@@ -22,9 +23,10 @@ func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
 	}
 	end.Ending = model.EndThrottled
 	if used {
-		end.After = new(time.Duration)
+		end.After = new(time.Duration) // the closed resource holds the job back, so it needs no delay of its own
 	}
-	if it.lease.Turn < retry.ThrottledTimes-1 { // each time has raised it
+	// Each refusal raises the turn. While the turn is low, the job cannot be at its limit, and the read is saved.
+	if it.lease.Turn < retry.ThrottledTimes-1 {
 		return nil
 	}
 	times, since, err := c.cfg.Refusals(ctx, it.lease.Job)

@@ -10,8 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// runCascades hands down to the members of huge batches what their batch has
-// met, a chunk per transaction.
+// runCascades starts, skips or cancels the members of large batches, one chunk per transaction, until ctx ends.
 func (l *Leader) runCascades(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "cascade")
 	for {
@@ -30,8 +29,8 @@ func (l *Leader) runCascades(ctx context.Context) {
 	}
 }
 
-// advanceCascade moves one chunk. The workflow is held while its leased jobs are
-// told apart from the others, so that no grant slips in between.
+// advanceCascade does the next chunk of a cascade, and reports whether there is more to do. The dispatcher grants no
+// job of the workflow meanwhile. Otherwise the transaction could end a job as not running that has just been leased.
 func (l *Leader) advanceCascade(ctx context.Context) (more bool, err error) {
 	reign, leading := l.cfg.Reign()
 	if !leading {
@@ -46,13 +45,14 @@ func (l *Leader) advanceCascade(ctx context.Context) (more bool, err error) {
 	leased := func(id uid.Workflow) (store.Leases, error) {
 		release, leases, err := l.node.HoldWorkflow(ctx, id)
 		if err != nil {
-			return nil, err // the reign ends; it is not fenced yet
+			return nil, err // the reign is ending
 		}
 		releases = append(releases, release)
 		return leases, nil
 	}
 	mark := l.node.Begin()
-	// Not ctx: a COMMIT must not be cut, and the fence ends what comes too late.
+	// The end of ctx must not interrupt the COMMIT, which would leave it in doubt. The fence stops a transaction that
+	// comes too late.
 	eff, more, err := l.store.AdvanceCascades(context.WithoutCancel(ctx), reign, leased)
 	l.afterTx(mark, &eff, err)
 	if errors.Is(err, model.ErrDoubt) {

@@ -17,31 +17,32 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// commandTimeout bounds a command's transaction: its caller's hanging up must not
-// leave a COMMIT in doubt.
+// commandTimeout bounds the transaction of a command. That transaction ignores the end of its caller's context,
+// because a caller that hangs up must not leave a COMMIT in doubt.
 const commandTimeout = 30 * time.Second
 
-// commander carries out what people ask for. Commands run on the leader: the
-// workflow is held, so that nothing of it is granted meanwhile, what is leased
-// is told, and the rest is changed in one fenced transaction.
+// commander carries out commands, such as a cancel or a retry, on the leader. Most of them hold their workflow in
+// the dispatcher, so that none of its jobs is granted meanwhile. They change the rows in one fenced transaction, and
+// then notify the workers of the running jobs that they affect.
 type commander struct{ leader *Leader }
 
 var _ api.Commander = commander{}
 
-func done(mark raftsched.Mark, eff *model.Effects) raftsched.Done {
-	return raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone}
-}
+// commandFunc runs the transaction of a command. leased has the leases of the workflow's running jobs.
+type commandFunc func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)
 
-// runCommand runs one fenced transaction under a hold of the workflow.
-func (l *Leader) runCommand(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
+// runCommand runs a command for a workflow, within commandTimeout. If the workflow is not found, it imports the
+// inbox and tries again.
+func (l *Leader) runCommand(ctx context.Context, id uid.Workflow, run commandFunc) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
 	_, err := Find(ctx, l, id, func() (none struct{}, err error) { return none, l.runCommandOnce(ctx, id, run) })
 	return err
 }
 
-func (l *Leader) runCommandOnce(ctx context.Context, id uid.Workflow, run func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)) error {
-	if model.PlanOf(ctx) != nil { // it writes nothing, so it needs no reign and no hold
+// runCommandOnce calls run while the dispatcher grants no job of the workflow, and passes on the effects.
+func (l *Leader) runCommandOnce(ctx context.Context, id uid.Workflow, run commandFunc) error {
+	if model.PlanOf(ctx) != nil { // a dry run writes nothing, so it needs no reign and no hold
 		_, err := run(ctx, model.Reign{}, l.node.Leased(id))
 		return err
 	}
@@ -60,7 +61,8 @@ func (l *Leader) runCommandOnce(ctx context.Context, id uid.Workflow, run func(c
 	return l.commandError(reign, err)
 }
 
-// commandError gives a failed transaction its name for the API.
+// commandError turns the error of a transaction into one for the API. It also ends the reign if the transaction was
+// fenced or is in doubt.
 func (l *Leader) commandError(reign model.Reign, err error) error {
 	switch {
 	case err == nil:
@@ -69,8 +71,8 @@ func (l *Leader) commandError(reign model.Reign, err error) error {
 		l.node.Fenced(reign.Epoch)
 		return fmt.Errorf("%w: %w", api.ErrNotLeader, err)
 	case errors.Is(err, model.ErrDoubt):
-		// It may commit yet, and what it changes would be dispatched as it was.
-		// The next reign begins when its fate is known, and knows nothing else.
+		// The transaction may still commit, and the dispatcher would then hand out jobs that it has changed. So end
+		// the reign. The takeover of the next one waits for the transaction, and then reads all jobs again.
 		l.node.Fenced(reign.Epoch)
 		return fmt.Errorf("%w: %w", model.Explain(api.ErrUnavailable, "the call may or may not have taken effect"), err)
 	}
@@ -133,7 +135,8 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 	return jobs, err
 }
 
-// RetryExcept implements api.Commander. It stays on the run that it names, because the numbers are of that run.
+// RetryExcept implements api.Commander. It does not move on to the live run of a chain, because the node numbers in
+// except are those of the run that the caller has named.
 func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {
 	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
 		jobs, eff, err = c.leader.store.RetryExcept(ctx, reign, id, node, except, leased)
@@ -155,7 +158,7 @@ func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fres
 
 // Dismiss implements api.Commander.
 func (c commander) Dismiss(ctx context.Context, id uid.Workflow, node dag.ID, inside string, result []byte) (err error) {
-	if inside == "" { // the name of a step is that of one run's step
+	if inside == "" { // a step belongs to the run that the caller has named
 		id, err = c.leader.liveRunOf(ctx, id, node)
 		if err != nil {
 			return err
@@ -177,7 +180,8 @@ func (c commander) DismissMark(ctx context.Context, id uid.Workflow, node dag.ID
 	})
 }
 
-// liveRunOf returns the run that has a node. A flow that was submitted alone goes on in the last run that Again has started.
+// liveRunOf returns the run on which a command for a node acts. For the root or node 1, which may be a top-level
+// flow, that is the live run of the chain. For any other node, it is id itself.
 func (l *Leader) liveRunOf(ctx context.Context, id uid.Workflow, node dag.ID) (uid.Workflow, error) {
 	if node > 1 {
 		return id, nil
@@ -244,8 +248,8 @@ func (c commander) RunNow(ctx context.Context, job uid.Job) (err error) {
 	})
 }
 
-// Drain implements api.Commander. It is noted in the audit before it is done:
-// it needs no transaction that could carry both.
+// Drain implements api.Commander. It writes the audit entry first: the drain itself is not a write to the database,
+// so the two cannot share a transaction.
 func (c commander) Drain(ctx context.Context, session uint64) error {
 	if _, leading := c.leader.cfg.Reign(); !leading {
 		return api.ErrNotLeader
@@ -294,19 +298,19 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 	return runs, nil
 }
 
-// afterTx tells everyone what a transaction of the leader changed, if it
-// committed, and ends its mark.
+// afterTx ends the read mark of a transaction. If err is nil, it also passes the effects to the scheduler and to
+// Effects.
 func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
 	if err != nil {
 		l.node.End(mark)
 		return
 	}
-	l.node.Done(done(mark, eff))
+	l.node.Done(raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone})
 	l.Effects(eff)
 }
 
-// Effects hands on what a committed transaction changed beyond what the
-// scheduler was told in its Done.
+// Effects passes the effects of a committed transaction to the workers, the watchers and the background work. The
+// caller has already given eff.Ready and eff.Gone to the scheduler.
 func (l *Leader) Effects(eff *model.Effects) {
 	if len(eff.Lanes) > 0 {
 		l.node.Hint(eff.Lanes)

@@ -14,25 +14,25 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// featureTimeout is how long a call waits for a feature that all members understand to come
-// into use: a new cluster needs a moment for it.
+// featureTimeout is how long a call waits for a feature to come into use once all members support it. A new cluster
+// needs a moment for that.
 const featureTimeout = 2 * time.Second
 
-// feature is what a leader of an earlier release would not do: it may only be asked for
-// once all members understand it.
+// feature is something that a leader of an earlier release would ignore. Work that needs it is refused until all
+// members support it.
 type feature struct {
-	name        string // as members tell it
-	description string // for people
-	inUse       atomic.Bool
+	name        string      // its key in the features that members announce
+	description string      // for error messages
+	inUse       atomic.Bool // true once this engine has seen that the cluster uses it
 }
 
-// freeOnFailureDescription names the option for people.
+// freeOnFailureDescription names the option FreeOnFailure in error messages.
 const freeOnFailureDescription = "unique keys that a failure frees"
 
-// features of this release.
+// features has the features that members announce by name. Later ones have a level of fsm.Abilities instead.
 type features struct {
 	unique, schedules, limits, steps, waits feature
-	// flowsInUse says that flows are in use, with whatever they may call.
+	// flowsInUse is true once requireFlows has succeeded.
 	flowsInUse atomic.Bool
 }
 
@@ -44,13 +44,13 @@ func (f *features) init() {
 	f.waits.name, f.waits.description = fsm.FeatureWaits, "waits"
 }
 
-// needsCheck reports whether a submission has what a leader of an earlier release would not
-// do, unless the cluster is known to use it.
+// needsCheck reports whether a submission has to pass requireFeaturesOf. It is false for most, and does no I/O.
 func (f *features) needsCheck(sub *model.Submission) bool {
-	return sub.Tagged || sub.Unique != nil && (!f.unique.inUse.Load() || sub.Unique.FreeOnFailure) || f.nodesNeedCheck(sub.Nodes)
+	keyNeedsCheck := sub.Unique != nil && (!f.unique.inUse.Load() || sub.Unique.FreeOnFailure)
+	return sub.Tagged || keyNeedsCheck || f.nodesNeedCheck(sub.Nodes)
 }
 
-// requireFeaturesOf answers nil if the cluster uses what a submission has.
+// requireFeaturesOf returns an error unless the cluster uses all features that a submission needs.
 func (l *Leader) requireFeaturesOf(ctx context.Context, sub *model.Submission) error {
 	if sub.Unique != nil {
 		if err := l.requireFeature(ctx, &l.features.unique); err != nil {
@@ -70,7 +70,7 @@ func (l *Leader) requireFeaturesOf(ctx context.Context, sub *model.Submission) e
 	return l.requireFeaturesOfNodes(ctx, sub.Nodes)
 }
 
-// requireFeaturesOfNodes answers nil if the cluster uses what nodes have.
+// requireFeaturesOfNodes returns an error unless the cluster uses all features that nodes need.
 func (l *Leader) requireFeaturesOfNodes(ctx context.Context, nodes []model.NewNode) error {
 	if !l.features.nodesNeedCheck(nodes) {
 		return nil
@@ -91,22 +91,25 @@ func (l *Leader) requireFeaturesOfNodes(ctx context.Context, nodes []model.NewNo
 	return nil
 }
 
-// MaySteps answers nil if the cluster uses steps.
+// MaySteps returns an error unless the cluster uses steps.
 func (l *Leader) MaySteps(ctx context.Context) error { return l.requireFeature(ctx, &l.features.steps) }
 
+// nodesNeedCheck reports whether nodes need a feature that is not yet known to be in use.
 func (f *features) nodesNeedCheck(nodes []model.NewNode) bool {
-	return !f.limits.inUse.Load() && slices.ContainsFunc(nodes, usesLimits) || !f.waits.inUse.Load() && slices.ContainsFunc(nodes, isWait) ||
+	return !f.limits.inUse.Load() && slices.ContainsFunc(nodes, usesLimits) ||
+		!f.waits.inUse.Load() && slices.ContainsFunc(nodes, isWait) ||
 		!f.flowsInUse.Load() && slices.ContainsFunc(nodes, isFlow)
 }
 
-// usesLimits: the job has a tenant or names resources.
+// usesLimits reports whether n is a job that has a tenant or names resources.
 func usesLimits(n model.NewNode) bool { return n.Job != nil && resource.Packed(n.Job.Key) }
 
 func isWait(n model.NewNode) bool { return n.Job != nil && n.Job.Queue == model.WaitQueue }
 
 func isFlow(n model.NewNode) bool { return n.Job != nil && n.Job.Flow }
 
-// requireFlows answers nil if every leader will run flows, with whatever those may call.
+// requireFlows returns an error unless the cluster uses flows. It also requires limits and waits, since the calls of
+// any flow may need them.
 func (l *Leader) requireFlows(ctx context.Context) error {
 	if err := l.requireLevel(ctx, fsm.AbilitiesFlows, "flows"); err != nil {
 		return err
@@ -125,12 +128,13 @@ func (l *Leader) requireFlows(ctx context.Context) error {
 // no such release can lead, and does no I/O.
 func (l *Leader) KeepsFlowNotes() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
 
-// requireFeature answers nil if the cluster uses a feature.
+// requireFeature returns nil once the cluster uses a feature, and waits up to featureTimeout for that. It fails at
+// once if a member is known to lack the feature.
 func (l *Leader) requireFeature(ctx context.Context, f *feature) error {
 	for until := time.Now().Add(featureTimeout); !f.inUse.Load(); {
 		status := l.node.Status()
 		if status.Features[f.name] > 0 {
-			f.inUse.Store(true) // levels never fall
+			f.inUse.Store(true) // a feature never goes out of use
 			break
 		}
 		for _, m := range status.Members {
@@ -145,12 +149,13 @@ func (l *Leader) requireFeature(ctx context.Context, f *feature) error {
 	return nil
 }
 
-// requireFirstLevel answers nil if no engine that cannot do what will lead. It is for what is stored for whoever leads later.
+// requireFirstLevel is requireLevel for level 1, the lowest of fsm.Abilities.
 func (l *Leader) requireFirstLevel(ctx context.Context, description string) error {
 	return l.requireLevel(ctx, 1, description)
 }
 
-// requireLevel answers nil once the database refuses leaders below a level of fsm.Abilities.
+// requireLevel returns nil once the database refuses leaders below a level of fsm.Abilities, and waits up to
+// featureTimeout for that. description names the feature in errors.
 func (l *Leader) requireLevel(ctx context.Context, level uint64, description string) error {
 	abilities := l.cfg.Abilities
 	for until := time.Now().Add(featureTimeout); abilities.InUse() < level; {
@@ -170,8 +175,8 @@ func (l *Leader) requireLevel(ctx context.Context, level uint64, description str
 	return nil
 }
 
-// checkMembersAtLevel answers nil if no member is known to be below a level of fsm.Abilities. One may come later, so work that
-// needs the level asks mayUse.
+// checkMembersAtLevel returns an error if a member is known to be below a level of fsm.Abilities. Such a member may
+// still join later, so work that depends on the level has to call requireLevel.
 func (l *Leader) checkMembersAtLevel(level uint64, description string) error {
 	for _, m := range l.node.Status().Members {
 		if m.Below(level) {

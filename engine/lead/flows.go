@@ -19,7 +19,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Admit returns a lease that is valid, or says why nothing may be done under it.
+// Admit returns the lease that ref names, or an error if it is stale or this engine does not lead.
 func (l *Leader) Admit(ref api.LeaseRef) (fsm.Lease, error) {
 	admissions, leases := l.node.Admit(ref.Session, []raftsched.HeldLease{{Job: ref.Job, ID: ref.ID}})
 	switch admissions[0] {
@@ -62,7 +62,8 @@ func (l *Leader) StopOverdue(ctx context.Context, job uid.Job) error {
 	return err
 }
 
-// WakeFlows makes parked flows due. It needs no hold: none of them can be granted meanwhile.
+// WakeFlows makes parked flows due. It does not hold their workflows, since the dispatcher cannot grant a parked
+// flow.
 func (l *Leader) WakeFlows(ctx context.Context, jobs []uid.Job) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
@@ -74,8 +75,8 @@ func (l *Leader) WakeFlows(ctx context.Context, jobs []uid.Job) error {
 	return l.repeatableError(reign, err)
 }
 
-// repeatableError is commandError for a transaction that only makes jobs ready, and may be run again.
-// If it was in doubt, the scheduler finds those jobs by itself.
+// repeatableError is commandError for a transaction that only makes jobs ready, and may be run again. It does not
+// end the reign if the transaction is in doubt, since the dispatcher finds ready jobs by itself.
 func (l *Leader) repeatableError(reign model.Reign, err error) error {
 	if errors.Is(err, model.ErrDoubt) && !errors.Is(err, takeover.ErrFenced) {
 		return fmt.Errorf("%w: %w", model.Explain(api.ErrUnavailable, "the call may or may not have taken effect"), err)
@@ -83,8 +84,8 @@ func (l *Leader) repeatableError(reign model.Reign, err error) error {
 	return l.commandError(reign, err)
 }
 
-// onLiveRun carries out a command for the last run of a chain, and again for each run that Again has started from it
-// meanwhile. A run that Again has ended takes no harm from it.
+// onLiveRun calls do with the live run of id's chain. If the flow has continued in a new run meanwhile, it calls do
+// for that one too, and so on. do must be harmless for a run that Again has ended.
 func (l *Leader) onLiveRun(ctx context.Context, id uid.Workflow, do func(uid.Workflow) error) error {
 	id, err := l.store.LastRun(ctx, id)
 	if err != nil {
@@ -103,7 +104,8 @@ func (l *Leader) onLiveRun(ctx context.Context, id uid.Workflow, do func(uid.Wor
 	}
 }
 
-// maxPostTries is how often a message follows a flow that changes, with pauses that grow to a fifth of a second.
+// maxPostTries is how often a post, or a move of messages, is tried while its flow is locked or moves to another
+// run.
 const maxPostTries = 20
 
 // Post implements api.Commander.
@@ -114,23 +116,26 @@ func (c commander) Post(ctx context.Context, p model.Post) model.Posted {
 			return model.Posted{Err: err}
 		}
 	}
-	pause, imported := pace.NewBackoff(time.Millisecond, 200*time.Millisecond), false
+	backoff := pace.NewBackoff(time.Millisecond, 200*time.Millisecond)
+	imported := false
 	for try := 1; ; try++ {
 		posted := l.postOnce(p)
+		isBusy := errors.Is(posted.Err, model.ErrKeyBusy) || errors.Is(posted.Err, model.ErrFlowLocked)
 		switch {
-		case errors.Is(posted.Err, model.ErrNotFound) && !imported: // it may lie in the inbox
+		case errors.Is(posted.Err, model.ErrNotFound) && !imported: // the flow may still be in the inbox
 			imported = true
 			posted.Err = l.importPostTarget(ctx, posted.Run)
 			if posted.Err != nil {
 				return posted
 			}
-		case !errors.Is(posted.Err, model.ErrKeyBusy) && !errors.Is(posted.Err, model.ErrFlowLocked) || try >= maxPostTries || !pause.Sleep(ctx.Done()):
+		case !isBusy || try >= maxPostTries || !backoff.Sleep(ctx.Done()):
 			return posted
 		}
 	}
 }
 
-// importPostTarget takes a run out of the inbox, or all that is there if the run is not known.
+// importPostTarget imports the run that a post is for from the inbox. If id is zero, the run is not known, and it
+// imports whatever is there. It is not an error if the run is not found.
 func (l *Leader) importPostTarget(ctx context.Context, id uid.Workflow) error {
 	if id == (uid.Workflow{}) {
 		_, err := l.Import(ctx)
@@ -143,15 +148,16 @@ func (l *Leader) importPostTarget(ctx context.Context, id uid.Workflow) error {
 	return err
 }
 
-// postOnce writes one message with whatever others there are.
+// postOnce makes one try to write a message, in a transaction that it shares with other callers.
 func (l *Leader) postOnce(p model.Post) model.Posted {
-	if p.Start != nil { // an id that has joined a run could never start one
+	if p.Start != nil { // each try needs a new id, since one that has joined a run can never start one
 		id, err := uuid.NewV7()
 		if err != nil {
 			return model.Posted{Err: err}
 		}
 		start := *p.Start
-		start.ID, p.Start = uid.Workflow(id), &start
+		start.ID = uid.Workflow(id)
+		p.Start = &start
 	}
 	posted, err := l.posts.write(p, len(p.Value), l.writePosts)
 	if err != nil {
@@ -160,6 +166,8 @@ func (l *Leader) postOnce(p model.Post) model.Posted {
 	return posted
 }
 
+// writePosts writes a group of messages in one transaction. It then starts the runs for those that have found no
+// flow and ask for a start.
 func (l *Leader) writePosts(posts []model.Post) ([]model.Posted, error) {
 	reign, leading := l.cfg.Reign()
 	if !leading {

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// mailWorkersInterval is how often the leader looks which workers send mails. A look does no I/O.
+	// mailWorkersInterval is how often the leader checks which workers send mails. The check does no I/O.
 	mailWorkersInterval = 500 * time.Millisecond
 	// heldMailsPageSize is how many mails one transaction makes due.
 	heldMailsPageSize = 500
 )
 
-// watchMailWorkers ends the wait of mails that are held back when a worker for mails starts, or leaves others behind.
-// Its settings may have been the cause, and its token does not let it open a resource. If the trouble lasts, the
-// next mail finds that out.
+// watchMailWorkers releases the mails that are held back whenever a mail worker starts, or one stops while others
+// remain. A worker's settings may have been the cause, and somebody may have corrected them. The worker cannot
+// release the mails itself, because its token does not let it open a resource. If the cause is still there, the next
+// mail closes the resource again.
 func (l *Leader) watchMailWorkers(ctx context.Context) {
 	loop := l.newLoop("release of held mails")
 	known := map[uint64]time.Time{}
@@ -53,7 +54,8 @@ func (l *Leader) mailWorkers() map[uint64]time.Time {
 	return opened
 }
 
-// lastChange returns when a worker last joined or left, or zero if none did or none is left.
+// lastChange compares two results of mailWorkers. It returns now if a worker has left and others remain, and
+// otherwise when the newest worker has joined. It returns the zero time if neither has happened.
 func lastChange(known, present map[uint64]time.Time, now time.Time) (changed time.Time) {
 	for session := range known {
 		if _, stays := present[session]; !stays && len(present) > 0 {
@@ -68,15 +70,15 @@ func lastChange(known, present map[uint64]time.Time, now time.Time) (changed tim
 	return changed
 }
 
-// releaseMails opens the resources that workers for mails have closed before a time, and makes the mails due that
-// they have put off.
+// releaseMails opens the resources that mail workers have closed before a time, and makes the mails due that were
+// held back until then. It calls progress after each page of mails.
 func (l *Leader) releaseMails(ctx context.Context, before time.Time, progress func()) error {
 	closings, err := l.views.Closings(ctx)
 	if err != nil {
 		return err
 	}
 	for _, c := range closings {
-		// The job that has closed it may be gone, and its error with it.
+		// Refusal is empty if the job that has closed the resource is gone, and its error with it.
 		closedByWorker := !c.ByPerson && (c.Refusal == "" || strings.Contains(c.Refusal, retry.MailsHeld))
 		if !closedByWorker || !strings.HasPrefix(c.Resource, retry.MailKind+"/") || !c.Since.Before(before) {
 			continue
@@ -91,8 +93,8 @@ func (l *Leader) releaseMails(ctx context.Context, before time.Time, progress fu
 		if err != nil || len(jobs) == 0 {
 			return err
 		}
-		made, err := l.makeDue(ctx, jobs)
-		if err != nil || made == 0 {
+		madeDue, err := l.makeDue(ctx, jobs)
+		if err != nil || madeDue == 0 {
 			return err
 		}
 		progress()
@@ -118,7 +120,7 @@ func (l *Leader) makeDue(ctx context.Context, jobs []model.OperationJob) (int, e
 	}
 	mark := l.node.Begin()
 	eff, err := l.store.MakeDue(ctx, reign, step)
-	made := len(eff.Gone)
+	madeDue := len(eff.Gone)
 	l.afterTx(mark, &eff, err)
-	return made, l.commandError(reign, err)
+	return madeDue, l.commandError(reign, err)
 }

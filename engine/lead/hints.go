@@ -12,37 +12,35 @@ import (
 )
 
 const (
-	// hintTimeout bounds one hint: later than that the leader has found the rows by
-	// itself.
+	// hintTimeout bounds the sending of one hint. After that time, the leader has found the jobs by itself.
 	hintTimeout = 2 * time.Second
-	// maxHintLanes bounds how many lanes are gathered for the next hint; what they
-	// are too many for is found by itself as well.
+	// maxHintLanes is how many streams one hint names at most. The leader finds the jobs of further ones by itself.
 	maxHintLanes = 10_000
 )
 
-// hintSender tell the leader of what this node has committed while another one leads.
-// They are wake-ups and nothing more: what the leader is not told of, it finds
-// within two seconds (I10). One is on its way at a time; what comes meanwhile
-// goes with the next one, so that nobody waits for it and none piles up. Its
-// goroutine is run, which waits for the one that tells.
+// hintSender tells the leader about the jobs that this engine has committed as a follower. A hint only saves time:
+// without it, the leader finds the jobs within two seconds (I10).
+//
+// One hint is sent at a time, and all that arrive meanwhile are merged into the next. So no submission waits for a
+// hint, and hints do not pile up.
 type hintSender struct {
 	leadership   api.Leadership
 	sendHint     func(ctx context.Context, leader string, hint api.Hint) error
-	applyLocally func(api.Hint) // this node leads meanwhile
+	applyLocally func(api.Hint) // used if this engine has become the leader meanwhile
 	log          *slog.Logger
-	wake         chan struct{} // holds one
+	wake         chan struct{} // wakes run
 
 	mu      sync.Mutex
 	pending pendingHint
 }
 
-// pendingHint is a hint that grows.
+// pendingHint is the merger of the hints that have not been sent yet.
 type pendingHint struct {
 	lanes map[dispatch.LanePriority]struct{}
-	rest  api.Hint // without lanes
+	rest  api.Hint // all fields but Lanes
 }
 
-// add has the leader told.
+// add merges a hint into the pending one, and wakes run.
 func (h *hintSender) add(hint api.Hint) {
 	h.mu.Lock()
 	if h.pending.lanes == nil {
@@ -63,14 +61,14 @@ func (h *hintSender) add(hint api.Hint) {
 	pace.Wake(h.wake)
 }
 
-// isEmpty: there is nothing to tell.
+// isEmpty reports whether there is nothing to send.
 func (h *hintSender) isEmpty() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.pending.lanes) == 0 && !h.pending.rest.Cascades && h.pending.rest.Expires == 0
 }
 
-// takePending gives what was gathered.
+// takePending removes and returns the pending hint.
 func (h *hintSender) takePending() api.Hint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +80,7 @@ func (h *hintSender) takePending() api.Hint {
 	return hint
 }
 
-// run sends until ctx ends.
+// run sends the pending hint whenever there is one and a leader is known, until ctx ends.
 func (h *hintSender) run(ctx context.Context) {
 	for {
 		select {
@@ -109,14 +107,16 @@ func (h *hintSender) run(ctx context.Context) {
 	}
 }
 
-// sendPending tells the leader once, as long as it leads: one that stops may leave the
-// call unanswered, while its successor knows nothing of the rows. It reports
-// whether that is all there is to do. A leader that stays and cannot be reached
-// finds the rows by itself.
+// sendPending sends the pending hint to the leader at an address, and cancels the call if the leader changes. A
+// leader that is stopping may never respond, and the next one needs the hint.
+//
+// If the call has failed and the leader has changed, sendPending puts the hint back and returns false. A leader that
+// stays but cannot be reached is not tried again, since it finds the jobs by itself.
 func (h *hintSender) sendPending(ctx context.Context, leader string, changed <-chan struct{}) bool {
 	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
-	hint, sendErr := h.takePending(), make(chan error, 1)
+	hint := h.takePending()
+	sendErr := make(chan error, 1)
 	go func() { sendErr <- h.sendHint(ctx, leader, hint) }()
 	for {
 		select {
@@ -140,12 +140,12 @@ func (h *hintSender) sendPending(ctx context.Context, leader string, changed <-c
 	}
 }
 
-// isRemoteLeader: the node at this address is still taken for the leader.
+// isRemoteLeader reports whether location says that another engine leads, at the address leader.
 func isRemoteLeader(location *api.LeaderLocation, leader string) bool {
 	return !location.Leads && location.ForwardURL() == leader
 }
 
-// Hint takes a hint of another node, as the leader.
+// Hint wakes the dispatcher and the background work for what another engine has committed.
 func (l *Leader) Hint(hint api.Hint) {
 	l.node.Hint(hint.Lanes)
 	if hint.Cascades {

@@ -22,10 +22,11 @@ const (
 	firstInboxPause = 10 * time.Millisecond
 )
 
-// Import takes submissions that users wrote in their own transactions, and
-// answers how many have left the inbox; none with the error of one that has to
-// wait. One import runs at a time: who comes second finds the rows of the first
-// one committed.
+// Import creates the workflows of up to importBatchSize submissions in the inbox, and returns how many have left it,
+// including refused ones. It returns the error of a submission that has to stay only if none has left.
+//
+// One import runs at a time. So when Import returns, the workflows that an earlier call was importing are committed
+// too.
 func (l *Leader) Import(ctx context.Context) (n int, err error) {
 	l.importMu.Lock()
 	defer l.importMu.Unlock()
@@ -34,7 +35,8 @@ func (l *Leader) Import(ctx context.Context) (n int, err error) {
 	results, err := l.store.Import(ctx, func(body []byte) (model.Submission, error) {
 		sub, err := l.cfg.Limits.Decode(body)
 		nodes += len(sub.Nodes)
-		l.loops.recordProgress(inboxLoopName, time.Duration(nodes)*importTimePerNode) // it runs this import, or waits for it
+		// A large import must not make the inbox's loop look stuck. That loop either runs it, or waits for importMu.
+		l.loops.recordProgress(inboxLoopName, time.Duration(nodes)*importTimePerNode)
 		return sub, err
 	}, importBatchSize)
 	if err != nil {
@@ -54,13 +56,14 @@ func (l *Leader) Import(ctx context.Context) (n int, err error) {
 		}
 	}
 	if n > 0 {
-		err = nil // the others go on
+		err = nil // the submission that has failed must not delay the others
 	}
 	return n, err
 }
 
-// importInbox imports after each notification, and now and then without one. Transactions
-// that commit beside the one that notifies stay silent, so it looks again at growing pauses.
+// importInbox imports after each notification, and every InboxPoll without one. Of the transactions that submit at
+// the same time, only one notifies, and the others may commit after it. So importInbox reads the inbox several more
+// times after a notification, with growing pauses.
 func (l *Leader) importInbox(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, inboxLoopName)
 	for pause := InboxPoll; ; {
@@ -82,7 +85,7 @@ func (l *Leader) importInbox(ctx context.Context) {
 	}
 }
 
-// listenInbox waits for notifications; its connection may break.
+// listenInbox wakes importInbox for each notification from Postgres. It connects again if its connection breaks.
 func (l *Leader) listenInbox(ctx context.Context) {
 	pause := pace.NewBackoff(200*time.Millisecond, 10*time.Second)
 	for {
@@ -103,13 +106,12 @@ func (l *Leader) listenInbox(ctx context.Context) {
 		if !pause.Sleep(ctx.Done()) {
 			return
 		}
-		pace.Wake(l.wakes.inbox) // what came meanwhile
+		pace.Wake(l.wakes.inbox) // notifications may have been missed meanwhile
 	}
 }
 
-// ImportFor takes a workflow out of the inbox, if it lies there, before somebody
-// is told that it does not exist. It may have been there a moment ago: who did
-// not find it looks again.
+// ImportFor imports until a workflow is no longer in the inbox. Call it before you tell somebody that the workflow
+// does not exist. Then read again in any case, since another import may have just created it.
 func (l *Leader) ImportFor(ctx context.Context, id uid.Workflow) error {
 	for {
 		n, importErr := l.Import(ctx)
@@ -123,17 +125,19 @@ func (l *Leader) ImportFor(ctx context.Context, id uid.Workflow) error {
 	}
 }
 
-// FollowFilter makes the workflow of a filter the run that does its work, as calls about one workflow do. It reports
-// whether the filter may find something now that it has not found before.
+// FollowFilter prepares a filter that names a workflow, as Find does for a read. It imports the workflow if that is
+// still in the inbox. If the submission has joined another run through its unique key, it puts that run into f. It
+// reports whether the filter may now find more than before.
 func (l *Leader) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (changed bool, err error) {
 	id, err := wire.WorkflowID("filter.workflow_id", f.GetWorkflowId())
 	if err != nil {
-		return false, nil //nolint:nilerr // it has none, or whoever reads the filter says what is wrong
+		return false, nil //nolint:nilerr // the filter names no workflow, or whoever reads it reports the invalid id
 	}
 	for {
 		isInInbox, err := l.store.Submitted(ctx, id)
 		if isInInbox {
-			changed, err = true, l.ImportFor(ctx, id)
+			changed = true
+			err = l.ImportFor(ctx, id)
 		}
 		if err != nil {
 			return false, err
@@ -142,24 +146,27 @@ func (l *Leader) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (chang
 		if !errors.As(l.store.Keys.RunOf(ctx, id), &joined) {
 			return changed, nil
 		}
-		id, f.WorkflowId, changed = joined.Run, new(joined.Run.String()), true
+		id = joined.Run
+		f.WorkflowId = new(id.String())
+		changed = true
 	}
 }
 
-// drainInboxTimeout bounds catchUp, in case submissions come faster than they are imported.
+// drainInboxTimeout bounds drainInbox, in case submissions come faster than they are imported.
 const drainInboxTimeout = 5 * time.Second
 
-// drainInbox imports what has been committed, so that an operation finds it.
+// drainInbox imports all submissions in the inbox, so that an operation that starts next finds their jobs.
 func (l *Leader) drainInbox(ctx context.Context) {
 	for until := time.Now().Add(drainInboxTimeout); time.Now().Before(until); {
-		// A submission that cannot be imported must not keep anybody from a repair. The loop of the inbox tells of it.
+		// A submission that cannot be imported must not prevent the operation. importInbox logs the error.
 		if n, _ := l.Import(ctx); n < importBatchSize {
 			return
 		}
 	}
 }
 
-// Find runs a read, and once more, behind the inbox, if it finds nothing.
+// Find calls read. If that does not find the workflow id, Find imports it from the inbox and calls read again. If
+// the submission has joined another run, or waits for the holder of its unique key, the error says so.
 func Find[T any](ctx context.Context, l *Leader, id uid.Workflow, read func() (T, error)) (T, error) {
 	v, err := read()
 	if !errors.Is(err, model.ErrNotFound) {
@@ -178,7 +185,7 @@ func Find[T any](ctx context.Context, l *Leader, id uid.Workflow, read func() (T
 	case !errors.Is(keyErr, unique.ErrMoved):
 		return v, keyErr
 	}
-	// The holder of its unique key ended behind the last look.
+	// The holder of its unique key has ended since the last read, so the workflow may be in the inbox now.
 	if err := l.ImportFor(ctx, id); err != nil {
 		return v, err
 	}

@@ -14,9 +14,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// dropLateRuns cancels the runs of schedules of which no job has begun within start_within,
-// and returns when to look again. A new leader has taken all that were overdue for paused,
-// so that no worker gets one first; that ends here.
+// dropLateRuns cancels the runs of schedules of which no job has begun within start_within, and returns when the
+// next run will be overdue.
+//
+// A takeover tells the dispatcher that all overdue runs are paused, so that no worker gets one before this check.
+// dropLateRuns lifts that pause.
 func (l *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) (next time.Time, err error) {
 	overdue, next, err := l.schedules.Overdue(ctx, now)
 	var checked []uid.Workflow
@@ -43,6 +45,7 @@ func (l *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.T
 	return next, err
 }
 
+// dropLateRun cancels an overdue run and counts its time as missed, unless one of its jobs has begun.
 func (l *Leader) dropLateRun(ctx context.Context, o schedule.Overdue) error {
 	if o.Begun {
 		return nil

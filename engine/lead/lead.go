@@ -1,11 +1,10 @@
-// Package lead (internal to the engine, not API) owns what changes jobs, but for the ends
-// of attempts: submissions, commands, operations on many jobs, and the work that only the
-// leader does in the background, from expiry to retention. New work of the leader is a
-// function in Lead's list.
+// Package lead (internal to the engine, not API) carries out everything that changes jobs, except the ends of
+// attempts: submissions, commands, operations on many jobs, and the leader's background work, from expiry to
+// retention. To add background work, add a function to the list in Lead.
 //
-// Every node has a Work. Submissions are written by any of them; the others are
-// done by the node that leads, as long as Lead runs. Its goroutines are those of
-// Lead, and Run.
+// Every engine has a Leader, whether it leads or not. Any engine writes submissions, and only the one that leads
+// does the rest. Lead starts a goroutine for each kind of background work, and waits for them. The caller starts one
+// for Run. Posts and signals each have a goroutine while some are waiting to be written.
 package lead
 
 import (
@@ -33,34 +32,34 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// The paces of the leader's work. What is woken by events is also looked for
-// now and then; an idle engine's share of all of them is far below one
-// transaction a second.
+// These constants pace the background work. Work that is woken by events also polls, in case an event was missed.
+// Together, the polls of an idle engine cause far less than one transaction a second.
 const (
-	// InboxPoll is how often the inbox is looked into that nobody told of.
+	// InboxPoll is how often the leader reads the inbox if it gets no notification.
 	InboxPoll = 10 * time.Second
 
 	cascadePoll         = 30 * time.Second
-	expiryPoll          = 10 * time.Second // whoever sets a time limit tells the leader, too
-	importBatchSize     = 1000
+	expiryPoll          = 10 * time.Second // a write that sets a time limit also wakes the leader
+	importBatchSize     = 1000             // submissions that one import takes from the inbox
 	partitionInterval   = time.Hour
 	retentionInterval   = time.Hour
 	cacheSweepInterval  = time.Minute
 	vacuumCheckInterval = 2 * time.Second
-	vacuumAfterAttempts = 500_000 // attempts ended
-	maxVacuumInterval   = 10 * time.Minute
+	vacuumAfterAttempts = 500_000          // so many ended attempts cause a vacuum at once
+	maxVacuumInterval   = 10 * time.Minute // fewer cause one after this time
 )
 
-// Workers are those who have a session.
+// Workers knows the workers that have a session.
 type Workers interface {
-	// Name of a session's worker.
+	// Name returns the name of a session's worker.
 	Name(session uint64) string
 	// Forget drops what is known of sessions that are gone.
 	Forget()
+	// Serving reports whether a connected worker polls the queue, and whether one of those handles the kind.
 	Serving(queue, kind string) api.Serving
 }
 
-// Abilities is the level of fsm.Abilities below which the database lets no engine lead.
+// Abilities provides the level of fsm.Abilities that is in use. The database lets no engine below that level lead.
 type Abilities interface {
 	// InUse returns the level as last read. It does no I/O.
 	InUse() uint64
@@ -68,14 +67,14 @@ type Abilities interface {
 	Refresh(ctx context.Context) error
 }
 
-// Config of a Work. All fields must be set, but Retention and Problems.
+// Config configures a Leader. All fields but Retention and Problems must be set.
 type Config struct {
 	Store     *store.Store
 	Views     *views.Views
 	Schedules *schedule.Keeper
-	// Fired is told what became of times of schedules.
+	// Fired is called with the fates of schedules' times, for the metrics.
 	Fired func(*schedule.Turned)
-	// Problems tells somebody what is wrong.
+	// Problems submits a job when a problem begins or ends. If nil, no such jobs are submitted.
 	Problems  *problems.Teller
 	Rules     *rules.Rules
 	Waits     *waits.Waits
@@ -84,23 +83,25 @@ type Config struct {
 	Watchers  *live.Watchers
 	Workers   Workers
 	Abilities Abilities
-	// Reign is the one under which this node may write, if it leads.
+	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
-	// Now is the database's clock, in microseconds since the Unix epoch.
+	// Now returns the time of the database, in microseconds since the Unix epoch.
 	Now func() int64
-	// Limits of submissions that users write in their own transactions.
+	// Limits bounds the size of the submissions in the inbox.
 	Limits wire.Limits
-	// Retention is how long ended workflows are kept; 0: for ever.
+	// Retention is how long ended workflows are kept. If 0, they are kept for ever.
 	Retention time.Duration
-	// Leadership knows where the leader is, and Tell tells it of new rows.
+	// Leadership knows where the leader is.
 	Leadership api.Leadership
-	Tell       func(ctx context.Context, leader string, hint api.Hint) error
-	// Replace asks the leader to let a submission take the place of a run.
+	// Tell sends a hint to the leader at an address.
+	Tell func(ctx context.Context, leader string, hint api.Hint) error
+	// Replace asks the leader at an address to replace holder, the run that has a unique key, by a submission.
 	Replace func(ctx context.Context, leader string, holder uid.Workflow, submission []byte, author string) (run uid.Workflow, err error)
 	Logger  *slog.Logger
 }
 
-// Leader is the part of one node.
+// Leader is one engine's part in submissions, commands and background work. A follower has one too, but only uses it
+// to write submissions and to send hints about them.
 type Leader struct {
 	cfg   Config
 	store *store.Store
@@ -114,64 +115,83 @@ type Leader struct {
 	awaitedRuns *awaitedRuns
 	newWaits    newWaits
 
-	posts          sharedWriter[model.Post, model.Posted]
-	signals        sharedWriter[store.FirstSignal, heddlev1.State]
-	ends           live.Ends
-	loops          loops
-	features       features
-	unsavedStarts  unsavedStarts
-	importMu       sync.Mutex       // one import of the inbox at a time
-	pauseMu        sync.Mutex       // a pause or its end, until the dispatcher has been told
-	startSemaphore chan struct{}    // of what begins with a reign
-	limitsMu       sync.Mutex       // a change of limits, until the dispatcher has been told
-	closedUntil    map[string]int64 // until when, as jobs said and this node has written; under limiting
+	posts         sharedWriter[model.Post, model.Posted]
+	signals       sharedWriter[store.FirstSignal, heddlev1.State]
+	ends          live.Ends
+	loops         loops
+	features      features
+	unsavedStarts unsavedStarts
+
+	// startSemaphore lets the loops of a new reign make their first tries one after the other.
+	startSemaphore chan struct{}
+	// importMu allows one import of the inbox at a time.
+	importMu sync.Mutex
+	// pauseMu is held from the write of a pause or a resume until the dispatcher knows of it. The dispatcher thus
+	// learns of them in the order of their commits. limitsMu does the same for limits and closed resources.
+	pauseMu  sync.Mutex
+	limitsMu sync.Mutex
+	// closedUntil has the end of each closing that Throttled has written, in microseconds, by resource. It is guarded
+	// by limitsMu.
+	closedUntil map[string]int64
 }
 
-// New makes the work of a node that has not started yet.
+// New returns the Leader of an engine. It starts no goroutines.
 func New(cfg Config) *Leader {
-	l := &Leader{cfg: cfg, store: cfg.Store, views: cfg.Views, node: cfg.Node, log: cfg.Logger, wakes: newWakes(), schedules: cfg.Schedules, awaitedRuns: newAwaitedRuns(), newWaits: newWaits{wake: make(chan struct{}, 1)}, startSemaphore: make(chan struct{}, 1), closedUntil: map[string]int64{}}
+	l := &Leader{
+		cfg:            cfg,
+		store:          cfg.Store,
+		views:          cfg.Views,
+		node:           cfg.Node,
+		log:            cfg.Logger,
+		wakes:          newWakes(),
+		schedules:      cfg.Schedules,
+		awaitedRuns:    newAwaitedRuns(),
+		newWaits:       newWaits{wake: make(chan struct{}, 1)},
+		startSemaphore: make(chan struct{}, 1),
+		closedUntil:    map[string]int64{},
+	}
 	l.store.Keys.Replace = l.replaceHolder
 	l.features.init()
 	l.hints = &hintSender{leadership: cfg.Leadership, sendHint: cfg.Tell, applyLocally: l.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
 	return l
 }
 
-// Run tells the leader what this node has committed while another one leads,
-// until ctx ends.
+// Run sends hints to the leader about the jobs that this engine has written as a follower, until ctx ends.
 func (l *Leader) Run(ctx context.Context) { l.hints.run(ctx) }
 
-// Submitter writes workflows.
+// Submitter returns the part of l that writes submissions.
 func (l *Leader) Submitter() api.Submitter { return submitter{l} }
 
-// Commander carries out what people ask for.
+// Commander returns the part of l that carries out commands, such as a cancel or a retry.
 func (l *Leader) Commander() api.Commander { return commander{l} }
 
-// Ends knows how runs have ended lately.
+// Ends returns the memory of how runs have ended lately.
 func (l *Leader) Ends() api.Ends { return &l.ends }
 
-// Operations do one thing to many jobs.
+// Operations returns the part of l that starts, stops and shows operations.
 func (l *Leader) Operations() api.Operations { return operations{l} }
 
-// Schedules starts recurring work.
+// Schedules returns the part of l that changes and shows schedules.
 func (l *Leader) Schedules() api.Schedules { return schedules{l} }
 
-// Limits are the rules about what jobs use together.
+// Limits returns the part of l that changes and shows limits and closed resources.
 func (l *Leader) Limits() api.Limits { return limits{l} }
 
-// Lead does the work of this node's reign. It returns when ctx has ended and all
-// of it has stopped.
+// Lead runs the background work of one reign. It returns when ctx has ended and all of that work has stopped.
 func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	l.log.Info("leading", "epoch", epoch)
-	l.cfg.Watchers.TellAll() // an earlier reign may have committed without telling
+	l.cfg.Watchers.TellAll() // the watchers have not heard of the commits of other leaders
 	l.ends.Forget()
 	defer l.ends.Forget()
 	l.limitsMu.Lock()
-	clear(l.closedUntil) // others may have led meanwhile
+	clear(l.closedUntil) // another leader may have opened these resources
 	l.limitsMu.Unlock()
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
 		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox,
-		l.runSchedules, l.deliverEarlySignals, l.saveStartsPeriodically, l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches, l.watchUnserved, l.publishFeatures, l.indexTags, l.watchLoops, l.watchProblems,
+		l.runSchedules, l.deliverEarlySignals, l.saveStartsPeriodically,
+		l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches,
+		l.watchUnserved, l.publishFeatures, l.indexTags, l.watchLoops, l.watchProblems,
 		l.backfillStandings, l.watchMailWorkers,
 	} {
 		wg.Go(func() { work(ctx) })
@@ -181,11 +201,11 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	l.log.Info("no longer the leader", "epoch", epoch)
 }
 
-// expireJobs fails the jobs whose wait in the queue or deadline is over.
+// expireJobs ends the jobs and waits whose time is over, until ctx ends.
 func (l *Leader) expireJobs(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "expiry of jobs")
 	for {
-		l.wakes.takeEarliestExpiry()
+		l.wakes.takeEarliestExpiry() // Expire reads all that was noted so far from the database
 		var next time.Time
 		failed, stop := loop.try(ctx, func() (err error) {
 			next, err = l.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
@@ -194,27 +214,32 @@ func (l *Leader) expireJobs(ctx context.Context) {
 		if stop {
 			return
 		}
-		if failed {
-			continue
+		if !failed && !l.waitForExpiry(ctx, next) {
+			return
 		}
-		pause := expiryPoll
-		if !next.IsZero() {
-			pause = time.Duration(next.UnixMicro()-l.cfg.Now()) * time.Microsecond
+	}
+}
+
+// waitForExpiry sleeps until next, or until a job expires that is written meanwhile, but at most for expiryPoll. next
+// may be zero. It returns false if ctx has ended.
+func (l *Leader) waitForExpiry(ctx context.Context, next time.Time) bool {
+	pause := expiryPoll
+	if !next.IsZero() {
+		pause = time.Duration(next.UnixMicro()-l.cfg.Now()) * time.Microsecond
+	}
+	// A wake-up only shortens the pause. Otherwise every new job with a time limit would cause a query.
+	for {
+		pause = min(max(pause, 10*time.Millisecond), expiryPoll)
+		begin := time.Now()
+		if !pace.Wait(ctx, l.wakes.expiry, pause) {
+			return false
 		}
-		// Woken early for rows that expire later: wait for them, not a round.
-		for {
-			pause = min(max(pause, 10*time.Millisecond), expiryPoll)
-			begin := time.Now()
-			if !pace.Wait(ctx, l.wakes.expiry, pause) {
-				return
-			}
-			pause -= time.Since(begin)
-			if x := l.wakes.takeEarliestExpiry(); x != 0 {
-				pause = min(pause, time.Duration(x-l.cfg.Now())*time.Microsecond)
-			}
-			if pause <= 0 {
-				break
-			}
+		pause -= time.Since(begin)
+		if expiry := l.wakes.takeEarliestExpiry(); expiry != 0 {
+			pause = min(pause, time.Duration(expiry-l.cfg.Now())*time.Microsecond)
+		}
+		if pause <= 0 {
+			return true
 		}
 	}
 }
@@ -224,33 +249,40 @@ func (l *Leader) createPartitions(ctx context.Context) {
 	repeatEvery(ctx, l.newStaggeredLoop(ctx, "creation of partitions").asChore(), partitionInterval, l.store.EnsurePartitions)
 }
 
-// retentionStartDelay is how long a new leader leaves what is old alone: at first it has more urgent work.
+// retentionStartDelay is how long a new leader waits before it runs retention, since it has more urgent work at
+// first.
 const retentionStartDelay = 5 * time.Second
 
-// runRetention removes what ended long ago, and statistics older still.
+// runRetention calls removeOldData every retentionInterval, until ctx ends.
 func (l *Leader) runRetention(ctx context.Context) {
 	if !pace.Wait(ctx, nil, retentionStartDelay) {
 		return
 	}
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, func(ctx context.Context) error {
-		if err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeOld(ctx), l.cfg.Rules.ForgetStarts(ctx)); err != nil || l.cfg.Retention == 0 {
-			return err
-		}
-		if err := l.schedules.Retain(ctx, l.now().Add(-l.cfg.Retention)); err != nil {
-			return err
-		}
-		removed, err := l.store.Retain(ctx, l.cfg.Retention)
-		if removed > 0 {
-			l.log.Info("retention removed old rows", "rows", removed)
-		}
-		if !allRunSameVersion(l.node.Status().Members) { // the views of an earlier release could miss rows that move
-			return err
-		}
-		return errors.Join(err, l.store.MergeOldDays(ctx, l.cfg.Retention))
-	})
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, l.removeOldData)
 }
 
-// allRunSameVersion reports whether all members that have told their version run the same one.
+// removeOldData removes old statistics, unique keys and saved starts. Unless Config.Retention is 0, it also removes
+// the workflows and the times of schedules that are older than that, and merges the partitions of old days.
+func (l *Leader) removeOldData(ctx context.Context) error {
+	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeOld(ctx), l.cfg.Rules.ForgetStarts(ctx))
+	if err != nil || l.cfg.Retention == 0 {
+		return err
+	}
+	if err := l.schedules.Retain(ctx, l.now().Add(-l.cfg.Retention)); err != nil {
+		return err
+	}
+	removed, err := l.store.Retain(ctx, l.cfg.Retention)
+	if removed > 0 {
+		l.log.Info("retention removed old rows", "rows", removed)
+	}
+	// An engine of an earlier release could miss the rows that a merge moves to another partition.
+	if !allRunSameVersion(l.node.Status().Members) {
+		return err
+	}
+	return errors.Join(err, l.store.MergeOldDays(ctx, l.cfg.Retention))
+}
+
+// allRunSameVersion reports whether all members whose version is known run the same one.
 func allRunSameVersion(members []raftsched.MemberStatus) bool {
 	version := ""
 	for _, m := range members {
@@ -262,7 +294,8 @@ func allRunSameVersion(members []raftsched.MemberStatus) bool {
 	return true
 }
 
-// repeatEvery does a work at once and then at its pace.
+// repeatEvery calls work at once, and then about every interval until the loop has to stop. After a failure, it only
+// waits for the loop's backoff.
 func repeatEvery(ctx context.Context, loop *loop, interval time.Duration, work func(context.Context) error) {
 	for {
 		failed, stop := loop.try(ctx, func() error { return work(ctx) })
@@ -276,14 +309,15 @@ func repeatEvery(ctx context.Context, loop *loop, interval time.Duration, work f
 	}
 }
 
-// vacuum keeps the hot table small under load: the server's own pace is too
-// slow for it.
+// vacuum vacuums the table jobs whenever enough attempts have ended. Under load, autovacuum comes too seldom to keep
+// that table small.
 func (l *Leader) vacuum(ctx context.Context) {
 	loop := l.newLoop("vacuum of jobs").asChore()
-	done, last := l.cfg.Completer.Finished(), time.Now()
+	endedAtLastVacuum := l.cfg.Completer.Finished()
+	lastVacuum := time.Now()
 	for pace.Wait(ctx, nil, vacuumCheckInterval) {
-		ended := l.cfg.Completer.Finished() - done
-		if ended < vacuumAfterAttempts && (ended == 0 || time.Since(last) < maxVacuumInterval) {
+		ended := l.cfg.Completer.Finished() - endedAtLastVacuum
+		if ended < vacuumAfterAttempts && (ended == 0 || time.Since(lastVacuum) < maxVacuumInterval) {
 			continue
 		}
 		began := time.Now()
@@ -292,7 +326,8 @@ func (l *Leader) vacuum(ctx context.Context) {
 			return
 		}
 		if !failed {
-			done, last = done+ended, began
+			endedAtLastVacuum += ended
+			lastVacuum = began
 		}
 	}
 }

@@ -10,15 +10,15 @@ import (
 )
 
 // LeaveOut implements api.Commander.
-func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (answer model.LeftOut, err error) {
+func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (result model.LeftOut, err error) {
 	if err := c.leader.requireLevel(ctx, fsm.AbilitiesLeaveOut, "jobs that are left out"); err != nil {
-		return answer, err
+		return result, err
 	}
 	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		answer, eff, err = c.leader.store.LeaveOut(ctx, reign, id, req, leased)
+		result, eff, err = c.leader.store.LeaveOut(ctx, reign, id, req, leased)
 		return eff, err
 	})
-	return answer, err
+	return result, err
 }
 
 // LeftOutKeys implements api.Commander.

@@ -17,7 +17,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// limits changes and shows the limits.
+// limits changes and shows the limits, and closes and opens resources.
 type limits struct{ leader *Leader }
 
 var _ api.Limits = limits{}
@@ -35,7 +35,9 @@ func (s limits) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 // Close implements api.Limits.
 func (s limits) Close(ctx context.Context, resource string, d time.Duration) error {
 	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
-		if err := s.leader.cfg.Rules.Close(ctx, reign, resource, time.UnixMicro(s.leader.cfg.Now()).Add(d), true); err != nil {
+		const byPerson = true
+		until := time.UnixMicro(s.leader.cfg.Now()).Add(d)
+		if err := s.leader.cfg.Rules.Close(ctx, reign, resource, until, byPerson); err != nil {
 			return err
 		}
 		_, err := s.leader.node.CloseResource(resource, d, uid.Job{})
@@ -88,7 +90,8 @@ func (s limits) Delete(ctx context.Context, match string) error {
 	})
 }
 
-// change writes, and tells the dispatcher of all rules.
+// change calls write, and passes the limits that it returns to the dispatcher. write returns all limits, or nil if
+// it has changed nothing.
 func (s limits) change(ctx context.Context, write func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error)) error {
 	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
 		all, err := write(ctx, reign)
@@ -99,7 +102,8 @@ func (s limits) change(ctx context.Context, write func(ctx context.Context, reig
 	})
 }
 
-// command does one at a time, so that the dispatcher hears of changes in their order.
+// command calls do on the leader, while it holds limitsMu. The dispatcher thus learns of changes in the order of
+// their commits.
 func (s limits) command(ctx context.Context, do func(ctx context.Context, reign model.Reign) error) error {
 	reign, leading := s.leader.cfg.Reign()
 	if !leading {
@@ -130,17 +134,19 @@ func (l *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane,
 	if !leading {
 		return true, api.ErrNotLeader
 	}
-	if isExtended, err := l.node.CloseResource(name, wait, job); err != nil || !isExtended {
+	// The dispatcher ignores a job that had started before the resource was last opened.
+	if isClosed, err := l.node.CloseResource(name, wait, job); err != nil || !isClosed {
 		return true, err
 	}
 	until := l.cfg.Now() + wait.Microseconds()
-	// Many jobs may be told at once: one of them writes it.
+	// A resource may turn away many jobs at once. Only the first writes the closing to the database.
 	l.limitsMu.Lock()
 	defer l.limitsMu.Unlock()
 	if until <= l.closedUntil[name]+closingSlackMicros {
 		return true, nil
 	}
-	if err := l.cfg.Rules.Close(ctx, reign, name, time.UnixMicro(until), false); err != nil {
+	const byPerson = false
+	if err := l.cfg.Rules.Close(ctx, reign, name, time.UnixMicro(until), byPerson); err != nil {
 		return true, err
 	}
 	maps.DeleteFunc(l.closedUntil, func(_ string, until int64) bool { return until < l.cfg.Now() })
@@ -148,13 +154,14 @@ func (l *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane,
 	return true, nil
 }
 
-// closingSlackMicros is by how much the next leader may open a resource too early, in
-// microseconds.
+// A closing is only written again if that extends it by more than closingSlackMicros. So the next leader may open
+// the resource too early by that much.
 const closingSlackMicros = 1_000_000
 
-// requireFeaturesOfSchedules answers nil if the cluster uses what the schedules and their work have.
+// requireFeaturesOfSchedules returns an error unless the cluster uses all features that the schedules and their work
+// need.
 func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev1.Schedule) error {
-	limited := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
+	needsLimits := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
 	for _, s := range all {
 		if cron.Newer(s.GetCron()) {
 			if err := l.requireFirstLevel(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
@@ -182,7 +189,7 @@ func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev
 				return err
 			}
 		}
-		if limited(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return limited(n.GetJob()) }) {
+		if needsLimits(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return needsLimits(n.GetJob()) }) {
 			if err := l.requireFeature(ctx, &l.features.limits); err != nil {
 				return err
 			}

@@ -16,42 +16,43 @@ import (
 )
 
 const (
-	// firstPause and longestPause are between the tries of a loop that fails.
+	// The pause between the tries of a failing loop grows from firstPause to maxPause.
 	firstPause = 200 * time.Millisecond
 	maxPause   = 10 * time.Second
-	// maxStaggerWait is how long a loop waits for others that begin with the reign, too.
+	// maxStaggerWait is how long a loop waits for the first tries of other loops at the start of a reign.
 	maxStaggerWait = 500 * time.Millisecond
 
-	// A loop is stuck if all its tries have failed for failTime, or if one try has shown no
-	// progress for tryTime. That is twice as long as a transaction of a command may take.
+	// A loop is stuck if all its tries have failed for maxFailingTime, or if one try has shown no progress for
+	// maxTimeWithoutProgress.
 	maxFailingTime         = 30 * time.Second
 	maxTimeWithoutProgress = 2 * commandTimeout
-	// maxChoreTime is the patience with a chore. One of its statements may work through a huge
-	// table, and a backup may lock it out for hours.
+	// maxChoreTime replaces those limits for a chore. One of its statements may work through a huge table, and a backup
+	// may lock it out for hours.
 	maxChoreTime = 6 * time.Hour
-	// loopCheckInterval is how often stuck loops are looked for, to log them.
+	// loopCheckInterval is how often watchLoops checks for stuck loops.
 	loopCheckInterval = 5 * time.Second
 )
 
-// loop is a work that the leader does again and again. It paces the tries, and knows
-// whether they make progress. One goroutine tries.
+// loop is one kind of background work that the leader repeats, such as retention. It paces the tries after a
+// failure, and records whether they make progress, so that Trouble can name a loop that is stuck. Only one goroutine
+// calls try.
 type loop struct {
 	leader           *Leader
 	name             string
 	backoff          *pace.Backoff
-	releaseSemaphore func() // after the first try; nil: nobody waits for it
+	releaseSemaphore func() // frees Leader.startSemaphore after the first try; nil if the loop does not hold it
 
-	// Under the mutex of loops.
+	// The fields below are guarded by loops.mu.
 	isChore         bool
-	lastProgress    time.Time     // when the running try began or last showed progress; zero: none is running
-	extraTime       time.Duration // what that try needs beyond the usual
-	failingSince    time.Time     // when the first of the failed tries in a row ended; zero: the last one succeeded
-	lastTryEnded    time.Time     // when the last of them ended
-	lastErr         error         // of the last try
-	isLoggedAsStuck bool          // the log says that it is stuck
+	lastProgress    time.Time     // when the running try began or last showed progress; zero between tries
+	extraTime       time.Duration // how much longer than usual the running try may go without progress
+	failingSince    time.Time     // when the first of the failed tries in a row ended; zero after a success
+	lastTryEnded    time.Time
+	lastErr         error // the result of the last try
+	isLoggedAsStuck bool
 }
 
-// loops are those of the present reign.
+// loops lists the loops of the present reign.
 type loops struct {
 	mu  sync.Mutex
 	all []*loop
@@ -66,8 +67,9 @@ func (l *Leader) newLoop(name string) *loop {
 	return lp
 }
 
-// newStaggeredLoop adds a loop that tries at once. With a reign many begin. They take turns: all at
-// the same moment, each would open a connection that nobody needs afterwards.
+// newStaggeredLoop is newLoop for a loop whose first try comes at once. It waits until no other such loop is in its
+// first try, but at most for maxStaggerWait. If all began at the same moment, each would open a connection to
+// Postgres that nobody needs afterwards.
 func (l *Leader) newStaggeredLoop(ctx context.Context, name string) *loop {
 	lp := l.newLoop(name)
 	timeout := time.NewTimer(maxStaggerWait)
@@ -81,7 +83,8 @@ func (l *Leader) newStaggeredLoop(ctx context.Context, name string) *loop {
 	return lp
 }
 
-// asChore marks a loop for which no job waits.
+// asChore marks a loop for which no job waits, and returns it. Such a loop may take much longer before it counts as
+// stuck.
 func (l *loop) asChore() *loop {
 	l.leader.loops.mu.Lock()
 	defer l.leader.loops.mu.Unlock()
@@ -89,8 +92,9 @@ func (l *loop) asChore() *loop {
 	return l
 }
 
-// try does the work once. again says that it failed and the pause is over; stop that the
-// loop has to end. It logs the first failure in a row, and the end of the row.
+// try calls work once. If that fails, try sleeps for the backoff and returns failed, so the caller can try again at
+// once. stop is true if ctx has ended or the reign is over. try logs the first of several failures in a row, and the
+// success that follows them.
 func (l *loop) try(ctx context.Context, work func() error) (failed, stop bool) {
 	l.leader.loops.mu.Lock()
 	l.lastProgress, l.extraTime = time.Now(), 0
@@ -121,11 +125,13 @@ func (l *loop) try(ctx context.Context, work func() error) (failed, stop bool) {
 	return true, !l.backoff.Sleep(ctx.Done())
 }
 
-// recordResult takes the result of a try.
+// recordResult notes that a try has ended with err.
 func (l *loop) recordResult(err error) {
 	l.leader.loops.mu.Lock()
 	defer l.leader.loops.mu.Unlock()
-	l.lastProgress, l.lastTryEnded, l.lastErr = time.Time{}, time.Now(), err
+	l.lastProgress = time.Time{}
+	l.lastTryEnded = time.Now()
+	l.lastErr = err
 	if err == nil {
 		l.failingSince = time.Time{}
 	} else if l.failingSince.IsZero() {
@@ -133,10 +139,11 @@ func (l *loop) recordResult(err error) {
 	}
 }
 
-// progress says that the running try has done another part of its work.
+// progress notes that the running try has done another part of its work, and so does not hang.
 func (l *loop) progress() { l.leader.loops.recordProgress(l.name, 0) }
 
-// recordProgress is progress, after which the running try of a loop needs extra time.
+// recordProgress notes progress for the loop with this name, if a try is running. The try may then take longer than
+// usual, by extra, until its next progress.
 func (s *loops) recordProgress(name string, extra time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,14 +154,15 @@ func (s *loops) recordProgress(name string, extra time.Duration) {
 	}
 }
 
-// removeAll ends the reign.
+// removeAll forgets the loops at the end of a reign.
 func (s *loops) removeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = nil
 }
 
-// stuckSince returns since when the loop has made no progress, and how; "" if all is well.
+// stuckSince returns since when the loop is stuck, and a text for people that says how. The text is empty if the
+// loop is not stuck. The caller holds loops.mu.
 func (l *loop) stuckSince() (since time.Time, how string) {
 	failingLimit, progressLimit := maxFailingTime, maxTimeWithoutProgress
 	if l.isChore {
@@ -200,6 +208,7 @@ func (l *Leader) watchLoops(ctx context.Context) {
 	}
 }
 
+// logStuckChange writes a log line if the loop has become stuck, or has recovered, since the last call.
 func (l *loop) logStuckChange() {
 	l.leader.loops.mu.Lock()
 	since, how := l.stuckSince()

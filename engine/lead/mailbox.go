@@ -10,7 +10,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// MoveUnread implements api.Commander. It needs no hold, since it only makes parked flows due.
+// MoveUnread implements api.Commander. It does not hold the workflows, since it changes no job except to make parked
+// flows due.
 func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved int, err error) {
 	// An older leader would let a round receive a message that is gone.
 	if err := c.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "changes of mailboxes"); err != nil {
@@ -25,6 +26,8 @@ func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved
 	return moved, err
 }
 
+// moveUnreadOfLiveRuns makes one try to drop or redirect unread messages. For a top-level flow, which is node 1, it
+// uses the live run of the chain.
 func (l *Leader) moveUnreadOfLiveRuns(ctx context.Context, move model.UnreadMove) (int, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()

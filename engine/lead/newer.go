@@ -9,42 +9,45 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// refuseUnsupported answers the submissions with what the cluster does not use yet, and
-// returns the others with their places.
+// refuseUnsupported sets an error in results for each submission that needs a feature which the cluster does not use
+// yet. It returns the other submissions, with their indexes in subs.
 func (l *Leader) refuseUnsupported(ctx context.Context, subs []model.Submission, results []model.Submitted) (accepted []model.Submission, indexes []int) {
 	for i := range subs {
 		if err := l.requireFeaturesOf(ctx, &subs[i]); err != nil {
 			results[i] = model.Submitted{ID: subs[i].ID, Err: err}
 			continue
 		}
-		accepted, indexes = append(accepted, subs[i]), append(indexes, i)
+		accepted = append(accepted, subs[i])
+		indexes = append(indexes, i)
 	}
 	return accepted, indexes
 }
 
-// publishFeatures lets programs that submit in their own transactions know what all engines
-// understand.
+// publishFeatures writes the size limits and the features in use to the database. Programs that submit inside their
+// own transactions read them there. It waits for one feature after the other, and returns once all are published.
 func (l *Leader) publishFeatures(ctx context.Context) {
 	loop := l.newLoop("announcement of features")
-	said := bounds.Engine{MaxBody: l.cfg.Limits.MaxBody, MaxNodes: l.cfg.Limits.MaxNodes, LooksAgain: true}
-	used := func(f *feature) func() error { return func() error { return l.requireFeature(ctx, f) } }
+	published := bounds.Engine{MaxBody: l.cfg.Limits.MaxBody, MaxNodes: l.cfg.Limits.MaxNodes, LooksAgain: true}
 	for _, f := range []struct {
-		may  func() error
-		said *bool
+		flag    *bool
+		require func() error
 	}{
-		{used(&l.features.unique), &said.Unique}, {used(&l.features.limits), &said.Limits}, {used(&l.features.waits), &said.Waits},
-		{func() error { return l.requireFirstLevel(ctx, freeOnFailureDescription) }, &said.Frees}, {func() error { return l.requireFlows(ctx) }, &said.Flows},
-		{func() error { return l.requireTags(ctx) }, &said.Tags},
-		{func() error { return l.requireLevel(ctx, fsm.AbilitiesJSON, "submissions from SQL") }, &said.JSON},
+		{&published.Unique, func() error { return l.requireFeature(ctx, &l.features.unique) }},
+		{&published.Limits, func() error { return l.requireFeature(ctx, &l.features.limits) }},
+		{&published.Waits, func() error { return l.requireFeature(ctx, &l.features.waits) }},
+		{&published.Frees, func() error { return l.requireFirstLevel(ctx, freeOnFailureDescription) }},
+		{&published.Flows, func() error { return l.requireFlows(ctx) }},
+		{&published.Tags, func() error { return l.requireTags(ctx) }},
+		{&published.JSON, func() error { return l.requireLevel(ctx, fsm.AbilitiesJSON, "submissions from SQL") }},
 	} {
-		for f.may() != nil {
+		for f.require() != nil {
 			if !pace.Wait(ctx, nil, featureTimeout) {
 				return
 			}
 		}
-		*f.said = true
+		*f.flag = true
 		for {
-			failed, stop := loop.try(ctx, func() error { return l.store.PublishLimits(ctx, said) })
+			failed, stop := loop.try(ctx, func() error { return l.store.PublishLimits(ctx, published) })
 			if stop {
 				return
 			}

@@ -11,8 +11,9 @@ import (
 	"github.com/heddle-io/heddle/engine/views"
 )
 
-// postToAll posts the message of an operation to flows, and then moves its record on. If the leader changes in between,
-// the next one posts again. The id of the message is that of the operation, so each flow gets it once.
+// postToAll posts the message of an operation to the flows in jobs, and then stores the operation's progress. If the
+// leader changes in between, the next one posts again. The id of the message is that of the operation, so each flow
+// still gets it only once.
 func (l *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.RunningOperation, jobs []model.OperationJob, step store.OperationStep) error {
 	matching, err := l.views.StillMatching(ctx, op, jobs)
 	if err != nil {
@@ -21,7 +22,7 @@ func (l *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.Run
 	step.PassedOver += int64(len(jobs) - len(matching))
 	results := make([]model.Posted, len(matching))
 	var wg sync.WaitGroup
-	for i, j := range matching { // side by side, so that they share transactions
+	for i, j := range matching { // concurrently, so that the posts share transactions
 		p := model.Post{To: j.ID, Signal: op.Request.GetSignal(), ID: op.ID.String(), Value: []byte(op.Request.GetValueJson()), By: op.Author}
 		wg.Go(func() { results[i] = commander{l}.Post(ctx, p) })
 	}

@@ -19,20 +19,18 @@ import (
 )
 
 const (
-	// maxActiveOperations is how many operations are worked off side by side, a part
-	// of each in turn; the others wait.
+	// maxActiveOperations is how many operations advance at the same time, a page of each in rotation. The others wait.
 	maxActiveOperations = 4
-	// operationPoll is how often running operations are looked for that nobody
-	// told of.
+	// operationPoll is how often the leader checks for running operations if nothing wakes it.
 	operationPoll = cascadePoll
-	// trialPoll is how often an operation looks at the jobs that it has tried first.
+	// trialPoll is how often the leader checks whether the jobs that an operation has tried first have ended.
 	trialPoll = 500 * time.Millisecond
-	// maxGraphsPerTx is how many graphs one transaction of an operation holds: while
-	// they are held, none of their jobs starts.
+	// maxGraphsPerTx is how many graphs one transaction of an operation changes at most. None of their jobs can start
+	// while it runs.
 	maxGraphsPerTx = 16
 )
 
-// operations starts and shows what is done to many jobs.
+// operations starts, stops and shows operations. runOperations carries them out.
 type operations struct{ leader *Leader }
 
 var _ api.Operations = operations{}
@@ -54,12 +52,13 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
-	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM { // the same
+	// An earlier release would take these for retries too.
+	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
 		if err := o.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "posts to many flows, and their retries from a call"); err != nil {
 			return nil, err
 		}
 	}
-	if req.GetSelection().GetWholeFlows() { // an earlier release would leave the earlier runs
+	if req.GetSelection().GetWholeFlows() { // an earlier release would not delete the earlier runs of a chain
 		if err := o.leader.requireLevel(ctx, fsm.AbilitiesWholeFlows, "deletes of whole flows"); err != nil {
 			return nil, err
 		}
@@ -98,7 +97,7 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 	return err
 }
 
-// runOperations works operations off, a part of each in turn.
+// runOperations carries out the running operations, page by page, until ctx ends.
 func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "work on operations")
 	for {
@@ -117,7 +116,8 @@ func (l *Leader) runOperations(ctx context.Context) {
 	}
 }
 
-// operationsPause is how long to wait when no operation can go on. Those that have not ended are waiting for their first jobs.
+// operationsPause returns how long to sleep when no operation can advance. An operation that is still running then
+// waits for the jobs that it has tried first.
 func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 	running, err := l.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
 	if err == nil && len(running.GetOperations()) > 0 {
@@ -126,12 +126,13 @@ func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 	return operationPoll
 }
 
+// advanceOperations does one page of each active operation. more is true if there was such an operation.
 func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
 	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
-	for _, op := range ops { // one that cannot go on does not stop the others
+	for _, op := range ops { // the failure of one must not stop the others
 		err = errors.Join(err, l.runOperationPage(ctx, op))
 		if op.Request.GetValueJson() != "" {
 			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
@@ -140,14 +141,17 @@ func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
 	return len(ops) > 0, err
 }
 
-// runOperationPage does the next page of an operation, or ends it.
+// runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
+// stopped it, or if the jobs that it has tried first have failed.
 func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
 	if op.Stop {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
-	if why, err := l.views.FailedTrial(ctx, op); err != nil {
+	why, err := l.views.FailedTrial(ctx, op)
+	if err != nil {
 		return err
-	} else if why != "" {
+	}
+	if why != "" {
 		return l.store.FailTrial(ctx, op.ID, why)
 	}
 	page, err := l.views.OperationPage(ctx, op)
@@ -157,7 +161,7 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	parts := splitPage(page.Jobs)
 	for i, part := range parts {
 		step := &store.OperationStep{}
-		if i == len(parts)-1 {
+		if i == len(parts)-1 { // only the last transaction moves the operation's cursor
 			step.Page, step.PassedOver = page, page.PassedOver
 		}
 		if err := l.runOperationPart(ctx, op, part, step); err != nil {
@@ -167,7 +171,8 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	return nil
 }
 
-// splitPage cuts a page into what one transaction takes. There is one at least.
+// splitPage divides jobs into parts that touch at most maxGraphsPerTx graphs each. Lone jobs do not count. It
+// returns one part even if there are no jobs, since the cursor still has to move.
 func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 	var parts [][]model.OperationJob
 	graphs := map[uid.Workflow]bool{}
@@ -177,7 +182,8 @@ func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 			continue
 		}
 		if len(graphs) == maxGraphsPerTx {
-			parts, from = append(parts, jobs[from:i]), i
+			parts = append(parts, jobs[from:i])
+			from = i
 			clear(graphs)
 		}
 		graphs[j.ID.Workflow] = true
@@ -185,8 +191,9 @@ func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 	return append(parts, jobs[from:])
 }
 
-// runOperationPart does a part of a page. Where some data of it are at fault, it goes
-// on by halves, until the job at fault is alone and is counted as failed.
+// runOperationPart applies an operation to a part of a page. After an error that is not temporary, it halves the
+// part until the job that causes the error is alone, and counts that job as failed. step goes with the last
+// transaction, since it may move the cursor.
 func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
 	err := l.runOperationTx(ctx, op, jobs, step)
 	pace.Progress(ctx)
@@ -206,14 +213,13 @@ func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperatio
 	return l.runOperationPart(ctx, op, jobs[half:], step)
 }
 
-// isTemporary reports whether an error is nobody's fault in particular: the same may
-// succeed later, or under another leader.
+// isTemporary reports whether the same transaction may succeed later, or under another leader.
 func isTemporary(err error) bool {
 	return store.Transient(err) || errors.Is(err, api.ErrNotLeader) || errors.Is(err, api.ErrUnavailable)
 }
 
-// runOperationTx runs one transaction of an operation, under holds of what it may
-// change. Without a step it ends the operation.
+// runOperationTx applies an operation to those of jobs that still match its filter, in one transaction. The
+// dispatcher grants none of them meanwhile. If step is nil, it ends the operation instead.
 func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
@@ -237,7 +243,8 @@ func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation,
 		return err
 	}
 	txStep := *step
-	txStep.Leased, txStep.Trying = holds.leased, op.Trying()
+	txStep.Leased = holds.leased
+	txStep.Trying = op.Trying()
 	txStep.PassedOver += int64(len(jobs) - len(matching))
 	for _, j := range matching {
 		txStep.Jobs = append(txStep.Jobs, j.ID)
@@ -248,7 +255,7 @@ func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation,
 	return l.commandError(reign, err)
 }
 
-// planStep is a views.Planner.
+// planStep adds to plan what an operation would do to jobs, and changes nothing. It is a views.Planner.
 func (l *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error) {
 	step := &store.OperationStep{Jobs: jobs, Leased: map[uid.Workflow]store.Leases{}}
 	for _, j := range jobs {
@@ -259,16 +266,16 @@ func (l *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.O
 	return l.store.PlanStep(ctx, plan, &model.Operation{Request: req}, step)
 }
 
-// jobHolds are the holds of one transaction.
+// jobHolds keeps the dispatcher from granting the jobs of one transaction, until release is called.
 type jobHolds struct {
 	mu       sync.Mutex
 	releases []func()
-	leased   map[uid.Workflow]store.Leases
-	err      error
+	leased   map[uid.Workflow]store.Leases // the leases that existed before the holds
+	err      error                         // not nil if a hold has failed
 }
 
-// holdJobs holds graphs as a whole, and lone jobs. Each hold waits for the entry
-// in flight, so they are put side by side.
+// holdJobs holds each lone job, and the whole workflow of each other job. It does so concurrently, because each hold
+// waits for the entry of the Raft log that is being committed. Call release even if err is set.
 func (l *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *jobHolds {
 	holds := &jobHolds{leased: make(map[uid.Workflow]store.Leases)}
 	var wg sync.WaitGroup

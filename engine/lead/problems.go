@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// problemsInterval is how often the leader looks for problems to tell of.
+// problemsInterval is how often the leader checks which problems have begun or ended.
 const problemsInterval = 10 * time.Second
 
 // watchProblems submits a job when a problem begins or ends, if the configuration names one.
@@ -21,7 +21,8 @@ func (l *Leader) watchProblems(ctx context.Context) {
 	repeatEvery(ctx, l.newLoop("messages about problems").asChore(), problemsInterval, func(ctx context.Context) error { return l.TellProblems(ctx, &watch) })
 }
 
-// TellProblems looks once.
+// TellProblems checks once which problems have begun or ended, and submits the jobs that report them. watch carries
+// the state from one call to the next.
 func (l *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
@@ -30,7 +31,7 @@ func (l *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error 
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	mark := l.node.Begin()
-	done, err := l.cfg.Problems.Look(ctx, reign, watch)
-	l.afterSubmit(mark, done)
+	submitted, err := l.cfg.Problems.Look(ctx, reign, watch)
+	l.afterSubmit(mark, submitted)
 	return err
 }

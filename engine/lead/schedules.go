@@ -18,33 +18,33 @@ import (
 )
 
 const (
-	// schedulePoll is how often the leader looks for times that wait and of which
-	// nobody told that they may start.
+	// schedulePoll is how often the leader checks whether waiting times may start, in case it has missed the end of the
+	// run that they wait for.
 	schedulePoll = 10 * time.Second
-	// maxScheduleSleep is how long it sleeps at most: the clock may be set.
+	// maxScheduleSleep is the longest pause between two polls, since somebody may set the clock meanwhile.
 	maxScheduleSleep = time.Minute
-	// lockedScheduleDelay is between two looks if what is due is held by somebody who changes it.
+	// lockedScheduleDelay is the pause between two polls while another transaction has locked a schedule that is due.
 	lockedScheduleDelay = 50 * time.Millisecond
-	// maxScheduleBackoff is the longest pause after a failure: the other schedules wait, too.
+	// maxScheduleBackoff is the longest pause after a failure. It is short because it delays all schedules.
 	maxScheduleBackoff = 2 * time.Second
-	// clockBackTolerance is how far the database's clock may go back unnoticed.
+	// clockBackTolerance is how far the database's clock may go back before all due times are computed again.
 	clockBackTolerance = time.Minute
 )
 
-// schedules starts recurring work, and changes and shows its schedules.
+// schedules changes and shows schedules. runSchedules starts their runs.
 type schedules struct{ leader *Leader }
 
 var _ api.Schedules = schedules{}
 
-// awaitedRuns knows the runs for whose end a time of a schedule waits. It is a hint: who
-// is forgotten is found at the next look.
+// awaitedRuns has the runs for whose end a time of a schedule is waiting, so that this time can start at once. It
+// only saves time: the schedulePoller also finds such times by polling.
 type awaitedRuns struct {
 	mu         sync.Mutex
-	scheduleOf map[uid.Workflow]int64
-	unblocked  map[int64]bool // schedules to look at
+	scheduleOf map[uid.Workflow]int64 // the id of the schedule that waits for each run
+	unblocked  map[int64]bool         // schedules whose awaited run has ended
 	wake       chan struct{}
 
-	blockedLog logthrottle.Log // schedules about which the log has spoken
+	blockedLog logthrottle.Log // limits the warnings about blocked schedules, by name
 }
 
 func newAwaitedRuns() *awaitedRuns {
@@ -59,7 +59,7 @@ func (a *awaitedRuns) add(runs map[uid.Workflow]int64) {
 	}
 }
 
-// noteEnded tells that workflows have ended.
+// noteEnded wakes the poller if a schedule waits for one of these workflows.
 func (a *awaitedRuns) noteEnded(ids []uid.Workflow) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -75,7 +75,7 @@ func (a *awaitedRuns) noteEnded(ids []uid.Workflow) {
 	}
 }
 
-// takeUnblocked gives the schedules of which a run has ended.
+// takeUnblocked removes and returns the schedules whose awaited run has ended.
 func (a *awaitedRuns) takeUnblocked() []int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,15 +94,20 @@ func (a *awaitedRuns) reset() {
 	clear(a.unblocked)
 }
 
-// now is the database's clock.
+// now returns the time of the database.
 func (l *Leader) now() time.Time { return time.UnixMicro(l.cfg.Now()).UTC() }
 
-// runSchedules starts what is due, and sleeps until something is.
+// runSchedules starts the runs of schedules when they are due, until ctx ends.
 func (l *Leader) runSchedules(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "schedules")
 	loop.backoff = pace.NewBackoff(firstPause, maxScheduleBackoff)
 	l.awaitedRuns.reset()
-	poller := &schedulePoller{leader: l, loop: loop, lockedLoop: l.newLoop("start of a schedule that is due"), lateRunsLoop: l.newLoop("drop of runs that are too late")}
+	poller := &schedulePoller{
+		leader:       l,
+		loop:         loop,
+		lockedLoop:   l.newLoop("start of a schedule that is due"),
+		lateRunsLoop: l.newLoop("drop of runs that are too late"),
+	}
 	for {
 		failed, stop := loop.try(ctx, func() error { return poller.poll(ctx, l.now()) })
 		if stop {
@@ -117,88 +122,108 @@ func (l *Leader) runSchedules(ctx context.Context) {
 	}
 }
 
-// schedulePoller knows when the leader has to look at schedules again. What others change
-// wakes it: only the leader changes schedules.
+// schedulePoller is the state of runSchedules. It can sleep until the next due time, because only the leader changes
+// schedules, and each change wakes it.
 type schedulePoller struct {
-	leader          *Leader
-	loop            *loop
-	lockedLoop      *loop     // fails while a look leaves behind what is due
-	lateRunsLoop    *loop     // fails while a run that is too late cannot be dropped
-	lastPoll        time.Time // the clock at the last look; zero: there was none
-	lastWaitingRead time.Time // at the last look at all times that wait
-	hasWaitingTimes bool      // there are some
+	leader *Leader
+	loop   *loop
+	// These two loops run nothing. They only record failures, so that Trouble names those that last.
+	lockedLoop   *loop // fails while a schedule that is due stays locked
+	lateRunsLoop *loop // fails while a run that is too late cannot be cancelled
+
+	// The times are those of the database.
+	lastPoll        time.Time // zero before the first poll
 	nextPoll        time.Time
+	lastWaitingRead time.Time // when it last read which schedules have waiting times
+	hasWaitingTimes bool
 }
 
 var errScheduleLocked = errors.New("another transaction has locked its row in the table schedules; end that transaction")
 
-// poll runs one turn, if something is due or may go on.
+// poll cancels the runs that are too late, starts the times that are due or no longer have to wait, and sets nextPoll.
 func (p *schedulePoller) poll(ctx context.Context, now time.Time) error {
-	w := p.leader
+	l := p.leader
 	ctx = pace.WithProgress(ctx, p.loop.progress)
-	reign, leading := w.cfg.Reign()
+	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
-	if p.lastPoll.IsZero() || now.Before(p.lastPoll.Add(-clockBackTolerance)) {
-		if err := w.commandError(reign, w.schedules.Refresh(ctx, reign, now)); err != nil {
+	clockWentBack := now.Before(p.lastPoll.Add(-clockBackTolerance))
+	if p.lastPoll.IsZero() || clockWentBack {
+		if err := l.commandError(reign, l.schedules.Refresh(ctx, reign, now)); err != nil {
 			return err
 		}
 		p.lastWaitingRead = time.Time{}
 	}
 	p.lastPoll = now
 	nextLate := p.dropLateRuns(ctx, reign, now) // first, so that no time is skipped for a run that is too late
-	woken := w.awaitedRuns.takeUnblocked()
-	if pause := now.Sub(p.lastWaitingRead); p.hasWaitingTimes && pause >= schedulePoll || pause >= maxScheduleSleep {
-		waiting, err := w.schedules.Waiting(ctx)
-		if err != nil {
-			return err
-		}
-		p.lastWaitingRead, p.hasWaitingTimes = now, len(waiting) > 0
-		woken = append(woken, waiting...)
-	}
-	next, err := w.schedules.NextDue(ctx)
+	toCheck, err := p.waitingSchedulesToCheck(ctx, now)
 	if err != nil {
 		return err
 	}
-	var held error
-	if len(woken) > 0 || !next.After(now) {
-		done, err := w.runScheduleTx(reign, func() (*schedule.Turned, error) { return w.schedules.Turn(ctx, reign, now, woken) })
-		if done != nil {
-			w.cancelReplacedRuns(ctx, done.Cancel)
-			p.hasWaitingTimes = p.hasWaitingTimes || done.Waits
+	nextDue, err := l.schedules.NextDue(ctx)
+	if err != nil {
+		return err
+	}
+	var lockErr error
+	if len(toCheck) > 0 || !nextDue.After(now) {
+		result, err := l.runScheduleTx(reign, func() (*schedule.Turned, error) { return l.schedules.Turn(ctx, reign, now, toCheck) })
+		if result != nil {
+			l.cancelReplacedRuns(ctx, result.Cancel)
+			p.hasWaitingTimes = p.hasWaitingTimes || result.Waits
 		}
 		if err != nil {
 			return err
 		}
-		if len(done.Submitted) > 0 {
+		if len(result.Submitted) > 0 {
 			nextLate = p.dropLateRuns(ctx, reign, now)
 		}
-		next = now
-		if !done.More {
-			next, err = w.schedules.NextDue(ctx)
+		nextDue = now
+		if !result.More {
+			nextDue, err = l.schedules.NextDue(ctx)
 			if err != nil {
 				return err
 			}
-			if next.Before(now.Add(-time.Second)) {
-				held = errScheduleLocked
+			// A schedule that is still overdue was skipped, because another transaction has locked its row.
+			if nextDue.Before(now.Add(-time.Second)) {
+				lockErr = errScheduleLocked
 			}
-			if soonest := now.Add(lockedScheduleDelay); next.Before(soonest) {
-				next = soonest
+			if soonest := now.Add(lockedScheduleDelay); nextDue.Before(soonest) {
+				nextDue = soonest
 			}
 		}
 	}
-	p.lockedLoop.recordResult(held)
-	rest := maxScheduleSleep
-	if p.hasWaitingTimes {
-		rest = schedulePoll
-	}
-	p.nextPoll = slices.MinFunc([]time.Time{next, nextLate, now.Add(rest)}, time.Time.Compare)
+	p.lockedLoop.recordResult(lockErr)
+	p.nextPoll = slices.MinFunc([]time.Time{nextDue, nextLate, now.Add(p.pollInterval())}, time.Time.Compare)
 	return nil
 }
 
-// dropLateRuns drops the runs that are too late, and returns when to do so again. If it fails,
-// other runs start all the same.
+// pollInterval returns the longest pause between two polls.
+func (p *schedulePoller) pollInterval() time.Duration {
+	if p.hasWaitingTimes {
+		return schedulePoll
+	}
+	return maxScheduleSleep
+}
+
+// waitingSchedulesToCheck returns the schedules whose awaited run has ended. Once in each pollInterval, it adds all
+// schedules that have a waiting time.
+func (p *schedulePoller) waitingSchedulesToCheck(ctx context.Context, now time.Time) ([]int64, error) {
+	unblocked := p.leader.awaitedRuns.takeUnblocked()
+	if now.Sub(p.lastWaitingRead) < p.pollInterval() {
+		return unblocked, nil
+	}
+	waiting, err := p.leader.schedules.Waiting(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.lastWaitingRead = now
+	p.hasWaitingTimes = len(waiting) > 0
+	return append(unblocked, waiting...), nil
+}
+
+// dropLateRuns cancels the runs that are too late, and returns when to do so again. It only records a failure, which
+// must not keep other runs from starting.
 func (p *schedulePoller) dropLateRuns(ctx context.Context, reign model.Reign, now time.Time) time.Time {
 	next, err := p.leader.dropLateRuns(ctx, reign, now)
 	if ctx.Err() == nil {
@@ -210,8 +235,8 @@ func (p *schedulePoller) dropLateRuns(ctx context.Context, reign model.Reign, no
 	return next
 }
 
-// runScheduleTx runs transactions about schedules, and hands on what they have started, also
-// if some of them failed.
+// runScheduleTx calls run, which changes schedules or starts their times, and passes the new runs to the dispatcher.
+// run may return a result together with an error, if only some schedules have failed.
 func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
 	mark := l.node.Begin()
 	result, err := run()
@@ -219,7 +244,7 @@ func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, 
 		l.node.End(mark)
 		return nil, l.commandError(reign, err)
 	}
-	l.awaitedRuns.add(result.Awaited) // before the runs can end
+	l.awaitedRuns.add(result.Awaited) // before afterSubmit, after which the runs can end
 	l.cfg.Fired(result)
 	l.afterSubmit(mark, result.Submitted)
 	for name, why := range result.Aside {
@@ -233,18 +258,20 @@ func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, 
 	return result, l.commandError(reign, err)
 }
 
-// cancelReplacedRuns cancels runs that stand in the way of a newer time. It waits for their
-// end, and the tables say so: a run that is not cancelled now is at the next look.
+// cancelReplacedRuns cancels the runs that a newer time of their schedule replaces. A failure is only logged: the
+// database records that the newer time waits, so a later poll tries again.
 func (l *Leader) cancelReplacedRuns(ctx context.Context, runs []uid.Workflow) {
+	const force = false
 	for _, id := range runs {
-		if err := (commander{l}).Cancel(ctx, id, dag.Root, false); err != nil && ctx.Err() == nil {
+		if err := (commander{l}).Cancel(ctx, id, dag.Root, force); err != nil && ctx.Err() == nil {
 			l.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)
 		}
 		pace.Progress(ctx)
 	}
 }
 
-// change runs a change of schedules on the leader.
+// change runs a change of schedules on the leader, and then wakes the poller, since the next due time may be earlier
+// now.
 func (s schedules) change(ctx context.Context, run func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error)) error {
 	reign, leading := s.leader.cfg.Reign()
 	if !leading {
@@ -262,12 +289,12 @@ func (s schedules) change(ctx context.Context, run func(ctx context.Context, rei
 
 // Put implements api.Schedules.
 func (s schedules) Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequest) (changed bool, view *heddlev1.ScheduleView, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
 		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedule()); err != nil {
 			return nil, err
 		}
-		changed, done, err = s.leader.schedules.Put(ctx, reign, now, req)
-		return done, err
+		changed, result, err = s.leader.schedules.Put(ctx, reign, now, req)
+		return result, err
 	})
 	if err != nil {
 		return false, nil, err
@@ -282,20 +309,20 @@ func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApply
 		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedules()...); err != nil {
 			return nil, err
 		}
-		applied, done, err := s.leader.schedules.Apply(ctx, reign, now, req.GetOwner(), req.GetSchedules(), req.GetDryRun())
+		applied, result, err := s.leader.schedules.Apply(ctx, reign, now, req.GetOwner(), req.GetSchedules(), req.GetDryRun())
 		if err == nil {
 			out = &heddlev1.ScheduleServiceApplyResponse{Created: applied.Created, Changed: applied.Changed, Deleted: applied.Deleted, Warnings: applied.Warnings}
 		}
-		return done, err
+		return result, err
 	})
 	return out, err
 }
 
 // Trigger implements api.Schedules.
 func (s schedules) Trigger(ctx context.Context, name string, id uid.Workflow) (run uid.Workflow, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
-		run, done, err = s.leader.schedules.Trigger(ctx, reign, now, name, id)
-		return done, err
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
+		run, result, err = s.leader.schedules.Trigger(ctx, reign, now, name, id)
+		return result, err
 	})
 	return run, err
 }
@@ -323,9 +350,9 @@ func (s schedules) Delete(ctx context.Context, name string) error {
 
 // Backfill implements api.Schedules.
 func (s schedules) Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBackfillRequest) (times int, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (done *schedule.Turned, err error) {
-		times, done, err = s.leader.schedules.Backfill(ctx, reign, now, req)
-		return done, err
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
+		times, result, err = s.leader.schedules.Backfill(ctx, reign, now, req)
+		return result, err
 	})
 	return times, err
 }

@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// standingsInterval is how often the leader looks for flows whose standing is not known. Nearly all of them
-	// are there when it takes over.
+	// standingsInterval is how often the leader checks for flows whose standing is not stored. Nearly all such flows
+	// already exist at its takeover.
 	standingsInterval = 30 * time.Second
-	// standingsPause leaves the database to others between two parts.
+	// standingsPause is the pause between two pages of flows, which leaves the database to other work.
 	standingsPause = 50 * time.Millisecond
 )
 
-// backfillStandings stores where the flows stand that engines of earlier releases have parked.
+// backfillStandings computes and stores the standings of flows that engines of earlier releases have parked without
+// one.
 func (l *Leader) backfillStandings(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "work out where flows stand").asChore()
 	for {
@@ -36,8 +37,8 @@ func (l *Leader) backfillStandings(ctx context.Context) {
 	}
 }
 
-// requireFeaturesOfFilter answers nil if every leader will know the conditions of an operation's filter. One that does not could
-// not go on with the operation, or would change too many jobs.
+// requireFeaturesOfFilter returns an error unless every future leader will know all conditions of an operation's
+// filter. One that does not could not continue the operation, or would change too many jobs.
 func (l *Leader) requireFeaturesOfFilter(ctx context.Context, f *heddlev1.JobFilter) error {
 	if !flow.FilterNeedsWholeFlows(f) {
 		return nil

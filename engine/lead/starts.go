@@ -10,24 +10,27 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// saveStartsInterval is how old the starts may be that are left of a lost log.
+// saveStartsInterval is how often the starts of jobs are saved. If the Raft log is lost, rates miss the starts since
+// the last save.
 const saveStartsInterval = 10 * time.Second
 
-// unsavedStarts are windows that are to be written, by resource.
+// unsavedStarts has the recent starts of each resource that were taken from the dispatcher, until they are written.
 type unsavedStarts struct {
 	mu      sync.Mutex
-	windows map[string]dispatch.Kept
+	windows map[string]dispatch.Kept // by resource
 }
 
-// saveStartsPeriodically writes the starts that long rates count beside the log, as long as there are any.
+// saveStartsPeriodically calls KeepStarts until ctx ends.
 func (l *Leader) saveStartsPeriodically(ctx context.Context) {
 	l.unsavedStarts.mu.Lock()
-	clear(l.unsavedStarts.windows) // others may have led meanwhile
+	clear(l.unsavedStarts.windows) // another leader may have saved newer ones
 	l.unsavedStarts.mu.Unlock()
 	repeatEvery(ctx, l.newStaggeredLoop(ctx, "writing the starts that rates count"), saveStartsInterval, l.KeepStarts)
 }
 
-// KeepStarts writes those since the last call.
+// KeepStarts writes the starts of jobs that count towards rates over more than a minute to the database, for the
+// resources that have new ones. They are in the Raft log too. The copy keeps such a rate from beginning at zero if
+// that log is lost.
 func (l *Leader) KeepStarts(ctx context.Context) error {
 	unsaved := &l.unsavedStarts
 	unsaved.mu.Lock()
@@ -41,7 +44,7 @@ func (l *Leader) KeepStarts(ctx context.Context) error {
 	}
 	reign, leading := l.cfg.Reign()
 	if err != nil || !leading || len(unsaved.windows) == 0 {
-		return nil // the next leader knows them from the log
+		return nil // if the reign is over, the next leader reads the starts from the log
 	}
 	if err := l.cfg.Rules.KeepStarts(ctx, reign, slices.Collect(maps.Values(unsaved.windows))); err != nil {
 		return err

@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// submitter writes workflows and hands what can start to the dispatcher, here or
-// on the node that leads, which would find it by itself a second later.
+// submitter writes workflows, and tells the dispatcher of their ready jobs. On a follower, it sends a hint to the
+// leader, which would otherwise find them a second later.
 type submitter struct{ leader *Leader }
 
 var _ api.Submitter = submitter{}
@@ -21,21 +21,21 @@ var _ api.Submitter = submitter{}
 // Submit implements api.Submitter.
 func (s submitter) Submit(ctx context.Context, subs []model.Submission) []model.Submitted {
 	if slices.ContainsFunc(subs, func(sub model.Submission) bool { return s.leader.features.needsCheck(&sub) }) {
-		out := make([]model.Submitted, len(subs))
-		rest, at := s.leader.refuseUnsupported(ctx, subs, out)
-		for i, done := range s.submit(ctx, rest) {
-			out[at[i]] = done
+		results := make([]model.Submitted, len(subs))
+		accepted, indexes := s.leader.refuseUnsupported(ctx, subs, results)
+		for i, result := range s.submit(ctx, accepted) {
+			results[indexes[i]] = result
 		}
-		return out
+		return results
 	}
 	return s.submit(ctx, subs)
 }
 
 func (s submitter) submit(ctx context.Context, subs []model.Submission) []model.Submitted {
 	mark := s.leader.node.Begin()
-	done := s.leader.store.Submit(ctx, subs)
-	s.leader.afterSubmit(mark, done)
-	return done
+	submitted := s.leader.store.Submit(ctx, subs)
+	s.leader.afterSubmit(mark, submitted)
+	return submitted
 }
 
 // SubmitStream implements api.Submitter.
@@ -44,7 +44,7 @@ func (s submitter) SubmitStream(ctx context.Context, header model.Submission, ne
 		return model.Submitted{}, err
 	}
 	mark := s.leader.node.Begin()
-	done, err := s.leader.store.SubmitStream(ctx, header, func() (*model.Chunk, error) {
+	submitted, err := s.leader.store.SubmitStream(ctx, header, func() (*model.Chunk, error) {
 		chunk, err := next()
 		if err == nil {
 			err = s.leader.requireFeaturesOfNodes(ctx, chunk.Nodes)
@@ -53,13 +53,14 @@ func (s submitter) SubmitStream(ctx context.Context, header model.Submission, ne
 	})
 	if err != nil {
 		s.leader.node.End(mark)
-		return done, err
+		return submitted, err
 	}
-	s.leader.afterSubmit(mark, []model.Submitted{done})
-	return done, nil
+	s.leader.afterSubmit(mark, []model.Submitted{submitted})
+	return submitted, nil
 }
 
-// afterSubmit hands the rows of committed submissions to the dispatcher.
+// afterSubmit passes the ready jobs of newly created workflows to the dispatcher, and ends the read mark. On a
+// follower, it sends a hint instead.
 func (l *Leader) afterSubmit(mark raftsched.Mark, results []model.Submitted) {
 	var ready []dispatch.Row
 	var lanes []dispatch.LanePriority
@@ -72,8 +73,9 @@ func (l *Leader) afterSubmit(mark raftsched.Mark, results []model.Submitted) {
 		if results[i].Err != nil || !results[i].Created {
 			continue
 		}
-		anyCreated, cascades = true, cascades || results[i].Cascades
-		if totalReady == len(results[i].Ready) { // all of them
+		anyCreated = true
+		cascades = cascades || results[i].Cascades
+		if totalReady == len(results[i].Ready) { // this submission has all ready jobs, so they need no copy
 			ready = results[i].Ready
 		} else {
 			ready = append(slices.Grow(ready, totalReady-len(ready)), results[i].Ready...)
@@ -98,7 +100,7 @@ func (l *Leader) afterSubmit(mark raftsched.Mark, results []model.Submitted) {
 	}
 }
 
-// streamsOf names the lanes of rows, each once where they stand together.
+// streamsOf returns the streams of rows. It only leaves out repeats that follow each other.
 func streamsOf(rows []dispatch.Row) []dispatch.LanePriority {
 	var out []dispatch.LanePriority
 	for i := range rows {

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// tagsInterval is how often the members' releases are looked at. That needs no statement.
+	// tagsInterval is how often the leader checks whether a member runs a release without the index of tags. The check
+	// does no I/O.
 	tagsInterval = time.Second
-	// tagsPause leaves the database to others between two parts of the history.
+	// tagsPause is the pause between two pages of jobs, which leaves the database to other work.
 	tagsPause = 50 * time.Millisecond
 )
 
-// requireTags answers nil if every leader will know the tags of workflows.
+// requireTags returns an error unless every future leader will support the tags of workflows.
 func (l *Leader) requireTags(ctx context.Context) error {
 	return l.requireLevel(ctx, fsm.AbilitiesTags, "tags of workflows")
 }
@@ -24,16 +25,21 @@ func (l *Leader) requireTags(ctx context.Context) error {
 // an engine has been a member.
 func (l *Leader) indexTags(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "index of tags").asChore()
-	for complete, distrusted := false, false; ; {
+	complete := false   // the index has all jobs
+	distrusted := false // the database knows that the index may lack any job
+	for {
 		pause := tagsInterval
 		failed, stop := loop.try(ctx, func() (err error) {
-			switch hasOldMember := l.checkMembersAtLevel(fsm.AbilitiesTags, "the index of tags") != nil; {
+			hasOldMember := l.checkMembersAtLevel(fsm.AbilitiesTags, "the index of tags") != nil
+			switch {
 			case hasOldMember && !distrusted:
 				err = l.store.DistrustTags(ctx)
-				complete, distrusted = false, err == nil
+				complete = false
+				distrusted = err == nil
 			case !hasOldMember && !complete:
 				complete, err = l.store.IndexTags(ctx)
-				distrusted, pause = false, tagsPause
+				distrusted = false
+				pause = tagsPause
 			}
 			return err
 		})

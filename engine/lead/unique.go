@@ -14,8 +14,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// replaceHolder lets a submission take the place of a run that has not started, or has the
-// leader do it.
+// replaceHolder cancels holder, the run that has a unique key, and gives the key to sub, unless holder has started.
+// It returns the run that does the work. A follower asks the leader to do this.
 func (l *Leader) replaceHolder(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error) {
 	if _, leading := l.cfg.Reign(); !leading {
 		location, _ := l.cfg.Leadership.Leader()
@@ -28,7 +28,8 @@ func (l *Leader) replaceHolder(ctx context.Context, holder uid.Workflow, sub *mo
 	} else {
 		run, err = commander{l}.Replace(ctx, holder, sub)
 	}
-	if errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrRefused) { // it is still to be created, or has ended
+	// The holder is still in the inbox, or has ended. ErrMoved makes the caller read the key again.
+	if errors.Is(err, model.ErrNotFound) || errors.Is(err, model.ErrRefused) {
 		pace.Wake(l.wakes.inbox)
 		err = unique.ErrMoved
 	}

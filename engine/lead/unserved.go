@@ -7,12 +7,12 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// unservedInterval is how often it is looked for jobs without a worker. They are
-// logged at the second look: workers come and go during an upgrade.
+// unservedInterval is how often the leader checks for due jobs that no worker serves. It warns only at the second
+// check in a row, since workers are briefly away during an upgrade.
 const unservedInterval = 10 * time.Second
 
-// watchUnserved warns of due jobs whose queue or kind no connected worker serves,
-// once until there was one.
+// watchUnserved warns of due jobs whose queue or kind no connected worker serves. It warns once for a route, and
+// again only if the route was served or empty in between.
 func (l *Leader) watchUnserved(ctx context.Context) {
 	var checksInARow map[int32]int
 	for pace.Wait(ctx, nil, unservedInterval) {
@@ -20,12 +20,12 @@ func (l *Leader) watchUnserved(ctx context.Context) {
 	}
 }
 
-// LookUnserved looks once. It takes and gives how many looks in a row found jobs
-// of a route without a worker.
+// LookUnserved makes one check of watchUnserved. It returns, by route, how many checks in a row have found due jobs
+// without a worker. before is the result of the previous call.
 func (l *Leader) LookUnserved(ctx context.Context, before map[int32]int) map[int32]int {
 	due, err := l.views.DueRoutes(ctx)
 	if err != nil {
-		return before // the next look will tell
+		return before // a failed check does not count
 	}
 	checksInARow := make(map[int32]int)
 	for _, r := range due {

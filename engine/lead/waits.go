@@ -16,11 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// signalPoll is how often the leader looks for kept signals that nobody told of.
+// signalPoll is how often the leader searches all workflows for early signals that it can deliver.
 const signalPoll = time.Minute
 
 // Signal implements api.Commander.
 func (c commander) Signal(ctx context.Context, job uid.Job, s model.Signal) (result model.Signalled, err error) {
+	// Plain signals share transactions. The store returns no state for one that needs a transaction of its own, such as
+	// a second signal for the same wait.
 	if s.Reject == "" && !s.Decided && s.Link == nil {
 		first := store.FirstSignal{Job: job, Name: s.Name, By: access.From(ctx).Name, Value: s.Value}
 		result.State, err = c.leader.signals.write(first, len(s.Value), c.leader.writeSignals)
@@ -35,6 +37,7 @@ func (c commander) Signal(ctx context.Context, job uid.Job, s model.Signal) (res
 	return result, err
 }
 
+// writeSignals writes a group of signals in one transaction, and returns the state of each one's wait.
 func (l *Leader) writeSignals(signals []store.FirstSignal) ([]heddlev1.State, error) {
 	reign, leading := l.cfg.Reign()
 	if !leading {
@@ -55,12 +58,12 @@ func (c commander) Link(ctx context.Context, job uid.Job, hash []byte, madeFor s
 	})
 }
 
-// newWaits are the workflows in which nodes have begun to wait for signals: some may have
-// been kept for them.
+// newWaits collects the workflows in which waits for signals were just released. Their signals may have arrived
+// early, and are then stored until deliverEarlySignals delivers them.
 type newWaits struct {
 	mu        sync.Mutex
 	workflows []uid.Workflow
-	searchAll bool // too many to name
+	searchAll bool // a transaction has released more jobs than it could list, so the workflows are not known
 	wake      chan struct{}
 }
 
@@ -68,7 +71,9 @@ type newWaits struct {
 func (w *newWaits) add(eff *model.Effects) {
 	var workflows []uid.Workflow
 	for i := range eff.Ready {
-		if r := &eff.Ready[i]; model.AwaitsSignal(r.Lane.Route) && (len(workflows) == 0 || workflows[len(workflows)-1] != r.Job.Workflow) {
+		r := &eff.Ready[i]
+		isListed := len(workflows) > 0 && workflows[len(workflows)-1] == r.Job.Workflow
+		if model.AwaitsSignal(r.Lane.Route) && !isListed {
 			workflows = append(workflows, r.Job.Workflow)
 		}
 	}
@@ -80,12 +85,14 @@ func (w *newWaits) add(eff *model.Effects) {
 		return
 	}
 	w.mu.Lock()
-	w.workflows, w.searchAll = append(w.workflows, workflows...), w.searchAll || all
+	w.workflows = append(w.workflows, workflows...)
+	w.searchAll = w.searchAll || all
 	w.mu.Unlock()
 	pace.Wake(w.wake)
 }
 
-// takeAll takes what add has noted. all: no workflow is named.
+// takeAll removes and returns the collected workflows. If all is true, the list is incomplete, and all workflows
+// have to be searched.
 func (w *newWaits) takeAll() (workflows []uid.Workflow, all bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,10 +101,11 @@ func (w *newWaits) takeAll() (workflows []uid.Workflow, all bool) {
 	return workflows, all
 }
 
-// deliverEarlySignals ends nodes that have begun to wait by the signals that came before.
+// deliverEarlySignals ends newly released waits whose signal had arrived before them, until ctx ends.
 func (l *Leader) deliverEarlySignals(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "delivery of kept signals")
-	var lastFullSearch time.Time // at all: an earlier leader may have released waits and told nobody
+	// The first search covers all workflows, since an earlier leader may have released waits without delivering.
+	var lastFullSearch time.Time
 	for {
 		workflows, all := l.newWaits.takeAll()
 		all = all || time.Since(lastFullSearch) >= signalPoll
@@ -121,6 +129,8 @@ func (l *Leader) deliverEarlySignals(ctx context.Context) {
 	}
 }
 
+// deliverEarlySignalsIn delivers the early signals of the released waits in workflows. If all is true, workflows
+// must be empty, and it searches all of them.
 func (l *Leader) deliverEarlySignalsIn(ctx context.Context, loop *loop, workflows []uid.Workflow, all bool) error {
 	if len(workflows) == 0 && !all {
 		return nil
@@ -130,7 +140,7 @@ func (l *Leader) deliverEarlySignalsIn(ctx context.Context, loop *loop, workflow
 	if err != nil {
 		return err
 	}
-	var lastErr error // one that cannot be delivered does not stop the others
+	var lastErr error // a signal that cannot be delivered must not stop the others
 	for _, job := range jobs {
 		err := l.runCommand(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, _ store.Leases) (model.Effects, error) {
 			return l.cfg.Waits.Take(ctx, reign, job)

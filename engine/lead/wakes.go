@@ -8,7 +8,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// wakes is how others wake the leader's work. Its channels hold one value.
+// wakes has the channels that wake the leader's background loops. Each has a buffer of one, so a wake-up is not lost
+// while its loop is busy.
 type wakes struct {
 	cascades chan struct{}
 	inbox    chan struct{}
@@ -16,10 +17,10 @@ type wakes struct {
 
 	operations chan struct{}
 
-	inboxNotified atomic.Bool // of submissions, since the last import
+	inboxNotified atomic.Bool // Postgres has sent a notification since the last import
 
 	mu             sync.Mutex
-	earliestExpiry int64 // earliest expiry heard of since the last look; 0: none
+	earliestExpiry int64 // the earliest time that noteExpiry has got since takeEarliestExpiry, or 0
 }
 
 func newWakes() *wakes {
@@ -27,10 +28,10 @@ func newWakes() *wakes {
 	return &wakes{cascades: one(), inbox: one(), expiry: one(), operations: one()}
 }
 
-// noteExpiryOf notes when rows that were just written expire.
+// noteExpiryOf calls noteExpiry for the first of these newly written rows to expire.
 func (w *wakes) noteExpiryOf(rows []dispatch.Row) { w.noteExpiry(firstExpiry(rows)) }
 
-// firstExpiry is the earliest expiry of rows; 0: none expires.
+// firstExpiry returns when the first of rows expires, or 0 if none does.
 func firstExpiry(rows []dispatch.Row) (first int64) {
 	for i := range rows {
 		if x := rows[i].ExpiresAt; x != 0 && (first == 0 || x < first) {
@@ -40,7 +41,8 @@ func firstExpiry(rows []dispatch.Row) (first int64) {
 	return first
 }
 
-// noteExpiry does the same for one time; 0: none.
+// noteExpiry notes that a job expires at first, in microseconds since the Unix epoch. It wakes expireJobs if that is
+// the earliest time so far. It ignores 0.
 func (w *wakes) noteExpiry(first int64) {
 	if first == 0 {
 		return
@@ -56,7 +58,7 @@ func (w *wakes) noteExpiry(first int64) {
 	}
 }
 
-// takeEarliestExpiry takes what expect has noted.
+// takeEarliestExpiry returns and resets the earliest time that noteExpiry has got. It returns 0 if there is none.
 func (w *wakes) takeEarliestExpiry() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// Each of the two generations of Ends holds so many runs, with so many bytes of results.
+	// A generation of Ends is full at maxEndsPerGeneration runs, or at maxBytesPerGeneration of results.
 	maxEndsPerGeneration  = 20_000
 	maxBytesPerGeneration = 4 << 20
 	// maxCachedResultBytes is the largest result that is kept.
@@ -23,25 +23,29 @@ const (
 	endsIdleTimeout = time.Minute
 )
 
-// Ends answers those who wait for runs that they have just submitted, from what the leader has committed
-// lately. It reads nothing, and keeps nothing unless somebody asks. The zero value is ready to use.
+// Ends remembers how runs have ended lately on this leader. Callers that wait for runs which they have just submitted
+// thus need no read of the database. It remembers nothing until somebody calls Await. The zero value is ready to use.
+//
+// It bounds its memory with two generations: when the current one is full, it replaces the previous one.
 type Ends struct {
 	mu sync.Mutex
-	// All ends since then are in new or old. Zero: none are kept.
-	completeSince, currentSince time.Time
-	current, previous           map[uid.Workflow]runEnd
-	currentBytes                int
-	lastAwait                   time.Time
-	waiters                     map[uid.Workflow][]chan struct{}
+	// Every end since completeSince is in current or previous. It is zero while nothing is remembered.
+	completeSince     time.Time
+	current, previous map[uid.Workflow]runEnd
+	currentSince      time.Time // when the current generation began
+	currentBytes      int       // the size of its results
+	lastAwait         time.Time
+	waiters           map[uid.Workflow][]chan struct{} // the calls of Await that wait for each run
 }
 
-// runEnd is how a run has ended. Unless it has succeeded, the tables have to say how.
+// runEnd is how a run has ended. Only successes are remembered in full. The zero value tells the caller to read the
+// run from the database.
 type runEnd struct {
 	succeeded, hasResult bool
 	result               []byte
 }
 
-// Note takes what a transaction has committed.
+// Note remembers the ends of a committed transaction, and wakes those who wait for them.
 func (e *Ends) Note(eff *model.Effects) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -54,10 +58,14 @@ func (e *Ends) Note(eff *model.Effects) {
 		return
 	}
 	if len(e.current) >= maxEndsPerGeneration || e.currentBytes >= maxBytesPerGeneration {
-		e.completeSince, e.currentSince, e.currentBytes = e.currentSince, now, 0
-		e.previous, e.current = e.current, make(map[uid.Workflow]runEnd, len(e.current))
+		e.previous = e.current
+		e.completeSince = e.currentSince
+		e.current = make(map[uid.Workflow]runEnd, len(e.previous))
+		e.currentSince = now
+		e.currentBytes = 0
 	}
-	for _, id := range eff.Touched { // it may have been retried, or grown
+	// A run that changes after its end may have been retried or have grown, so its remembered result no longer holds.
+	for _, id := range eff.Touched {
 		if _, ended := e.find(id); ended {
 			e.current[id] = runEnd{}
 		}
@@ -89,7 +97,8 @@ func (e *Ends) find(id uid.Workflow) (runEnd, bool) {
 	return known, ok
 }
 
-// Forget is called when ends may have been committed that were not noted, as at the start and end of a reign.
+// Forget drops all remembered ends, and sends the waiting callers to the database. Call it when ends may have been
+// committed without a call of Note, as at the start and the end of a reign.
 func (e *Ends) Forget() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -97,7 +106,9 @@ func (e *Ends) Forget() {
 }
 
 func (e *Ends) forget() {
-	e.completeSince, e.current, e.previous, e.currentBytes = time.Time{}, nil, nil, 0
+	e.completeSince = time.Time{}
+	e.current, e.previous = nil, nil
+	e.currentBytes = 0
 	for _, all := range e.waiters {
 		for _, wake := range all {
 			pace.Wake(wake)
@@ -112,7 +123,9 @@ func (e *Ends) Await(ctx context.Context, runs []uid.Workflow, submitted []time.
 	defer e.mu.Unlock()
 	e.lastAwait = time.Now()
 	if e.completeSince.IsZero() {
-		e.completeSince, e.currentSince, e.current = e.lastAwait, e.lastAwait, map[uid.Workflow]runEnd{}
+		e.completeSince = e.lastAwait
+		e.currentSince = e.lastAwait
+		e.current = map[uid.Workflow]runEnd{}
 	}
 	ends := e.knownEnds(runs, submitted)
 	if len(ends) > 0 {
@@ -140,7 +153,8 @@ func (e *Ends) Await(ctx context.Context, runs []uid.Workflow, submitted []time.
 	return e.knownEnds(runs, submitted)
 }
 
-// knownEnds answers for the runs that have ended, and for those whose end may have been missed.
+// knownEnds returns an entry for each run that has ended. A run that was submitted before completeSince gets one
+// too, since its end may have been missed. The caller holds e.mu.
 func (e *Ends) knownEnds(runs []uid.Workflow, submitted []time.Time) (ends []*heddlev1.RunEnd) {
 	for i, id := range runs {
 		known, ended := e.find(id)

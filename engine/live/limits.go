@@ -12,11 +12,11 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// resourcesInterval is how old the resources may be that people look at.
+// resourcesInterval is the shortest time between two reads of the same resources.
 const resourcesInterval = time.Second
 
-// sharedLimits asks the scheduler once for all who look at the same resources. After a change of
-// the rules, people see what follows of it.
+// sharedLimits wraps an api.Limits, so that all who list the same resources share one request to the scheduler.
+// After a limit was changed, or a resource closed or opened, it returns no list from before that change.
 type sharedLimits struct {
 	api.Limits
 	pages *Pages
@@ -26,7 +26,7 @@ type sharedLimits struct {
 	lastChange time.Time
 }
 
-// resourcesQuery is what is asked of the resources.
+// resourcesQuery has the arguments of a call of Resources.
 type resourcesQuery struct {
 	prefix string
 	limit  int
@@ -34,15 +34,15 @@ type resourcesQuery struct {
 
 type resourcesReading struct {
 	reading  *pace.Reading[[]dispatch.Resource]
-	lastUsed time.Time // under the lock of the limits
+	lastUsed time.Time // guarded by sharedLimits.mu
 }
 
 // Due counts the due jobs by resource, once for all who ask.
 func (p *Pages) Due(ctx context.Context) (*forecast.Due, error) { return p.due.Recent(ctx) }
 
-// Limits gives those of a node, which people look at.
-func (p *Pages) Limits(of api.Limits) api.Limits {
-	return &sharedLimits{Limits: of, pages: p, readings: map[resourcesQuery]*resourcesReading{}}
+// Limits returns a wrapper of limits whose callers share the reads of resources.
+func (p *Pages) Limits(limits api.Limits) api.Limits {
+	return &sharedLimits{Limits: limits, pages: p, readings: map[resourcesQuery]*resourcesReading{}}
 }
 
 // Resources implements api.Limits.

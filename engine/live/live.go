@@ -1,9 +1,8 @@
-// Package live (internal to the engine, not API) owns what open pages and waiting callers
-// follow: the views of the admin page, which are read once for all who look at them, the
-// changes and ends of watched workflows, and the counts of jobs by second and minute.
+// Package live (internal to the engine, not API) keeps open pages and waiting callers up to date. Pages reads the
+// data of the admin page once for all viewers. Watchers and Ends wake those who wait for a workflow to change or
+// end. Tally counts the ends of attempts by second and minute.
 //
-// Its types start goroutines that end with the context they were given. Their
-// methods may be called by anyone, at the same time.
+// Its goroutines end with the context that they were given. Its methods may be called by anyone, at the same time.
 package live
 
 import (
@@ -27,24 +26,24 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// The paces of what people look at. Nothing is read while nobody does.
 const (
+	// Each part of the admin page is read at most once in its interval, and only while somebody asks for it.
 	refreshInterval  = time.Second
-	workflowInterval = 250 * time.Millisecond // of a workflow
+	workflowInterval = 250 * time.Millisecond
 	dayInterval      = 10 * time.Second
 	minutesInterval  = 5 * time.Second
 	problemsInterval = 3 * time.Second
 	queuesInterval   = 2 * time.Second
 	runningInterval  = time.Second
-	// The pause after a read is readRest times as long as the read.
+	// The pause after a read is restFactor times as long as the read took, so that slow reads become rarer.
 	restFactor = 20
-	// maxWorkflowAge is how old a workflow's sight may get without news of a change;
-	// sent at least every sendAgain.
-	maxWorkflowAge    = 5 * time.Second
+	// maxWorkflowAge is how long the leader shows a workflow without reading it again, if it hears of no change.
+	maxWorkflowAge = 5 * time.Second
+	// keepAliveInterval is how often Watch sends although nothing has changed.
 	keepAliveInterval = 10 * time.Second
-	// idleTimeout is how long a workflow's sight is kept for who comes back.
+	// idleTimeout is how long the last read of a workflow or of resources is kept after somebody last asked for it.
 	idleTimeout = time.Minute
-	// What an overview has of each.
+	// These limit the lengths of the overview's lists.
 	overviewMinutes  = 60
 	overviewFailures = 10
 	overviewSlowest  = 5
@@ -52,7 +51,7 @@ const (
 	maxOpenSamples   = 60
 )
 
-// Store is what people look at in Postgres. *store.Store is one.
+// Store reads the data of the pages from Postgres. *views.Views implements it.
 type Store interface {
 	Due(ctx context.Context) (*forecast.Due, error)
 	Totals(ctx context.Context) (*heddlev1.Totals, error)
@@ -64,7 +63,7 @@ type Store interface {
 	WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.Workflow, *heddlev1.GraphResponse, error)
 }
 
-// Node is what people look at beside Postgres.
+// Node provides the data of the pages that is in this engine's memory.
 type Node interface {
 	Health() *heddlev1.Health
 	// Workers counts the open sessions.
@@ -73,24 +72,23 @@ type Node interface {
 	Serves(queue, kind string) (polled, handled bool)
 	// Running counts leases by queue.
 	Running() map[string]int
-	// Rates of the last seconds, of which a node knows those it led.
+	// Rates returns the counts of attempts for each of the last seconds. An engine only counts while it leads.
 	Rates() []*heddlev1.Rate
-	// Succeeded counts jobs that succeeded on this node, and those of them that
-	// the statistics do not wait for.
+	// Succeeded returns the two counts of Tally.Succeeded.
 	Succeeded() (all, settled int64)
-	// Leads: changes of workflows are told here as they are committed.
+	// Leads reports whether this engine leads. Only then does a subscription hear of each change at its commit.
 	Leads() bool
 	Subscribe(id uid.Workflow) api.Subscription
-	// Now is the database's clock.
+	// Now returns the time of the database.
 	Now() time.Time
 }
 
-// Pages shows what changes. It reads each thing once for all who look at it;
-// its goroutines are reads under way, for which Wait waits.
+// Pages provides the parts of the admin page that refresh themselves. It reads each part once for all viewers. Each
+// read has a goroutine, and Wait waits for those.
 type Pages struct {
 	store Store
 	node  Node
-	ctx   context.Context // of reads; ends with the engine
+	ctx   context.Context // for the reads; it ends when the engine stops
 	wg    sync.WaitGroup
 
 	totals   *pace.Reading[*heddlev1.Totals]
@@ -103,12 +101,12 @@ type Pages struct {
 
 	mu          sync.Mutex
 	workflows   map[workflowKey]*sharedWorkflow
-	openSamples []*heddlev1.OpenSample
+	openSamples []*heddlev1.OpenSample // the numbers of open jobs, at most one sample a minute, oldest first
 }
 
 var _ api.Live = (*Pages)(nil)
 
-// NewPages makes the pages of a node; ctx ends its reads.
+// NewPages returns the pages of an engine. Their reads are cancelled when ctx ends.
 func NewPages(ctx context.Context, store Store, node Node) *Pages {
 	p := &Pages{store: store, node: node, ctx: ctx, workflows: make(map[workflowKey]*sharedWorkflow)}
 	p.totals = newReading(p, refreshInterval, p.readTotals)
@@ -133,13 +131,15 @@ func newReading[T any](p *Pages, every time.Duration, read func(context.Context)
 	return &pace.Reading[T]{Read: read, Every: every, Rest: restFactor, Go: func(read func(context.Context)) { p.wg.Go(func() { read(p.ctx) }) }}
 }
 
-// Wait waits for the reads under way, after ctx has ended and no call is left.
+// Wait waits for the reads that are under way. Call it after the context has ended and all other calls have
+// returned.
 func (p *Pages) Wait() { p.wg.Wait() }
 
-// lastDay is what the statistics say of the last 24 hours, and how many of this
-// node's successes they had when they were read.
+// lastDay has the sums of the stored statistics over the last 24 hours.
 type lastDay struct {
 	*heddlev1.Minute
+	// settled is the second result of Node.Succeeded at the time of the read. This engine's successes beyond that
+	// number are not in the sums yet.
 	settled int64
 }
 
@@ -149,6 +149,7 @@ func (p *Pages) readDay(ctx context.Context) (lastDay, error) {
 	return lastDay{m, settled}, err
 }
 
+// readTotals reads the numbers of jobs by state, which every page shows.
 func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	totals, err := p.store.Totals(ctx)
 	if err != nil {
@@ -161,19 +162,15 @@ func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	totals.Workers = int32(p.node.Workers())
 	all, _ := p.node.Succeeded()
 	totals.Succeeded = &heddlev1.Count{N: day.GetSucceeded() + all - day.settled}
-	// Ends that no worker reported are in the history only; those that somebody has
-	// undone since, or beyond what is counted there, in the statistics.
-	for _, c := range []struct {
-		count *heddlev1.Count
-		sum   int64
-	}{{totals.Failed, day.GetFailed()}, {totals.Cancelled, day.GetCancelled()}} {
-		c.count.N = max(c.count.N, c.sum)
-	}
+	// Both sources can be too low. The statistics lack the ends that no worker has reported. The count of the
+	// history lacks jobs that were retried or deleted since, and stops at a limit.
+	totals.Failed.N = max(totals.Failed.N, day.GetFailed())
+	totals.Cancelled.N = max(totals.Cancelled.N, day.GetCancelled())
 	p.sampleOpenJobs(totals)
 	return totals, nil
 }
 
-// sampleOpenJobs keeps one look at the open jobs per minute.
+// sampleOpenJobs adds the numbers of open jobs to openSamples, unless this minute has a sample already.
 func (p *Pages) sampleOpenJobs(t *heddlev1.Totals) {
 	at := p.node.Now().Truncate(time.Minute)
 	p.mu.Lock()
@@ -188,6 +185,7 @@ func (p *Pages) sampleOpenJobs(t *heddlev1.Totals) {
 	p.openSamples = p.openSamples[max(len(p.openSamples)-maxOpenSamples, 0):]
 }
 
+// readSlowest returns the queues whose oldest available job has waited longest.
 func (p *Pages) readSlowest(ctx context.Context) ([]*heddlev1.Queue, error) {
 	all, err := p.store.Queues(ctx)
 	if err != nil {
@@ -240,7 +238,8 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 	return p.readSight(ctx, view, time.Now().Add(-refreshInterval))
 }
 
-// readSight gives a view; its workflow as it was at since or later.
+// readSight returns the data that view asks for. If it names a workflow, that comes from a read which began at since
+// or later.
 func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
 	sight := &heddlev1.Sight{Health: p.node.Health()}
 	var err error
@@ -286,7 +285,7 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	var last *heddlev1.Sight
-	var sent time.Time
+	var sentAt time.Time
 	since := time.Now().Add(-refreshInterval)
 	for {
 		began := time.Now()
@@ -294,16 +293,17 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 		if err != nil {
 			return err
 		}
-		if time.Since(sent) >= keepAliveInterval || hasChanged(last, sight) {
+		if time.Since(sentAt) >= keepAliveInterval || hasChanged(last, sight) {
 			if err := send(sight); err != nil {
 				return err
 			}
-			sent, last = time.Now(), sight
+			sentAt = time.Now()
+			last = sight
 			if sight.GetWorkflow() != nil {
 				view.Since = sight.GetCursor()
 			}
 		}
-		// At most four times a second.
+		// However often the workflow changes, send at most once in workflowInterval.
 		pause.Reset(workflowInterval - min(time.Since(began), workflowInterval))
 		select {
 		case <-pause.C:
@@ -318,13 +318,13 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 		case <-tick.C:
 			since = time.Now().Add(-maxWorkflowAge)
 			if !p.node.Leads() {
-				since = time.Now().Add(-refreshInterval) // nobody tells
+				since = time.Now().Add(-refreshInterval) // a follower hears of no commits, so it reads more often
 			}
 		}
 	}
 }
 
-// hasChanged reports whether a sight tells more than the last one that was sent.
+// hasChanged reports whether s differs from the last response that was sent, apart from its time.
 func hasChanged(last, s *heddlev1.Sight) bool {
 	if last == nil || last.GetCursor() != s.GetCursor() {
 		return true
@@ -332,31 +332,31 @@ func hasChanged(last, s *heddlev1.Sight) bool {
 	return !proto.Equal(last.GetTotals(), s.GetTotals()) || !proto.Equal(last.GetHealth(), s.GetHealth()) || !proto.Equal(last.GetOverview(), s.GetOverview())
 }
 
-// workflowKey names what is read of a workflow.
+// workflowKey identifies the viewers that can share the reads of a workflow.
 type workflowKey struct {
 	id       uid.Workflow
 	maxCards int
 }
 
-// sharedWorkflow is a workflow that somebody looks at.
+// sharedWorkflow reads one workflow for all its viewers.
 type sharedWorkflow struct {
 	reading  *pace.Reading[*workflowState]
-	lastUsed time.Time // under the hub's lock
+	lastUsed time.Time // guarded by Pages.mu
 }
 
-// workflowState is one state of it. cursor rises with each change; changed says at
-// which cursor each card last did.
+// workflowState is the result of one read of a workflow. It records when each card last changed, so that a viewer
+// gets only the cards that have changed since its cursor.
 type workflowState struct {
 	workflow    *heddlev1.Workflow
-	version     int32 // of the graph; the calls of flows do not change it
+	version     int32 // changes when the graph grows, but not with the calls of flows
 	cards       []*heddlev1.CardCounts
-	changedAt   []uint64
-	firstCursor uint64 // the lowest cursor of this sight
-	cursor      uint64
+	changedAt   []uint64 // for each card, the cursor of its last change
+	firstCursor uint64   // the cursor of the first read of this sharedWorkflow
+	cursor      uint64   // rises with each read that finds a change
 }
 
-// sharedWorkflowOf finds the sight of a workflow or begins one. Those that nobody has
-// asked for lately are dropped.
+// sharedWorkflowOf finds or creates the sharedWorkflow of a workflow. It also drops those that nobody has asked for
+// within idleTimeout.
 func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -366,7 +366,8 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow 
 	shared := p.workflows[k]
 	if shared == nil {
 		shared = &sharedWorkflow{}
-		// Random, so that a cursor of another sight is none of this one's.
+		// Cursors begin at a random number, so that one from another engine, or from a dropped sharedWorkflow, is not
+		// mistaken for one of these.
 		first := rand.Uint64()>>2 + 1
 		var previous *workflowState
 		shared.reading = newReading(p, workflowInterval, func(ctx context.Context) (*workflowState, error) {
@@ -383,7 +384,8 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow 
 	return shared
 }
 
-// nextState compares what was read with the state before; nil: there is none.
+// nextState returns the state after a read, and raises the cursor if anything has changed. previous is nil for the
+// first read.
 func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *heddlev1.GraphResponse, firstCursor uint64) *workflowState {
 	next := &workflowState{workflow: workflow, version: cmp.Or(graph.GetLastNode(), workflow.GetNodes()), firstCursor: firstCursor, cursor: firstCursor, changedAt: make([]uint64, len(graph.GetCards()))}
 	changed := previous == nil
@@ -395,7 +397,7 @@ func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *hedd
 		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState()}
 		next.cards = append(next.cards, card)
 		next.changedAt[i] = next.cursor
-		// Another number of nodes may be another graph: all is sent.
+		// In another version of the graph, a card may stand for other nodes, so all cards count as changed.
 		if previous != nil && previous.version == next.version && i < len(previous.cards) && proto.Equal(previous.cards[i], card) {
 			next.changedAt[i] = previous.changedAt[i]
 		} else {
@@ -408,15 +410,15 @@ func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *hedd
 	return next
 }
 
-// changesAfter gives what changed behind a cursor, in a state that was read at since or
-// later, and the state's cursor.
+// changesAfter returns the workflow with the cards that have changed after cursor, and the new cursor. It uses a
+// read that began at since or later.
 func (s *sharedWorkflow) changesAfter(ctx context.Context, cursor uint64, since time.Time) (*heddlev1.WorkflowSight, uint64, error) {
 	state, err := s.reading.Since(ctx, since)
 	if err != nil {
 		return nil, 0, err
 	}
 	if cursor < state.firstCursor || cursor > state.cursor {
-		cursor = 0 // of another sight
+		cursor = 0 // the cursor is from elsewhere, so send all cards
 	}
 	out := &heddlev1.WorkflowSight{Workflow: state.workflow, GraphVersion: state.version}
 	for i, c := range state.cards {

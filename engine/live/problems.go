@@ -9,8 +9,9 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// An overview has overviewProblems. Of these, each kind gets smallCauses with fewer than largeCause
-// jobs: a kind whose errors all differ must not hide the others.
+// An overview shows at most maxOverviewProblems. A cause of failures is small if it has fewer than
+// minJobsOfLargeCause jobs, and only maxSmallCausesPerKind of those are shown for each kind. Otherwise a kind whose
+// errors all differ would hide the other problems.
 const (
 	maxOverviewProblems   = 100
 	maxSmallCausesPerKind = 8

@@ -21,28 +21,30 @@ const (
 	rateWindowSeconds = 600
 	// tallyWriteInterval is how often sums are written.
 	tallyWriteInterval = 5 * time.Second
-	// maxPendingSums bounds the sums that wait while the database is away.
+	// maxPendingSums bounds the sums that are kept in memory while the database cannot be reached.
 	maxPendingSums = 100_000
 )
 
-// Tally counts the attempts that end on this node: by second in memory, and by
-// minute and route for the statistics. What it holds when the process is killed
-// is lost: a few seconds of statistics.
+// Tally counts the attempts that end on this engine. It counts by second for the live rates, by route for the
+// metrics, and by minute and route for the table stats_minutely. If the process is killed, that table lacks the last
+// few seconds.
 type Tally struct {
 	mu          sync.Mutex
-	firstSecond int64 // the first second it knows of; 0: none
-	seconds     [rateWindowSeconds + 1]secondCounts
-	minutes     map[minuteKey]*store.MinuteSum
+	firstSecond int64                               // the Unix time at which counting began, or 0 before that
+	seconds     [rateWindowSeconds + 1]secondCounts // a ring, indexed by the Unix time
+	minutes     map[minuteKey]*store.MinuteSum      // the sums that are not written yet
 
-	routes map[int32]*Attempts // since the start
+	routes map[int32]*Attempts // the counts since the engine started
 
-	overflow store.MinuteSum // what came when too many waited
+	// overflow takes the counts for which minutes has no room. It is never written.
+	overflow store.MinuteSum
 
-	// Jobs that succeeded on this node, and those of them that were written.
+	// succeeded counts the jobs that have succeeded on this engine, and succeededWritten those of them that were sent
+	// to the table.
 	succeeded, succeededWritten int64
 }
 
-// Attempts counts ended attempts. Failed ones were their job's last; retried ones failed, and were not.
+// Attempts counts ended attempts. A failed attempt counts as Retried if its job runs again, and otherwise as Failed.
 type Attempts struct{ Succeeded, Failed, Retried, Cancelled int64 }
 
 type secondCounts struct {
@@ -55,7 +57,7 @@ type minuteKey struct {
 	route  int32
 }
 
-// countsOfSecond gives the rate of a second. The lock is held.
+// countsOfSecond returns the counts of the second in which now lies, in microseconds. The caller holds t.mu.
 func (t *Tally) countsOfSecond(now int64) *secondCounts {
 	at := now / 1e6
 	if t.firstSecond == 0 {
@@ -78,7 +80,7 @@ func (t *Tally) Started(now int64, n int) {
 	t.countsOfSecond(now).started += int32(n)
 }
 
-// Ended counts a flushed group.
+// Ended counts the ends that a flush has written. now is in microseconds.
 func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushed) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +98,7 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 		}
 		switch {
 		case f.WillRetry && f.Ending.Uncounted():
-			continue // it did not end
+			continue // this attempt does not count, such as a snooze
 		case f.WillRetry:
 			rate.retried++
 			sum.Retried++
@@ -123,7 +125,7 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 	}
 }
 
-// countsOfRoute gives the counts of a route. The lock is held.
+// countsOfRoute finds or creates the counts of a route. The caller holds t.mu.
 func (t *Tally) countsOfRoute(id int32) *Attempts {
 	if t.routes == nil {
 		t.routes = map[int32]*Attempts{}
@@ -145,7 +147,8 @@ func (t *Tally) ByRoute() map[int32]Attempts {
 	return all
 }
 
-// sumOfMinute gives the sum of a minute and route. The lock is held.
+// sumOfMinute finds or creates the sum of a minute and route. If there are too many, it returns t.overflow. The
+// caller holds t.mu.
 func (t *Tally) sumOfMinute(k minuteKey) *store.MinuteSum {
 	if s := t.minutes[k]; s != nil {
 		return s
@@ -161,8 +164,8 @@ func (t *Tally) sumOfMinute(k minuteKey) *store.MinuteSum {
 	return s
 }
 
-// Rates are those of the last seconds that are over, oldest first, from the
-// first one that is known.
+// Rates returns the counts of each full second before now, oldest first. It goes back rateWindowSeconds, or to when
+// counting began.
 func (t *Tally) Rates(now int64) []*heddlev1.Rate {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,7 +186,7 @@ func (t *Tally) Rates(now int64) []*heddlev1.Rate {
 	return out
 }
 
-// takeSums gives the sums that are to be written.
+// takeSums removes and returns the sums that are not written yet.
 func (t *Tally) takeSums() []store.MinuteSum {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -195,7 +198,7 @@ func (t *Tally) takeSums() []store.MinuteSum {
 	return sums
 }
 
-// putBack takes sums that were not written.
+// putBack adds sums that could not be written to the pending ones again.
 func (t *Tally) putBack(sums []store.MinuteSum) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,16 +218,16 @@ func (t *Tally) putBack(sums []store.MinuteSum) {
 	}
 }
 
-// Write adds what has come together to the statistics. What may have been
-// written already is not written again: it would count twice.
+// Write passes the pending sums to add, which adds them to the table. After an error, it keeps them only if they
+// have certainly not reached the database. They could otherwise count twice.
 func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.MinuteSum) error) error {
 	sums := t.takeSums()
 	if len(sums) == 0 {
 		return nil
 	}
 	err := add(ctx, sums)
-	// add is one statement, so what pgx says of that holds for all of it. Before version 5.13,
-	// pgx also called some lost answers safe.
+	// add runs a single statement, so if pgx says that this is safe to retry, nothing was written. That needs pgx 5.13
+	// or later: earlier versions also said so of some statements whose response was lost.
 	var unconnected *pgconn.ConnectError
 	if pgconn.SafeToRetry(err) || errors.As(err, &unconnected) {
 		t.putBack(sums)
@@ -238,15 +241,15 @@ func (t *Tally) Write(ctx context.Context, add func(context.Context, []store.Min
 	return err
 }
 
-// Succeeded gives how many jobs have succeeded on this node, and how many of them
-// the statistics no longer wait for.
+// Succeeded returns how many jobs have succeeded on this engine. settled is how many of those will not be added to
+// the table any more, because they were sent to it or dropped.
 func (t *Tally) Succeeded() (succeeded, settled int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.succeeded, t.succeededWritten + t.overflow.Succeeded
 }
 
-// Run writes the sums at its pace until ctx ends, and then the last of them.
+// Run calls Write every tallyWriteInterval until ctx ends, and then once more.
 func (t *Tally) Run(ctx context.Context, add func(context.Context, []store.MinuteSum) error, log *slog.Logger) {
 	failing := false
 	for pace.Wait(ctx, nil, tallyWriteInterval) {

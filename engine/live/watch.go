@@ -13,12 +13,11 @@ import (
 )
 
 const (
-	// leaderPollInterval is how often the ends of watched workflows are looked for that
-	// no local commit told of.
+	// leaderPollInterval is how often the leader reads which watched workflows have ended. That finds the ends which it
+	// has not committed itself.
 	leaderPollInterval = 2 * time.Second
-	// followerPollInterval is the same while this node does not lead: no commit that is
-	// worth watching tells of itself then. Such watchers are those who came while
-	// no leader was known; all others are at the leader.
+	// followerPollInterval is the same for a follower, which learns of changes in no other way. It only has the watchers
+	// that came while no leader was known. All others are passed on to the leader.
 	followerPollInterval = 500 * time.Millisecond
 	// maxWorkflowsPerQuery bounds one such query.
 	maxWorkflowsPerQuery = 1000
@@ -38,10 +37,11 @@ type Watchers struct {
 	subs map[uid.Workflow]map[*subscriber]struct{}
 }
 
+// subscriber has the channels of an api.Subscription.
 type subscriber struct{ touched, ended chan struct{} }
 
-// NewWatchers needs to know whether this node leads, and how to read which
-// workflows have ended.
+// NewWatchers returns Watchers without subscribers. leading reports whether this engine leads. ended reads which of
+// some workflows have ended, and is only called by Run.
 func NewWatchers(log *slog.Logger, leading func() bool, ended func(context.Context, []uid.Workflow) (map[uid.Workflow]dag.Outcome, error)) *Watchers {
 	return &Watchers{log: log, readEnded: ended, isLeader: leading, subscribed: make(chan struct{}, 1), subs: make(map[uid.Workflow]map[*subscriber]struct{})}
 }
@@ -88,7 +88,7 @@ func (w *Watchers) Notify(touched, ended []uid.Workflow) {
 	}
 }
 
-// TellAll wakes everyone: something may have been missed.
+// TellAll tells all subscribers that their workflow may have changed. Call it when a change may have been missed.
 func (w *Watchers) TellAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,7 +109,7 @@ func (w *Watchers) watched() []uid.Workflow {
 	return ids
 }
 
-// Run looks for ends until ctx ends.
+// Run polls the database for the ends of watched workflows whenever there are subscribers, until ctx ends.
 func (w *Watchers) Run(ctx context.Context) {
 	for {
 		select {
@@ -123,7 +123,7 @@ func (w *Watchers) Run(ctx context.Context) {
 	}
 }
 
-// poll looks for ends until nobody watches; false says that ctx has ended.
+// poll polls until no subscriber is left, and then returns true. It returns false if ctx ends first.
 func (w *Watchers) poll(ctx context.Context) bool {
 	tick := time.NewTicker(followerPollInterval)
 	defer tick.Stop()
@@ -157,11 +157,11 @@ func (w *Watchers) poll(ctx context.Context) bool {
 				break
 			}
 			failing = false
-			over := make([]uid.Workflow, 0, len(ended))
+			endedIDs := make([]uid.Workflow, 0, len(ended))
 			for id := range ended {
-				over = append(over, id)
+				endedIDs = append(endedIDs, id)
 			}
-			w.Notify(nil, over)
+			w.Notify(nil, endedIDs)
 			ids = ids[n:]
 		}
 	}

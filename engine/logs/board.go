@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// Progress that has not changed for so long goes to the database, and leaves the board.
+	// quietAfter is how long the progress of a job stays in memory without news. Then it moves to the database.
 	quietAfter = 30 * time.Second
-	// maxProgressRows bounds one such transaction.
+	// maxProgressRows is how many jobs one transaction moves there.
 	maxProgressRows = 5000
 )
 
-// progress is the progress of a job.
+// progress is what one attempt of a job last said about how far it is.
 type progress struct {
 	batch      int32
 	lease      uint64
 	attempt    int32
-	receivedAt int64 // when it was told, by the database's clock
+	receivedAt int64 // in microseconds by the database's clock
 	value      *heddlev1.JobProgress
 }
 
@@ -31,21 +31,21 @@ func progressOf(n model.News, at int64) progress {
 	return progress{batch: n.GetBatch(), lease: n.GetLease().GetLease(), attempt: n.GetAttempt(), receivedAt: at, value: n.GetProgress()}
 }
 
-// jobProgress is the progress of a job that is to be written.
+// jobProgress is a progress together with its job.
 type jobProgress struct {
 	job uid.Job
 	progress
 }
 
-// progressBoard has the progress of running jobs, and of ended ones until it is written.
+// progressBoard keeps the progress of running jobs in memory, and that of ended jobs until it is written.
 type progressBoard struct {
 	leaseOf func(uid.Job) (lease uint64, leased bool)
 
 	mu   sync.Mutex
-	runs map[uid.Workflow]map[int32]progress
+	runs map[uid.Workflow]map[int32]progress // by workflow and node
 }
 
-// update notes what is new. What an earlier attempt tells late does not count.
+// update stores the progress in news. It ignores late news of an earlier attempt.
 func (b *progressBoard) update(news []model.News, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,8 +68,9 @@ func (b *progressBoard) update(news []model.News, now int64) {
 	}
 }
 
-// supersedes reports whether what is told under a lease takes the place of what was told under another. A higher number
-// need not be a later lease: the log may have gone back (C16).
+// supersedes reports whether news under lease replace the progress that came under the lease stored. The job's
+// current lease wins, and only otherwise the higher number. That need not be the later lease, since the Raft log may
+// have gone back (C16).
 func (b *progressBoard) supersedes(job uid.Job, lease, stored uint64) bool {
 	if lease == stored {
 		return true
@@ -80,7 +81,7 @@ func (b *progressBoard) supersedes(job uid.Job, lease, stored uint64) bool {
 	return lease > stored
 }
 
-// removeEnded takes jobs off the board that have ended.
+// removeEnded removes the progress of the attempts that have ended according to news. Call it once news are written.
 func (b *progressBoard) removeEnded(news []model.News) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,7 +92,7 @@ func (b *progressBoard) removeEnded(news []model.News) {
 	}
 }
 
-// removeIf takes a job off the board if its progress is as it should be (b.mu is held).
+// removeIf removes the progress of a job if shouldRemove returns true for it. The caller holds b.mu.
 func (b *progressBoard) removeIf(job uid.Job, shouldRemove func(progress) bool) {
 	run := b.runs[job.Workflow]
 	if p, found := run[job.Node]; found && shouldRemove(p) {
@@ -121,7 +122,7 @@ func (b *progressBoard) ofJob(job uid.Job) (progress, bool) {
 	return p, found
 }
 
-// unchangedSince returns progress that has not changed since a time.
+// unchangedSince returns the progress of at most limit jobs whose last news came before since.
 func (b *progressBoard) unchangedSince(since int64, limit int) []jobProgress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -139,8 +140,8 @@ func (b *progressBoard) unchangedSince(since int64, limit int) []jobProgress {
 	return rows
 }
 
-// Run writes the progress of jobs that have become silent, until ctx ends: their workers
-// may be gone.
+// Run moves the progress of jobs that no longer send news from memory to the database, until ctx ends. If their
+// workers are gone, it would otherwise stay in memory for ever.
 func (l *Logs) Run(ctx context.Context) {
 	tick := time.NewTicker(quietAfter / 3)
 	defer tick.Stop()
@@ -155,7 +156,8 @@ func (l *Logs) Run(ctx context.Context) {
 	}
 }
 
-// writeQuietProgress writes some of it, and returns how many jobs those were.
+// writeQuietProgress moves the progress of up to maxProgressRows such jobs, and returns their number. Progress that
+// is updated during the write stays in memory.
 func (l *Logs) writeQuietProgress(ctx context.Context) int {
 	rows := l.board.unchangedSince(l.cfg.Now()-quietAfter.Microseconds(), maxProgressRows)
 	if len(rows) == 0 {

@@ -1,10 +1,9 @@
-// Package logs (internal to the engine, not API) keeps what running jobs tell: how far they
-// are, and what they log.
+// Package logs (internal to the engine, not API) stores and reads the news of running jobs: their progress and their
+// log lines. It also keeps the read tokens for progress.
 //
-// Progress is in the leader's memory while a job runs, and in the database afterwards. Lines
-// are written as they come, those of many jobs together. While there are some to write, the
-// package runs one goroutine, and Wait waits for it; Run is another one. Its methods may be
-// called by anyone, at the same time.
+// Progress is in the leader's memory while a job runs, and in the database afterwards. Lines are written as they
+// come, those of many jobs together. While there are some to write, the package runs one goroutine, and Wait waits
+// for it. The caller starts another one for Run. The methods may be called by anyone, at the same time.
 package logs
 
 import (
@@ -28,28 +27,28 @@ import (
 )
 
 const (
-	// keptLatestAttempts of a job keep their lines, beside the first one.
+	// A job keeps the lines of its first attempt, and of the latest keptLatestAttempts.
 	keptLatestAttempts = 9
-	// One transaction writes about so many bytes.
+	// maxGroupBytes is about how many bytes of lines one transaction writes.
 	maxGroupBytes = 512 << 10
-	// maxPendingBytes bound what waits. Workers keep what does not fit, and send it again.
+	// maxPendingBytes bounds the lines that wait to be written. Workers keep further ones, and send them again.
 	maxPendingBytes = 64 << 20
 	writeTimeout    = 30 * time.Second
 )
 
-// Config of Logs. All fields but Leased must be set.
+// Config configures Logs. All fields but Leased must be set.
 type Config struct {
-	// Write is for what jobs tell, Read for people.
+	// Write is the pool for writes, and Read the one for the reads that people ask for.
 	Write, Read *pgxpool.Pool
-	// Reign is the one under which this node may write, if it leads.
+	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
-	// Now is the database's clock, in microseconds since the Unix epoch.
+	// Now returns the time of the database, in microseconds since the Unix epoch.
 	Now func() int64
 	// LeaseOf returns the number of a job's lease, if it has one.
 	LeaseOf func(uid.Job) (lease uint64, leased bool)
 	// Leased returns the leases of a workflow's jobs. It may be nil.
 	Leased func(uid.Workflow) []fsm.Lease
-	// Told is called with the workflows whose jobs have told something.
+	// Told is called at the end of Tell, with the workflows that the news were about.
 	Told   func([]uid.Workflow)
 	Logger *slog.Logger
 }
@@ -80,11 +79,11 @@ func New(config Config) *Logs {
 	return &Logs{cfg: config, board: progressBoard{leaseOf: config.LeaseOf}}
 }
 
-// Wait returns when nothing is being written. No more news may come.
+// Wait returns when all pending news are written. Tell must no longer be called.
 func (l *Logs) Wait() { l.writer.Wait() }
 
-// Tell takes what jobs have told. It returns when all that must last is durable: lines, and
-// the last progress of attempts that have ended.
+// Tell stores the news of a worker. It returns when the log lines, and the final progress of attempts that have
+// ended, are durable. Other progress only goes into memory.
 func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 	c := &writeRequest{done: make(chan error, 1)}
 	var toWrite []model.News
@@ -159,7 +158,7 @@ func (l *Logs) writeGroup(requests []*writeRequest) {
 	}
 }
 
-// write writes news, in one transaction unless the database refuses a part of it.
+// write writes pieces, in one transaction unless the database refuses some of them.
 func (l *Logs) write(ctx context.Context, pieces []piece) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
@@ -171,13 +170,14 @@ func (l *Logs) write(ctx context.Context, pieces []piece) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range pieces {
-		l.board.removeEnded(n)
+	for _, p := range pieces {
+		l.board.removeEnded(p)
 	}
 	return nil
 }
 
-// jobList are some jobs with the smallest and the largest id of their workflows.
+// jobList has jobs as the arrays that a statement takes. The smallest and the largest workflow id let Postgres skip
+// the partitions of other days.
 type jobList struct {
 	ids                      []uid.Workflow
 	nodes                    []int32
@@ -194,25 +194,27 @@ func (j *jobList) add(job uid.Job) {
 	j.ids, j.nodes = append(j.ids, job.Workflow), append(j.nodes, job.Node)
 }
 
-// buildPipe has the statements that write news. They are good until the next call.
-func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, news []piece) *create.Pipe {
+// buildPipe returns the statements that write pieces, and that delete the lines which are no longer kept. They use
+// l.bodyBuffer, so they are only valid until the next call.
+func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, pieces []piece) *create.Pipe {
 	var (
-		lines       = logRows{buffer: l.bodyBuffer[:0]}
-		trim        db.TrimLogsParams
-		ended       []jobProgress
-		long, again jobList
+		lines   = logRows{buffer: l.bodyBuffer[:0]}
+		trim    db.TrimLogsParams
+		ended   []jobProgress
+		tooLong jobList // jobs whose attempt has logged so much that its middle is dropped
+		retried jobList // jobs of which a later attempt has begun to log, so that an old attempt may be dropped
 	)
-	for _, piece := range news {
+	for _, piece := range pieces {
 		lines.add(piece)
 		for _, n := range piece {
 			if n.GetEnded() && n.GetProgress() != nil {
 				ended = append(ended, jobProgress{n.Job, progressOf(n, l.cfg.Now())})
 			}
 			if n.GetAgain() && lastLineNumber(n) > 0 && n.GetChunks()[0].GetFirst() == 1 {
-				again.add(n.Job)
+				retried.add(n.Job)
 			}
 			if last := lastLineNumber(n); last > bounds.LogHead+bounds.LogTail {
-				long.add(n.Job)
+				tooLong.add(n.Job)
 				trim.Leases, trim.Lasts = append(trim.Leases, int64(n.GetLease().GetLease())), append(trim.Lasts, last)
 			}
 		}
@@ -221,18 +223,20 @@ func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, news []piece) *
 		l.bodyBuffer = lines.buffer
 	}
 	p := &create.Pipe{}
-	q := db.New(p) // a pipe answers with no errors
+	q := db.New(p) // a pipe only collects the statements, so these calls cannot fail
 	_ = q.Fence(ctx, db.FenceParams{Epoch: int64(reign.Epoch), Timeline: reign.Timeline})
 	if len(lines.Ids) > 0 {
 		_ = q.OrderLogs(ctx)
 		_ = q.StoreLogs(ctx, lines.StoreLogsParams)
 	}
-	if len(long.ids) > 0 {
-		trim.Ids, trim.Nodes, trim.First, trim.Last, trim.Head, trim.Tail = long.ids, long.nodes, long.minWorkflow, long.maxWorkflow, bounds.LogHead, bounds.LogTail
+	if len(tooLong.ids) > 0 {
+		trim.Ids, trim.Nodes = tooLong.ids, tooLong.nodes
+		trim.First, trim.Last = tooLong.minWorkflow, tooLong.maxWorkflow
+		trim.Head, trim.Tail = bounds.LogHead, bounds.LogTail
 		_ = q.TrimLogs(ctx, trim)
 	}
-	if len(again.ids) > 0 {
-		_ = q.DropAttemptLogs(ctx, db.DropAttemptLogsParams{Ids: again.ids, Nodes: again.nodes, First: again.minWorkflow, Last: again.maxWorkflow, Newest: keptLatestAttempts})
+	if len(retried.ids) > 0 {
+		_ = q.DropAttemptLogs(ctx, db.DropAttemptLogsParams{Ids: retried.ids, Nodes: retried.nodes, First: retried.minWorkflow, Last: retried.maxWorkflow, Newest: keptLatestAttempts})
 	}
 	if len(ended) > 0 {
 		_ = q.StoreProgress(ctx, progressParams(ended))
@@ -240,21 +244,31 @@ func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, news []piece) *
 	return p
 }
 
-// progressParams has the newest progress of each job.
+// progressParams returns the arguments of StoreProgress. If a job is in rows more than once, its last entry counts.
 func progressParams(rows []jobProgress) db.StoreProgressParams {
 	var p db.StoreProgressParams
-	places := make(map[uid.Job]int, len(rows))
+	indexOf := make(map[uid.Job]int, len(rows))
 	for _, r := range rows {
-		i, twice := places[r.job]
-		if !twice {
-			i = len(p.Ids)
-			places[r.job] = i
-			p.Ids, p.Nodes, p.Batches = append(p.Ids, r.job.Workflow), append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
-			p.Attempts, p.Leases = append(p.Attempts, 0), append(p.Leases, 0)
-			p.Dones, p.Totals, p.Notes, p.ToldAts = append(p.Dones, 0), append(p.Totals, 0), append(p.Notes, ""), append(p.ToldAts, tables.TimeParam(time.UnixMicro(r.receivedAt)))
+		receivedAt := tables.TimeParam(time.UnixMicro(r.receivedAt))
+		if i, isListed := indexOf[r.job]; isListed {
+			p.Attempts[i] = r.attempt
+			p.Leases[i] = int64(r.lease)
+			p.Dones[i] = r.value.GetDone()
+			p.Totals[i] = r.value.GetTotal()
+			p.Notes[i] = r.value.GetNote()
+			p.ToldAts[i] = receivedAt
+			continue
 		}
-		p.Attempts[i], p.Leases[i] = r.attempt, int64(r.lease)
-		p.Dones[i], p.Totals[i], p.Notes[i], p.ToldAts[i] = r.value.GetDone(), r.value.GetTotal(), r.value.GetNote(), tables.TimeParam(time.UnixMicro(r.receivedAt))
+		indexOf[r.job] = len(p.Ids)
+		p.Ids = append(p.Ids, r.job.Workflow)
+		p.Nodes = append(p.Nodes, r.job.Node)
+		p.Batches = append(p.Batches, r.batch)
+		p.Attempts = append(p.Attempts, r.attempt)
+		p.Leases = append(p.Leases, int64(r.lease))
+		p.Dones = append(p.Dones, r.value.GetDone())
+		p.Totals = append(p.Totals, r.value.GetTotal())
+		p.Notes = append(p.Notes, r.value.GetNote())
+		p.ToldAts = append(p.ToldAts, receivedAt)
 	}
 	return p
 }

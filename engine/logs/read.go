@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// One answer has about so many bytes, from so many rows at most.
+	// One call of Lines returns about maxPageBytes, from at most maxPageRows rows of job_logs.
 	maxPageBytes = 1 << 20
 	maxPageRows  = 100
 )
 
-// Progress returns how far a job or batch is, 0 being the whole workflow; nil if no job has
-// told.
+// Progress returns the progress of a job, or the sum of a batch's jobs. Node 0 is the whole workflow. It returns nil
+// if no job has reported any.
 func (l *Logs) Progress(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error) {
 	job := uid.Job{Workflow: id, Node: node}
 	progress, isOnBoard := l.board.ofJob(job)
@@ -34,7 +34,8 @@ func (l *Logs) Progress(ctx context.Context, id uid.Workflow, node int32) (*hedd
 	if err != nil {
 		return nil, err
 	}
-	// What leaves the board from here on is counted once: as it was on the board.
+	// The board is read before the table, and the query prefers its entries. So progress that moves to the table
+	// meanwhile is counted exactly once.
 	p := db.SumProgressParams{WorkflowID: id, Node: node, Whole: node == 0, Lo: node, Hi: node}
 	switch {
 	case batch:
@@ -57,12 +58,17 @@ func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
 	return batch, nil
 }
 
-// sumProgress adds up what a job or the members of a batch have told.
+// sumProgress adds up the progress of the jobs that p selects. Entries of onBoard replace the stored rows of their
+// jobs.
 func (l *Logs) sumProgress(ctx context.Context, p db.SumProgressParams, onBoard []jobProgress) (*heddlev1.JobProgress, error) {
 	for _, r := range onBoard {
-		p.Attempts, p.Leases = append(p.Attempts, r.attempt), append(p.Leases, int64(r.lease))
-		p.Nodes, p.Batches = append(p.Nodes, r.job.Node), append(p.Batches, r.batch)
-		p.Dones, p.Totals, p.Notes = append(p.Dones, r.value.GetDone()), append(p.Totals, r.value.GetTotal()), append(p.Notes, r.value.GetNote())
+		p.Attempts = append(p.Attempts, r.attempt)
+		p.Leases = append(p.Leases, int64(r.lease))
+		p.Nodes = append(p.Nodes, r.job.Node)
+		p.Batches = append(p.Batches, r.batch)
+		p.Dones = append(p.Dones, r.value.GetDone())
+		p.Totals = append(p.Totals, r.value.GetTotal())
+		p.Notes = append(p.Notes, r.value.GetNote())
 	}
 	if l.cfg.Leased != nil {
 		for _, lease := range l.cfg.Leased(p.WorkflowID) {
@@ -87,8 +93,8 @@ func (l *Logs) sumProgress(ctx context.Context, p db.SumProgressParams, onBoard 
 	return &heddlev1.JobProgress{Done: r.Done, Total: r.Total, Note: r.Note}, nil
 }
 
-// Lines returns what the jobs of a node have logged, in the order in which it came; next is
-// where to continue.
+// Lines returns a page of the log lines of a job, or of all jobs of a batch, in the order of their arrival. The page
+// begins behind the cursor after. next is the cursor for the following page.
 func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int64) (lines []*heddlev1.LogLine, next int64, more bool, err error) {
 	batch, err := l.isBatch(ctx, uid.Job{Workflow: id, Node: node})
 	if err != nil {
@@ -98,7 +104,7 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 	if batch {
 		job = 0
 	}
-	// Other jobs may have all there is in some rows.
+	// Jobs share rows, so a whole page of rows may have no line of this job. Read on until there is one.
 	for next, more = after, true; more && len(lines) == 0; {
 		rows, err := l.readRows(ctx, id, node, batch, next)
 		if err != nil {
@@ -107,8 +113,9 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 		more = len(rows) == maxPageRows
 		size := 0
 		for i, r := range rows {
-			found := decodeLines(r.Body, job)
-			lines, next, size = append(lines, found...), r.Ord, size+len(r.Body)
+			lines = append(lines, decodeLines(r.Body, job)...)
+			next = r.Ord
+			size += len(r.Body)
 			if size > maxPageBytes && len(lines) > 0 {
 				return lines, next, more || i < len(rows)-1, nil
 			}
@@ -117,7 +124,7 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 	return lines, next, more, nil
 }
 
-// readRows reads some rows that may have lines of a node.
+// readRows reads the next page of the rows that may have lines of a job or batch.
 func (l *Logs) readRows(ctx context.Context, id uid.Workflow, node int32, batch bool, after int64) (rows []db.ReadLogsRow, err error) {
 	q := db.New(l.cfg.Read)
 	switch {
@@ -144,11 +151,11 @@ func (l *Logs) readRows(ctx context.Context, id uid.Workflow, node int32, batch 
 	return rows, err
 }
 
-// decodeLines decodes the lines of a job; 0: of all that the row has. Workers have written them, so
-// they may be anything.
+// decodeLines returns the lines of one job from the body of a row, or those of all its jobs if job is 0. The engine
+// stores chunks as workers send them, so a chunk may be malformed. It then becomes one line that says so.
 func decodeLines(body []byte, job int32) (lines []*heddlev1.LogLine) {
 	var row heddlev1.TellRequest
-	_ = proto.Unmarshal(body, &row) // the engine has written it
+	_ = proto.Unmarshal(body, &row) // the engine itself has encoded this outer message
 	for _, n := range row.GetNews() {
 		if job != 0 && n.GetLease().GetNode() != job {
 			continue

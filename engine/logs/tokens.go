@@ -14,8 +14,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// CreateToken makes a token that may read the progress of a workflow until then. A zero time
-// leaves its end to whoever knows that of the workflow.
+// CreateToken stores and returns a read token for a workflow, which expires at until. If until is zero, the token
+// has no expiry of its own, and the API derives one from the end of the workflow.
 func (l *Logs) CreateToken(ctx context.Context, id uid.Workflow, until time.Time) (string, error) {
 	token, hash := access.NewSecret(api.ReadTokenPrefix)
 	expires := pgtype.Timestamptz{}
@@ -28,9 +28,9 @@ func (l *Logs) CreateToken(ctx context.Context, id uid.Workflow, until time.Time
 	return token, nil
 }
 
-// FindToken returns the workflow that a token may read. timed: the token has an end of its
-// own.
-func (l *Logs) FindToken(ctx context.Context, token string) (id uid.Workflow, timed, known bool, err error) {
+// FindToken returns the workflow that a read token may read. hasOwnExpiry is false if it was created with a zero
+// time.
+func (l *Logs) FindToken(ctx context.Context, token string) (id uid.Workflow, hasOwnExpiry, found bool, err error) {
 	rows, err := db.New(l.cfg.Read).FindReadToken(ctx, access.Hash(token))
 	switch {
 	case err != nil:

@@ -16,11 +16,11 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// maxPageBytes is about how much one answer to Read holds.
+// maxPageBytes is about how many bytes of results one call of Read returns.
 const maxPageBytes = 2 << 20
 
-// Read returns what earlier attempts have stored behind the step of a name, to an attempt
-// that goes on.
+// Read returns a page of the steps that earlier attempts of a job have stored, in the order of their names. The page
+// begins behind the name after. The lease must be valid.
 func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uint64, after string) (model.EarlierSteps, error) {
 	var earlier model.EarlierSteps
 	if err := s.cfg.May(ctx); err != nil {
@@ -50,8 +50,7 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 	return earlier, nil
 }
 
-// Done returns the results of those jobs that an attempt has finished in a transaction of
-// its own.
+// Done returns the results of those jobs that a handler has finished in a database transaction of its own.
 func (s *Steps) Done(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
 	var p db.FindDoneParams
 	for _, job := range jobs {
@@ -72,7 +71,7 @@ func (s *Steps) Done(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, e
 }
 
 const (
-	// People see so many steps of a job, and so many bytes of each result.
+	// Show returns at most maxShownSteps steps, with the first maxShownResultBytes of each result.
 	maxShownSteps       = 1000
 	maxShownResultBytes = 1000
 )

@@ -1,9 +1,8 @@
-// Package steps (internal to the engine, not API) keeps what handlers store of their work:
-// results of steps, which the next attempt of a job finds, and ends of jobs that a handler
-// has committed in a transaction of its own.
+// Package steps (internal to the engine, not API) stores the results of steps, and reads them for the next attempt
+// of their job. It also reads which jobs a handler has finished in a database transaction of its own.
 //
-// Only the leader stores steps. While there are some to write, the package runs one
-// goroutine, and Wait waits for it. Its methods may be called by anyone, at the same time.
+// Only the leader stores steps. While there are some to write, the package runs one goroutine, and Wait waits for
+// it. Its methods may be called by anyone, at the same time.
 package steps
 
 import (
@@ -27,32 +26,32 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Config of Steps. All fields but Renewed and IsNew must be set.
+// Config configures Steps. All fields but Renewed and IsNew must be set.
 type Config struct {
-	// Handlers reads for them, and Ends for the ends of attempts, which must not wait for
-	// handlers.
+	// Handlers is the pool for the reads that handlers ask for. Ends is the pool for Done: a flush waits for that, and
+	// must not queue up behind handlers.
 	Handlers, Ends *pgxpool.Pool
 	// Pipeline runs statements in one transaction of the leader, behind the fence.
 	Pipeline func(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error
-	// May answers nil if all engines of the cluster know steps.
+	// May returns an error unless all engines of the cluster support steps.
 	May func(ctx context.Context) error
-	// Reign is the one under which this node may write, if it leads.
+	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
-	// Admit says whether leases stand.
+	// Admit checks which of a session's leases are valid.
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
-	// Renewed is told that the job of a lease now has so many attempts, if it had fewer.
+	// Renewed is called when a stored step has raised the limit of attempts of a leased job (T2).
 	Renewed func(lease fsm.Lease, maxAttempts int16)
 	// IsNew reports whether the job of a lease had stored nothing when it was granted.
 	IsNew func(lease fsm.Lease) bool
-	// Wait is how long a step waits for its answer.
+	// Wait is how long Store waits for the commit. After that, the worker has to send the step again.
 	Wait   time.Duration
 	Logger *slog.Logger
 }
 
-// Steps stores and reads them.
+// Steps stores and reads the steps of jobs. Steps that arrive at the same time share a transaction.
 type Steps struct {
 	cfg            Config
-	handlerQueries *db.Queries // for handlers
+	handlerQueries *db.Queries
 	endQueries     *db.Queries
 	usage          usageCache
 	logThrottle    logthrottle.Log
@@ -60,19 +59,19 @@ type Steps struct {
 	mu           sync.Mutex
 	pending      []*item
 	pendingBytes int
-	isWriting    bool
+	isWriting    bool // writeLoop is running
 	wg           sync.WaitGroup
 }
 
-// New gives the steps of a database.
+// New returns a Steps with nothing to write.
 func New(config Config) *Steps {
 	return &Steps{cfg: config, handlerQueries: db.New(config.Handlers), endQueries: db.New(config.Ends)}
 }
 
-// Wait returns when nothing is being written. No more steps may come.
+// Wait returns when all pending steps are written. Store must no longer be called.
 func (s *Steps) Wait() { s.wg.Wait() }
 
-// admit answers with the lease, or says why nothing may be done under it.
+// admit returns the lease that a session claims to have, or an error if it is stale or this engine does not lead.
 func (s *Steps) admit(session uint64, claimed raftsched.HeldLease) (fsm.Lease, error) {
 	admissions, leases := s.cfg.Admit(session, []raftsched.HeldLease{claimed})
 	switch admissions[0] {
@@ -84,14 +83,14 @@ func (s *Steps) admit(session uint64, claimed raftsched.HeldLease) (fsm.Lease, e
 	return fsm.Lease{}, raftsched.ErrNotLeader
 }
 
-// readUsage reads how much a job has stored, and notes it for its attempt.
+// readUsage reads how much a job has stored, and caches that for the attempt with this lease.
 func (s *Steps) readUsage(ctx context.Context, job uid.Job, lease uint64) (jobUsage, error) {
 	rows, err := s.handlerQueries.StepTotals(ctx, db.StepTotalsParams{WorkflowID: job.Workflow, Node: job.Node})
 	switch {
 	case err != nil:
 		return jobUsage{}, fmt.Errorf("read the steps of job %s: %w", job, err)
 	case len(rows) == 0:
-		return jobUsage{}, raftsched.ErrStaleLease // it has ended
+		return jobUsage{}, raftsched.ErrStaleLease // the job has ended
 	}
 	used := jobUsage{leaseID: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
 	if before := int(rows[0].Attempt); before > 0 {
@@ -103,18 +102,19 @@ func (s *Steps) readUsage(ctx context.Context, job uid.Job, lease uint64) (jobUs
 
 // jobUsage is how much a job has stored.
 type jobUsage struct {
-	leaseID uint64 // of the attempt that knows it
+	leaseID uint64 // the numbers are only valid during the attempt with this lease
 	life    int32
 	steps   int
 	bytes   int64
-	// renewedMaxAttempts is how many attempts the job has once this one has stored a step. 0: as many as now.
+	// renewedMaxAttempts is the job's new limit of attempts once this attempt has stored a step (T2). It is 0 if the
+	// limit stays as it is.
 	renewedMaxAttempts int16
 }
 
-// errFull: a job can store no more.
+// errFull means that a job has reached the limit on the number or the size of its steps.
 var errFull = errors.New("no room for another step")
 
-// checkRoomFor says why there is none for another step.
+// checkRoomFor returns an error that wraps errFull if the job may not store another step of size bytes.
 func (u jobUsage) checkRoomFor(size int) error {
 	switch {
 	case u.steps >= bounds.Steps:
@@ -126,7 +126,7 @@ func (u jobUsage) checkRoomFor(size int) error {
 	return nil
 }
 
-// maxCachedJobs is how many jobs are remembered. Beyond that all are read again.
+// maxCachedJobs bounds a usageCache. A full cache is emptied, and the running jobs read their usage again.
 const maxCachedJobs = 50_000
 
 // usageCache remembers how much running jobs have stored.
@@ -151,6 +151,7 @@ func (c *usageCache) get(job uid.Job, lease uint64) (used jobUsage, known bool) 
 	return used, known && used.leaseID == lease
 }
 
+// addStep counts a stored step of size bytes. The first one has renewed the job's attempts, so later ones need not.
 func (c *usageCache) addStep(job uid.Job, lease uint64, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,26 +19,26 @@ import (
 )
 
 const (
-	// One transaction takes so many steps, with about so many bytes.
+	// One transaction stores at most maxGroupSteps steps, with about maxGroupBytes of results.
 	maxGroupSteps = 500
 	maxGroupBytes = 8 << 20
-	// maxPendingBytes bound what waits; what comes beyond is to come again.
+	// maxPendingBytes bounds the results that wait to be written. Workers have to send further steps again.
 	maxPendingBytes = 128 << 20
 )
 
-// item is one step on its way.
+// item is a step that waits to be written, or a barrier.
 type item struct {
 	model.Step
 	session            uint64
 	lease              fsm.Lease
-	renewedMaxAttempts int16           // see total
-	index              int             // in its call
-	responseCh         chan<- response // has room for all answers to the call
-	// reached, of an item without a step, is closed when all before it are written.
+	renewedMaxAttempts int16           // as in jobUsage
+	index              int             // among the steps of its call of Store
+	responseCh         chan<- response // its buffer holds all responses of that call, so a send never blocks
+	// reached is set only for a barrier, which has no step. It is closed when all earlier items are written.
 	reached chan struct{}
 }
 
-// response is the answer to one step of a call.
+// response is the result for the step at index in a call of Store.
 type response struct {
 	index int
 	model.StoredStep
@@ -48,8 +48,8 @@ func (it *item) respond(v model.Verdict, why string) {
 	it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: v, Reason: why}}}
 }
 
-// Store stores steps of running attempts. It answers in the order given, when the answers
-// are durable.
+// Store stores steps of a session's running attempts, and waits until they are durable or Config.Wait is over. It
+// returns a result for each step, in the same order.
 func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Wait)
 	defer cancel()
@@ -77,7 +77,8 @@ func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) [
 	return responses
 }
 
-// checkStep answers with the lease under which a step can be stored, or says why it cannot.
+// checkStep checks that the lease of a step is valid, and that its job may store another one. renewal is as
+// jobUsage.renewedMaxAttempts.
 func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step) (lease fsm.Lease, renewal int16, err error) {
 	lease, err = s.admit(session, raftsched.HeldLease{Job: step.Job, ID: step.Lease})
 	if err != nil {
@@ -99,6 +100,7 @@ func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step)
 	return lease, used.renewedMaxAttempts, used.checkRoomFor(len(step.Result))
 }
 
+// refusal returns the response to a step that was not accepted because of err.
 func refusal(err error) model.Reported {
 	verdict := model.Resend
 	switch {
@@ -110,8 +112,8 @@ func refusal(err error) model.Reported {
 	return model.Reported{Verdict: verdict, Reason: err.Error()}
 }
 
-// Settle returns when the steps that have come so far are written, or ctx ends. Whoever
-// gives the leases of a session back calls it before: the next attempts find them then.
+// Settle waits until the steps that have arrived so far are written, or ctx ends. Call it before the leases of a
+// session are given back, so that the next attempts find those steps.
 func (s *Steps) Settle(ctx context.Context) {
 	s.mu.Lock()
 	if !s.isWriting {
@@ -127,7 +129,7 @@ func (s *Steps) Settle(ctx context.Context) {
 	}
 }
 
-// push hands steps to the goroutine that writes, which it starts if there is none.
+// push passes steps to writeLoop, which it starts if necessary.
 func (s *Steps) push(items []*item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,14 +155,17 @@ func (s *Steps) writeLoop() {
 	}
 }
 
-// stepKey names a step.
+// stepKey identifies a step.
 type stepKey struct {
 	job  uid.Job
 	name string
 }
 
-// nextGroup takes the next group: each step at most once, so that one that was sent twice
-// meets itself in a later transaction.
+// nextGroup removes the steps for the next transaction from pending. If there are none, it notes that writeLoop
+// ends.
+//
+// A group ends at a barrier, and has each step at most once. A step that was sent twice stays pending, so that a
+// later transaction finds it already stored.
 func (s *Steps) nextGroup() []*item {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -250,8 +255,8 @@ func (s *Steps) askToResend(items []*item, why string) {
 	}
 }
 
-// respondAfterCommit tells what has become of a group. An attempt whose lease has gone meanwhile may
-// not go on with the result: the next one may have begun without it.
+// respondAfterCommit responds to the steps of a committed group. It checks each lease again: an attempt that has
+// lost its lease must not continue with the result, because the next attempt may have begun without it.
 func (s *Steps) respondAfterCommit(ctx context.Context, items []*item, stored map[stepKey]bool) {
 	var unstored []*item
 	for _, it := range items {
@@ -275,7 +280,8 @@ func (s *Steps) respondAfterCommit(ctx context.Context, items []*item, stored ma
 	}
 }
 
-// respondToUnstored answers for steps that were not stored.
+// respondToUnstored finds out why a committed transaction has skipped these steps, and responds to them. If a step
+// was stored before, the response has that earlier result.
 func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	rows, err := s.handlerQueries.FindSteps(ctx, findParams(items))
 	if err != nil || len(rows) != len(items) {
@@ -294,7 +300,7 @@ func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	}
 }
 
-// storeParams are the arguments that store a group.
+// storeParams returns the arguments of StoreSteps. Each job is listed once, and the steps refer to it by its index.
 func storeParams(items []*item) db.StoreStepsParams {
 	var p db.StoreStepsParams
 	jobs := make(map[uid.Job]int32, len(items))
@@ -320,7 +326,7 @@ func storeParams(items []*item) db.StoreStepsParams {
 	return p
 }
 
-// renewParams are the arguments that give the jobs of a group their attempts anew.
+// renewParams returns the arguments of RenewAttempts, for the jobs whose limit of attempts a step raises.
 func renewParams(items []*item) db.RenewAttemptsParams {
 	var p db.RenewAttemptsParams
 	for _, it := range items {
@@ -332,7 +338,7 @@ func renewParams(items []*item) db.RenewAttemptsParams {
 	return p
 }
 
-// findParams are the arguments that find the steps of a group.
+// findParams returns the arguments of FindSteps.
 func findParams(items []*item) db.FindStepsParams {
 	var p db.FindStepsParams
 	for i, it := range items {
