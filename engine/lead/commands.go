@@ -12,7 +12,6 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -296,41 +295,4 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 		c.leader.Effects(&model.Effects{Touched: removed})
 	}
 	return runs, nil
-}
-
-// afterTx ends the read mark of a transaction. If err is nil, it also passes the effects to the scheduler and to
-// Effects.
-func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
-	if err != nil {
-		l.node.End(mark)
-		return
-	}
-	l.node.Done(raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone})
-	l.Effects(eff)
-}
-
-// Effects passes the effects of a committed transaction to the workers, the watchers and the background work. The
-// caller has already given eff.Ready and eff.Gone to the scheduler.
-func (l *Leader) Effects(eff *model.Effects) {
-	if len(eff.Lanes) > 0 {
-		l.node.Hint(eff.Lanes)
-	}
-	if len(eff.CancelRequests) > 0 {
-		l.cfg.Completer.Told(eff.CancelRequests)
-		l.node.Tell(eff.CancelRequests)
-	}
-	for _, id := range eff.Resumed {
-		l.node.SetWorkflowPaused(id, false)
-	}
-	if len(eff.Touched)+len(eff.Ended) > 0 {
-		l.cfg.Watchers.Notify(eff.Touched, eff.Ended)
-	}
-	l.ends.Note(eff)
-	l.awaitedRuns.noteEnded(eff.Ended)
-	if eff.Cascades {
-		pace.Wake(l.wakes.cascades)
-	}
-	l.wakes.noteExpiryOf(eff.Ready)
-	l.wakes.noteExpiry(eff.Expires)
-	l.newWaits.add(eff)
 }

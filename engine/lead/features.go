@@ -9,6 +9,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/cron"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -184,4 +187,63 @@ func (l *Leader) checkMembersAtLevel(level uint64, description string) error {
 		}
 	}
 	return nil
+}
+
+// requireFeaturesOfSchedules returns an error unless the cluster uses all features that the schedules and their work
+// need.
+func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev1.Schedule) error {
+	needsLimits := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
+	for _, s := range all {
+		if cron.Newer(s.GetCron()) {
+			if err := l.requireFirstLevel(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
+				return err
+			}
+		}
+		if s.GetRunOnCreate() {
+			if err := l.requireLevel(ctx, fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
+				return err
+			}
+		}
+		if s.GetWork().GetFreeOnFailure() {
+			if err := l.requireFirstLevel(ctx, freeOnFailureDescription); err != nil {
+				return err
+			}
+		}
+		if len(s.GetWork().GetTags()) > 0 {
+			if err := l.requireTags(ctx); err != nil {
+				return err
+			}
+		}
+		nodes := s.GetWork().GetGraph().GetNodes()
+		if s.GetWork().GetFlow() != nil || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetFlow() != nil }) {
+			if err := l.requireFlows(ctx); err != nil {
+				return err
+			}
+		}
+		if needsLimits(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return needsLimits(n.GetJob()) }) {
+			if err := l.requireFeature(ctx, &l.features.limits); err != nil {
+				return err
+			}
+		}
+		if slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetWait() != nil }) {
+			if err := l.requireFeature(ctx, &l.features.waits); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// requireFeaturesOfFilter returns an error unless every future leader will know all conditions of an operation's
+// filter. One that does not could not continue the operation, or would change too many jobs.
+func (l *Leader) requireFeaturesOfFilter(ctx context.Context, f *heddlev1.JobFilter) error {
+	if !flow.FilterNeedsWholeFlows(f) {
+		return nil
+	}
+	return l.requireLevel(ctx, fsm.AbilitiesWholeFlows, "operations with this filter")
+}
+
+// requireTags returns an error unless every future leader will support the tags of workflows.
+func (l *Leader) requireTags(ctx context.Context) error {
+	return l.requireLevel(ctx, fsm.AbilitiesTags, "tags of workflows")
 }

@@ -8,9 +8,7 @@
 package lead
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -27,7 +25,6 @@ import (
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/engine/waits"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -199,144 +196,4 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	wg.Wait()
 	l.loops.removeAll()
 	l.log.Info("no longer the leader", "epoch", epoch)
-}
-
-// expireJobs ends the jobs and waits whose time is over, until ctx ends.
-func (l *Leader) expireJobs(ctx context.Context) {
-	loop := l.newStaggeredLoop(ctx, "expiry of jobs")
-	for {
-		l.wakes.takeEarliestExpiry() // Expire reads all that was noted so far from the database
-		var next time.Time
-		failed, stop := loop.try(ctx, func() (err error) {
-			next, err = l.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
-			return err
-		})
-		if stop {
-			return
-		}
-		if !failed && !l.waitForExpiry(ctx, next) {
-			return
-		}
-	}
-}
-
-// waitForExpiry sleeps until next, or until a job expires that is written meanwhile, but at most for expiryPoll. next
-// may be zero. It returns false if ctx has ended.
-func (l *Leader) waitForExpiry(ctx context.Context, next time.Time) bool {
-	pause := expiryPoll
-	if !next.IsZero() {
-		pause = time.Duration(next.UnixMicro()-l.cfg.Now()) * time.Microsecond
-	}
-	// A wake-up only shortens the pause. Otherwise every new job with a time limit would cause a query.
-	for {
-		pause = min(max(pause, 10*time.Millisecond), expiryPoll)
-		begin := time.Now()
-		if !pace.Wait(ctx, l.wakes.expiry, pause) {
-			return false
-		}
-		pause -= time.Since(begin)
-		if expiry := l.wakes.takeEarliestExpiry(); expiry != 0 {
-			pause = min(pause, time.Duration(expiry-l.cfg.Now())*time.Microsecond)
-		}
-		if pause <= 0 {
-			return true
-		}
-	}
-}
-
-// createPartitions creates the partitions of the coming days.
-func (l *Leader) createPartitions(ctx context.Context) {
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "creation of partitions").asChore(), partitionInterval, l.store.EnsurePartitions)
-}
-
-// retentionStartDelay is how long a new leader waits before it runs retention, since it has more urgent work at
-// first.
-const retentionStartDelay = 5 * time.Second
-
-// runRetention calls removeOldData every retentionInterval, until ctx ends.
-func (l *Leader) runRetention(ctx context.Context) {
-	if !pace.Wait(ctx, nil, retentionStartDelay) {
-		return
-	}
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, l.removeOldData)
-}
-
-// removeOldData removes old statistics, unique keys and saved starts. Unless Config.Retention is 0, it also removes
-// the workflows and the times of schedules that are older than that, and merges the partitions of old days.
-func (l *Leader) removeOldData(ctx context.Context) error {
-	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeOld(ctx), l.cfg.Rules.ForgetStarts(ctx))
-	if err != nil || l.cfg.Retention == 0 {
-		return err
-	}
-	if err := l.schedules.Retain(ctx, l.now().Add(-l.cfg.Retention)); err != nil {
-		return err
-	}
-	removed, err := l.store.Retain(ctx, l.cfg.Retention)
-	if removed > 0 {
-		l.log.Info("retention removed old rows", "rows", removed)
-	}
-	// An engine of an earlier release could miss the rows that a merge moves to another partition.
-	if !allRunSameVersion(l.node.Status().Members) {
-		return err
-	}
-	return errors.Join(err, l.store.MergeOldDays(ctx, l.cfg.Retention))
-}
-
-// allRunSameVersion reports whether all members whose version is known run the same one.
-func allRunSameVersion(members []raftsched.MemberStatus) bool {
-	version := ""
-	for _, m := range members {
-		version = cmp.Or(version, m.Version)
-		if m.Version != "" && m.Version != version {
-			return false
-		}
-	}
-	return true
-}
-
-// repeatEvery calls work at once, and then about every interval until the loop has to stop. After a failure, it only
-// waits for the loop's backoff.
-func repeatEvery(ctx context.Context, loop *loop, interval time.Duration, work func(context.Context) error) {
-	for {
-		failed, stop := loop.try(ctx, func() error { return work(ctx) })
-		switch {
-		case stop:
-			return
-		case failed:
-		case !pace.Wait(ctx, nil, pace.Jitter(interval)):
-			return
-		}
-	}
-}
-
-// vacuum vacuums the table jobs whenever enough attempts have ended. Under load, autovacuum comes too seldom to keep
-// that table small.
-func (l *Leader) vacuum(ctx context.Context) {
-	loop := l.newLoop("vacuum of jobs").asChore()
-	endedAtLastVacuum := l.cfg.Completer.Finished()
-	lastVacuum := time.Now()
-	for pace.Wait(ctx, nil, vacuumCheckInterval) {
-		ended := l.cfg.Completer.Finished() - endedAtLastVacuum
-		if ended < vacuumAfterAttempts && (ended == 0 || time.Since(lastVacuum) < maxVacuumInterval) {
-			continue
-		}
-		began := time.Now()
-		failed, stop := loop.try(ctx, func() error { return l.store.VacuumJobs(ctx) })
-		if stop {
-			return
-		}
-		if !failed {
-			endedAtLastVacuum += ended
-			lastVacuum = began
-		}
-	}
-}
-
-// sweepCaches forgets the rows of leases that ended without a report, and the
-// names of sessions that are gone.
-func (l *Leader) sweepCaches(ctx context.Context) {
-	for pace.Wait(ctx, nil, cacheSweepInterval) {
-		l.cfg.Completer.Sweep()
-		l.cfg.Workers.Forget()
-	}
 }

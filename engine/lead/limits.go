@@ -2,19 +2,15 @@ package lead
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/cron"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // limits changes and shows the limits, and closes and opens resources.
@@ -157,48 +153,3 @@ func (l *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane,
 // A closing is only written again if that extends it by more than closingSlackMicros. So the next leader may open
 // the resource too early by that much.
 const closingSlackMicros = 1_000_000
-
-// requireFeaturesOfSchedules returns an error unless the cluster uses all features that the schedules and their work
-// need.
-func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev1.Schedule) error {
-	needsLimits := func(j *heddlev1.JobSpec) bool { return j.GetTenant() != "" || len(j.GetUses()) > 0 }
-	for _, s := range all {
-		if cron.Newer(s.GetCron()) {
-			if err := l.requireFirstLevel(ctx, fmt.Sprintf("the cron expression %q", s.GetCron())); err != nil {
-				return err
-			}
-		}
-		if s.GetRunOnCreate() {
-			if err := l.requireLevel(ctx, fsm.AbilitiesRunOnCreate, "run_on_create"); err != nil {
-				return err
-			}
-		}
-		if s.GetWork().GetFreeOnFailure() {
-			if err := l.requireFirstLevel(ctx, freeOnFailureDescription); err != nil {
-				return err
-			}
-		}
-		if len(s.GetWork().GetTags()) > 0 {
-			if err := l.requireTags(ctx); err != nil {
-				return err
-			}
-		}
-		nodes := s.GetWork().GetGraph().GetNodes()
-		if s.GetWork().GetFlow() != nil || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetFlow() != nil }) {
-			if err := l.requireFlows(ctx); err != nil {
-				return err
-			}
-		}
-		if needsLimits(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return needsLimits(n.GetJob()) }) {
-			if err := l.requireFeature(ctx, &l.features.limits); err != nil {
-				return err
-			}
-		}
-		if slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetWait() != nil }) {
-			if err := l.requireFeature(ctx, &l.features.waits); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}

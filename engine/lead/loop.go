@@ -222,3 +222,18 @@ func (l *loop) logStuckChange() {
 		l.leader.log.Info("a loop of the leader makes progress again", "loop", l.name)
 	}
 }
+
+// repeatEvery calls work at once, and then about every interval until the loop has to stop. After a failure, it only
+// waits for the loop's backoff.
+func repeatEvery(ctx context.Context, loop *loop, interval time.Duration, work func(context.Context) error) {
+	for {
+		failed, stop := loop.try(ctx, func() error { return work(ctx) })
+		switch {
+		case stop:
+			return
+		case failed:
+		case !pace.Wait(ctx, nil, pace.Jitter(interval)):
+			return
+		}
+	}
+}

@@ -4,10 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/flow"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 const (
@@ -35,13 +32,4 @@ func (l *Leader) backfillStandings(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// requireFeaturesOfFilter returns an error unless every future leader will know all conditions of an operation's
-// filter. One that does not could not continue the operation, or would change too many jobs.
-func (l *Leader) requireFeaturesOfFilter(ctx context.Context, f *heddlev1.JobFilter) error {
-	if !flow.FilterNeedsWholeFlows(f) {
-		return nil
-	}
-	return l.requireLevel(ctx, fsm.AbilitiesWholeFlows, "operations with this filter")
 }

@@ -111,3 +111,17 @@ func streamsOf(rows []dispatch.Row) []dispatch.LanePriority {
 	}
 	return out
 }
+
+// refuseUnsupported sets an error in results for each submission that needs a feature which the cluster does not use
+// yet. It returns the other submissions, with their indexes in subs.
+func (l *Leader) refuseUnsupported(ctx context.Context, subs []model.Submission, results []model.Submitted) (accepted []model.Submission, indexes []int) {
+	for i := range subs {
+		if err := l.requireFeaturesOf(ctx, &subs[i]); err != nil {
+			results[i] = model.Submitted{ID: subs[i].ID, Err: err}
+			continue
+		}
+		accepted = append(accepted, subs[i])
+		indexes = append(indexes, i)
+	}
+	return accepted, indexes
+}

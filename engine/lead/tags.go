@@ -16,11 +16,6 @@ const (
 	tagsPause = 50 * time.Millisecond
 )
 
-// requireTags returns an error unless every future leader will support the tags of workflows.
-func (l *Leader) requireTags(ctx context.Context) error {
-	return l.requireLevel(ctx, fsm.AbilitiesTags, "tags of workflows")
-}
-
 // indexTags adds the jobs that engines of earlier releases have stored to the index of tags. It begins again whenever such
 // an engine has been a member.
 func (l *Leader) indexTags(ctx context.Context) {

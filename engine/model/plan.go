@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A plan names so many calls, and so many reasons for which jobs are passed over.
 const (
 	// maxNamedCalls is how many of the repeated calls a plan names.
 	maxNamedCalls = 8

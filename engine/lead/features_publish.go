@@ -3,25 +3,10 @@ package lead
 import (
 	"context"
 
-	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
-
-// refuseUnsupported sets an error in results for each submission that needs a feature which the cluster does not use
-// yet. It returns the other submissions, with their indexes in subs.
-func (l *Leader) refuseUnsupported(ctx context.Context, subs []model.Submission, results []model.Submitted) (accepted []model.Submission, indexes []int) {
-	for i := range subs {
-		if err := l.requireFeaturesOf(ctx, &subs[i]); err != nil {
-			results[i] = model.Submitted{ID: subs[i].ID, Err: err}
-			continue
-		}
-		accepted = append(accepted, subs[i])
-		indexes = append(indexes, i)
-	}
-	return accepted, indexes
-}
 
 // publishFeatures writes the size limits and the features in use to the database. Programs that submit inside their
 // own transactions read them there. It waits for one feature after the other, and returns once all are published.
