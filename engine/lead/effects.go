@@ -6,8 +6,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// afterTx ends the read mark of a transaction. If err is nil, it also passes the effects to the scheduler and to
-// Effects.
+// afterTx ends the read mark of a transaction. If err is nil, it also passes on the transaction's effects, first to
+// the scheduler.
 func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
 	if err != nil {
 		l.node.End(mark)

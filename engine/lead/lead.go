@@ -127,8 +127,8 @@ type Leader struct {
 	// learns of them in the order of their commits. limitsMu does the same for limits and closed resources.
 	pauseMu  sync.Mutex
 	limitsMu sync.Mutex
-	// closedUntil has the end of each closing that Throttled has written, in microseconds, by resource. It is guarded
-	// by limitsMu.
+	// closedUntil has, by resource, the end of the closing that this leader has last written for a throttled job, in
+	// microseconds. It is guarded by limitsMu.
 	closedUntil map[string]int64
 }
 

@@ -20,7 +20,7 @@ type unsavedStarts struct {
 	windows map[string]dispatch.Kept // by resource
 }
 
-// saveStartsPeriodically calls KeepStarts until ctx ends.
+// saveStartsPeriodically saves the starts of jobs every saveStartsInterval, until ctx ends.
 func (l *Leader) saveStartsPeriodically(ctx context.Context) {
 	l.unsavedStarts.mu.Lock()
 	clear(l.unsavedStarts.windows) // another leader may have saved newer ones

@@ -38,7 +38,7 @@ const (
 
 // Config configures Logs. All fields but Leased must be set.
 type Config struct {
-	// Write is the pool for writes, and Read the one for the reads that people ask for.
+	// The first pool is for writes, and the second for the reads that people ask for.
 	Write, Read *pgxpool.Pool
 	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)

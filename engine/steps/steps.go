@@ -26,10 +26,10 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Config configures Steps. All fields but Renewed and IsNew must be set.
+// Config configures Steps. All fields must be set, unless they say that they may be nil.
 type Config struct {
-	// Handlers is the pool for the reads that handlers ask for. Ends is the pool for Done: a flush waits for that, and
-	// must not queue up behind handlers.
+	// The first pool is for the reads that handlers ask for. The second is for those of a flush, which must not queue up
+	// behind handlers.
 	Handlers, Ends *pgxpool.Pool
 	// Pipeline runs statements in one transaction of the leader, behind the fence.
 	Pipeline func(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error
@@ -39,9 +39,9 @@ type Config struct {
 	Reign func() (reign model.Reign, leading bool)
 	// Admit checks which of a session's leases are valid.
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
-	// Renewed is called when a stored step has raised the limit of attempts of a leased job (T2).
+	// Renewed is called when a stored step has raised the limit of attempts of a leased job (T2). It may be nil.
 	Renewed func(lease fsm.Lease, maxAttempts int16)
-	// IsNew reports whether the job of a lease had stored nothing when it was granted.
+	// IsNew reports whether the job of a lease had stored nothing when it was granted. It may be nil.
 	IsNew func(lease fsm.Lease) bool
 	// Wait is how long Store waits for the commit. After that, the worker has to send the step again.
 	Wait   time.Duration

@@ -48,8 +48,8 @@ func (it *item) respond(v model.Verdict, why string) {
 	it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: v, Reason: why}}}
 }
 
-// Store stores steps of a session's running attempts, and waits until they are durable or Config.Wait is over. It
-// returns a result for each step, in the same order.
+// Store stores steps of a session's running attempts, and waits until they are durable, at most for the time that
+// Config allows. It returns a result for each step, in the same order.
 func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Wait)
 	defer cancel()
