@@ -50,13 +50,13 @@ func (b bond) encode() []byte {
 }
 
 func decodeBond(in []byte) (b bond, err error) {
-	bad := fmt.Errorf("bond %x: %w", in, fsm.ErrMalformed)
+	errMalformed := fmt.Errorf("bond %x: %w", in, fsm.ErrMalformed)
 	if len(in) < 1+len(b.cluster) || in[0] != 1 {
-		return b, bad
+		return b, errMalformed
 	}
 	copy(b.cluster[:], in[1:])
 	in = in[1+len(b.cluster):]
-	number := func() (int, bool) {
+	readLength := func() (int, bool) {
 		v, n := binary.Uvarint(in)
 		if n <= 0 || v > uint64(len(in)-n) {
 			return 0, false
@@ -64,17 +64,17 @@ func decodeBond(in []byte) (b bond, err error) {
 		in = in[n:]
 		return int(v), true
 	}
-	count, ok := number()
+	count, ok := readLength()
 	for ; ok && count > 0; count-- {
 		var size int
-		size, ok = number()
+		size, ok = readLength()
 		if ok {
 			b.founders = append(b.founders, string(in[:size]))
 			in = in[size:]
 		}
 	}
 	if !ok || len(in) != 0 {
-		return b, bad
+		return b, errMalformed
 	}
 	return b, nil
 }
@@ -123,10 +123,10 @@ func (b *bondStore) get() bond {
 func (b *bondStore) set(to bond) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.save(to)
+	return b.saveLocked(to)
 }
 
-func (b *bondStore) save(to bond) error {
+func (b *bondStore) saveLocked(to bond) error {
 	if b.current.cluster == to.cluster && slices.Equal(b.current.founders, to.founders) {
 		return nil
 	}
@@ -147,15 +147,15 @@ func (b *bondStore) promise(to bond) error {
 	if !b.current.isZero() && b.current.cluster != to.cluster && b.current.founder() != to.founder() {
 		return errPromised
 	}
-	return b.save(to)
+	return b.saveLocked(to)
 }
 
-// release a promise that its founder has given up, as its introduction shows.
-func (b *bondStore) release(from Introduction) error {
+// releaseIfAbandoned a promise that its founder has given up, as its introduction shows.
+func (b *bondStore) releaseIfAbandoned(from Introduction) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.current.isZero() || b.current.founder() != from.ID || from.Cluster == (uid.Workflow{}) || from.Cluster == b.current.cluster {
 		return nil
 	}
-	return b.save(bond{})
+	return b.saveLocked(bond{})
 }

@@ -141,7 +141,7 @@ type street struct {
 
 // calm keeps a leader where it is, also when the machine stands still for a
 // while.
-var calm = Timings{Heartbeat: 2 * time.Second, LeaderLease: 2 * time.Second, Commit: lan.Commit, Silence: wan.Silence, Answer: wan.Answer}
+var calm = Timings{Heartbeat: 2 * time.Second, LeaderLease: 2 * time.Second, Commit: lanTimings.Commit, Silence: wanTimings.Silence, Answer: wanTimings.Answer}
 
 func newStreet(t *testing.T) *street {
 	rounds.Usual(t)

@@ -107,11 +107,11 @@ type Config struct {
 }
 
 var (
-	lan = Timings{
+	lanTimings = Timings{
 		Heartbeat: 250 * time.Millisecond, LeaderLease: 250 * time.Millisecond, Commit: 10 * time.Millisecond,
 		Silence: 750 * time.Millisecond, Answer: time.Second,
 	}
-	wan = Timings{
+	wanTimings = Timings{
 		Heartbeat: 1500 * time.Millisecond, LeaderLease: 1000 * time.Millisecond, Commit: 50 * time.Millisecond,
 		Silence: 2 * time.Second, Answer: 3 * time.Second,
 	}
@@ -122,9 +122,9 @@ var (
 func Profile(name string) (Timings, error) {
 	switch name {
 	case "lan", "":
-		return lan, nil
+		return lanTimings, nil
 	case "wan":
-		return wan, nil
+		return wanTimings, nil
 	}
 	return Timings{}, fmt.Errorf("raft profile %q: must be lan or wan", name)
 }
@@ -162,7 +162,7 @@ func DefaultConfig() Config {
 		SweepInterval: 1750 * time.Millisecond,
 		SilentGrace:   10 * time.Second,
 		CommitStall:   3 * time.Second,
-		Timings:       lan,
+		Timings:       lanTimings,
 	}
 }
 
@@ -187,64 +187,64 @@ func (c *Config) memberRecord() fsm.Member {
 // Validate names every fault of the configuration.
 func (c Config) Validate() error {
 	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.ID == "" || len(c.ID) > 100 {
-		bad("ID %q: must have 1 to 100 bytes", c.ID)
+		fault("ID %q: must have 1 to 100 bytes", c.ID)
 	}
 	if c.Dir == "" && !c.Ephemeral && c.Disk == nil {
-		bad("Dir: must be set unless Ephemeral or Disk is")
+		fault("Dir: must be set unless Ephemeral or Disk is")
 	}
 	if c.Disk != nil && c.Network != nil {
-		bad("Disk: must not be set with Network")
+		fault("Disk: must not be set with Network")
 	}
 	if c.Network != nil {
 		if _, _, err := net.SplitHostPort(c.Address); err != nil {
-			bad("Address %q: must be the host:port by which others reach Network: %w", c.Address, err)
+			fault("Address %q: must be the host:port by which others reach Network: %w", c.Address, err)
 		}
 		if c.Peers == nil {
-			bad("Peers: must be set with Network")
+			fault("Peers: must be set with Network")
 		}
 		if c.Cluster != (uid.Workflow{}) {
-			bad("Cluster %v: must not be set with Network", c.Cluster)
+			fault("Cluster %v: must not be set with Network", c.Cluster)
 		}
 	} else if len(c.PeerAddrs) > 0 || c.Expect > 1 {
-		bad("PeerAddrs %q, Expect %d: need a Network", c.PeerAddrs, c.Expect)
+		fault("PeerAddrs %q, Expect %d: need a Network", c.PeerAddrs, c.Expect)
 	}
 	if c.Expect < 0 {
-		bad("Expect %d: must not be negative", c.Expect)
+		fault("Expect %d: must not be negative", c.Expect)
 	}
 	if c.Expect > 1 && len(c.PeerAddrs) == 0 {
-		bad("Expect %d: needs PeerAddrs to meet the others at", c.Expect)
+		fault("Expect %d: needs PeerAddrs to meet the others at", c.Expect)
 	}
 	if c.SessionTTL < 100*time.Millisecond {
-		bad("SessionTTL %v: must be at least 100ms", c.SessionTTL)
+		fault("SessionTTL %v: must be at least 100ms", c.SessionTTL)
 	}
 	if c.Window < 2 {
-		bad("Window %d: must be at least 2", c.Window)
+		fault("Window %d: must be at least 2", c.Window)
 	}
 	if c.MaxGrants < 1 {
-		bad("MaxGrants %d: must be at least 1", c.MaxGrants)
+		fault("MaxGrants %d: must be at least 1", c.MaxGrants)
 	}
 	if c.EntryInterval < 0 {
-		bad("EntryInterval %v: must not be negative", c.EntryInterval)
+		fault("EntryInterval %v: must not be negative", c.EntryInterval)
 	}
 	if c.ReleaseDelay <= 0 || c.ReleaseLimit < 1 {
-		bad("ReleaseDelay %v, ReleaseLimit %d: must be positive", c.ReleaseDelay, c.ReleaseLimit)
+		fault("ReleaseDelay %v, ReleaseLimit %d: must be positive", c.ReleaseDelay, c.ReleaseLimit)
 	}
 	if c.SweepInterval <= 0 || c.SweepInterval >= 2*time.Second {
-		bad("SweepInterval %v: must be positive and below 2s", c.SweepInterval)
+		fault("SweepInterval %v: must be positive and below 2s", c.SweepInterval)
 	}
 	if c.SilentGrace < 0 {
-		bad("SilentGrace %v: must not be negative", c.SilentGrace)
+		fault("SilentGrace %v: must not be negative", c.SilentGrace)
 	}
 	if c.CommitStall <= 0 {
-		bad("CommitStall %v: must be positive", c.CommitStall)
+		fault("CommitStall %v: must be positive", c.CommitStall)
 	}
 	if t := c.Timings; t.Heartbeat < 5*time.Millisecond || t.LeaderLease < 5*time.Millisecond || t.LeaderLease > t.Heartbeat || t.Commit < time.Millisecond {
-		bad("Timings %+v: Heartbeat and LeaderLease must be at least 5ms, LeaderLease at most Heartbeat, Commit at least 1ms", t)
+		fault("Timings %+v: Heartbeat and LeaderLease must be at least 5ms, LeaderLease at most Heartbeat, Commit at least 1ms", t)
 	}
 	if t := c.Timings; t.Silence < 10*time.Millisecond || t.Answer < 10*time.Millisecond {
-		bad("Timings %+v: Silence and Answer must be at least 10ms", t)
+		fault("Timings %+v: Silence and Answer must be at least 10ms", t)
 	}
 	return errors.Join(errs...)
 }

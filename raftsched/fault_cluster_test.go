@@ -216,7 +216,7 @@ func TestTransferThatComesTooLate(t *testing.T) {
 			_, err := node.Transfer(context.Background(), "")
 			told <- err
 		}()
-		time.Sleep(lan.Answer / 4) // they are being asked
+		time.Sleep(lanTimings.Answer / 4) // they are being asked
 		r.alone(leader, true)
 		select {
 		case err := <-told:
@@ -245,7 +245,7 @@ func TestStepAsideOutOfTime(t *testing.T) {
 		cancel()
 		begun := time.Now()
 		node.handOverBeforeStop(ctx)
-		if d := time.Since(begun); d >= lan.Answer {
+		if d := time.Since(begun); d >= lanTimings.Answer {
 			t.Errorf("it stepped aside for %v", d)
 		}
 	})

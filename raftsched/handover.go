@@ -34,13 +34,13 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s, err := n.chooseSuccessor(ctx, to)
+	successor, err := n.chooseSuccessor(ctx, to)
 	if err != nil {
 		return "", err
 	}
-	h := handoverRequest{to: s, result: make(chan error, 1)}
+	request := handoverRequest{to: successor, result: make(chan error, 1)}
 	select {
-	case n.handovers <- h:
+	case n.handovers <- request:
 	case <-r.loopEnded: // for another reason, and nobody may take it any more
 		return "", ErrNotLeader
 	case <-n.leadershipDone:
@@ -49,11 +49,11 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 		return "", ctx.Err()
 	}
 	select {
-	case err := <-h.result:
+	case err := <-request.result:
 		if err != nil {
-			return "", fmt.Errorf("node %q did not take the leadership: %w; check which node leads now, and try again", s.ID, err)
+			return "", fmt.Errorf("node %q did not take the leadership: %w; check which node leads now, and try again", successor.ID, err)
 		}
-		return string(s.ID), nil
+		return string(successor.ID), nil
 	case <-n.leadershipDone:
 		return "", ErrNotLeader
 	case <-ctx.Done():
@@ -64,21 +64,21 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 // chooseSuccessor is the voter that shall lead: the one that is named, or else the
 // furthest; one whom the database answers, if there is a choice.
 func (n *Node) chooseSuccessor(ctx context.Context, to string) (raft.Server, error) {
-	others, err := n.successorCandidates(to)
+	candidates, err := n.successorCandidates(to)
 	if err != nil {
 		return raft.Server{}, err
 	}
-	if len(others) > 1 {
-		if reach := n.serversWithDatabase(ctx, others); len(reach) > 0 {
-			others = reach
+	if len(candidates) > 1 {
+		if withDatabase := n.serversWithDatabase(ctx, candidates); len(withDatabase) > 0 {
+			candidates = withDatabase
 		}
 	}
-	return n.mostUpToDate(others), nil
+	return n.mostUpToDate(candidates), nil
 }
 
 // successorCandidates are the other voters that may answer, or the one that is named. If
 // there is none, the error says why.
-func (n *Node) successorCandidates(to string) (others []raft.Server, err error) {
+func (n *Node) successorCandidates(to string) (candidates []raft.Server, err error) {
 	if to == n.cfg.ID {
 		return nil, fmt.Errorf("node %q is already the leader", to)
 	}
@@ -92,25 +92,25 @@ func (n *Node) successorCandidates(to string) (others []raft.Server, err error) 
 		if to != "" && !n.mayBeAlive(s.ID) {
 			return nil, fmt.Errorf("node %q does not answer", to)
 		}
-		refusal := n.mayLead(s.ID)
+		refusal := n.checkMayLead(s.ID)
 		if to != "" && refusal != nil {
 			return nil, refusal
 		}
 		if s.Suffrage == raft.Voter && n.mayBeAlive(s.ID) && refusal == nil {
-			others = append(others, s)
+			candidates = append(candidates, s)
 		}
 	}
-	if len(others) == 0 {
+	if len(candidates) == 0 {
 		if to != "" {
 			return nil, fmt.Errorf("%w: %q", ErrNoMember, to)
 		}
 		return nil, errNoSuccessor
 	}
-	return others, nil
+	return candidates, nil
 }
 
-// mayLead returns why the leadership must not be handed to a member, or nil.
-func (n *Node) mayLead(id raft.ServerID) error {
+// checkMayLead returns why the leadership must not be handed to a member, or nil.
+func (n *Node) checkMayLead(id raft.ServerID) error {
 	if n.cfg.MayLead == nil {
 		return nil
 	}

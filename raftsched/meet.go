@@ -48,11 +48,11 @@ func (n *Node) Meet(from Introduction, founding []string) Introduction {
 	n.notePeer(from)
 	promised := false
 	if len(founding) > 0 && n.isFresh() {
-		promised = n.promise(from, founding)
+		promised = n.promiseToFounder(from, founding)
 	}
-	me := n.introduction()
-	me.Promised = promised
-	return me
+	self := n.introduction()
+	self.Promised = promised
+	return self
 }
 
 // notePeer another node: where a member has moved, and that a founder has given up
@@ -65,7 +65,7 @@ func (n *Node) notePeer(from Introduction) {
 		n.notePeerAddress(from)
 		return
 	}
-	if err := n.bondStore.release(from); err != nil {
+	if err := n.bondStore.releaseIfAbandoned(from); err != nil {
 		n.cfg.Logger.Error("promise not released", "error", err)
 	}
 }
@@ -79,17 +79,17 @@ func (n *Node) notePeerAddress(from Introduction) {
 	}
 	// A member that is where Raft has it undoes an earlier move from there.
 	if _, leader := n.raft.LeaderWithID(); leader == "" || from.Address == string(s.Address) {
-		n.moves.Note(from.ID, string(s.Address), from.Address)
+		n.movedAddrs.Note(from.ID, string(s.Address), from.Address)
 	}
 }
 
-// promise this fresh node to a set, in writing.
-func (n *Node) promise(from Introduction, founding []string) bool {
-	set := slices.Compact(slices.Sorted(slices.Values(founding)))
-	if len(set) != n.cfg.Expect || set[0] != from.ID || from.ID == n.cfg.ID || from.Cluster == (uid.Workflow{}) || !slices.Contains(set, n.cfg.ID) {
+// promiseToFounder this fresh node to a set, in writing.
+func (n *Node) promiseToFounder(from Introduction, founding []string) bool {
+	founders := slices.Compact(slices.Sorted(slices.Values(founding)))
+	if len(founders) != n.cfg.Expect || founders[0] != from.ID || from.ID == n.cfg.ID || from.Cluster == (uid.Workflow{}) || !slices.Contains(founders, n.cfg.ID) {
 		return false
 	}
-	err := n.bondStore.promise(bond{cluster: from.Cluster, founders: set})
+	err := n.bondStore.promise(bond{cluster: from.Cluster, founders: founders})
 	if err != nil && !errors.Is(err, errPromised) {
 		n.cfg.Logger.Error("promise not given", "error", err)
 	}
@@ -99,23 +99,23 @@ func (n *Node) promise(from Introduction, founding []string) bool {
 // maintainMembership finds a fresh node its cluster, or begins one with others, and later
 // keeps what the members know of this node right.
 func (n *Node) maintainMembership(ctx context.Context) {
-	wait := minMeetPause
+	retryPause := minMeetPause
 	var peersCheckedAt time.Time
 	var foreignErr error // what was seen then
 	for {
 		pause := recordCheckInterval
 		if n.recordIsCurrent() {
-			n.setSeekTrouble(foreignErr)
+			n.setMembershipTrouble(foreignErr)
 			if time.Since(peersCheckedAt) >= peerCheckInterval {
 				peersCheckedAt = time.Now()
 				foreignErr = n.checkForForeignPeers(ctx)
-				n.setSeekTrouble(foreignErr)
+				n.setMembershipTrouble(foreignErr)
 			}
-			wait = minMeetPause
+			retryPause = minMeetPause
 		} else {
-			n.setSeekTrouble(n.findCluster(ctx))
-			pause = wait
-			wait = min(wait*3/2, maxMeetPause)
+			n.setMembershipTrouble(n.findCluster(ctx))
+			pause = retryPause
+			retryPause = min(retryPause*3/2, maxMeetPause)
 		}
 		timer := time.NewTimer(pause/2 + mrand.N(pause/2+1))
 		select {
@@ -140,66 +140,66 @@ func (n *Node) recordIsCurrent() bool {
 	if leader == raft.ServerID(n.cfg.ID) || len(servers) == 1 && servers[0].ID == raft.ServerID(n.cfg.ID) {
 		return true // its steward sees to that
 	}
-	var known fsm.Member
-	n.state.read(func(s *fsm.State) { known, _ = s.Member(n.cfg.ID) })
+	var logged fsm.Member
+	n.state.read(func(s *fsm.State) { logged, _ = s.Member(n.cfg.ID) })
 	// A leader that is known reaches this node, wherever Raft has it.
-	return leader != "" && known.Equal(n.cfg.memberRecord())
+	return leader != "" && logged.Equal(n.cfg.memberRecord())
 }
 
 // findCluster all known addresses once and act on the answers. The error says what
 // this node waits for.
 func (n *Node) findCluster(ctx context.Context) error {
-	met, faults := n.meetAll(ctx, n.peerAddresses())
+	peers, meetErr := n.meetAll(ctx, n.peerAddresses())
 	if ctx.Err() != nil {
 		return nil
 	}
-	for _, m := range met {
-		n.notePeer(m)
+	for _, peer := range peers {
+		n.notePeer(peer)
 	}
 	var clustered, fresh []Introduction
-	for _, m := range met {
-		if m.Fresh {
-			fresh = append(fresh, m)
-		} else if m.Cluster != (uid.Workflow{}) {
-			clustered = append(clustered, m)
+	for _, peer := range peers {
+		if peer.Fresh {
+			fresh = append(fresh, peer)
+		} else if peer.Cluster != (uid.Workflow{}) {
+			clustered = append(clustered, peer)
 		}
 	}
 	if !n.isFresh() {
-		return n.announceRecord(ctx, clustered, errors.Join(n.lostDataError(fresh), faults))
+		return n.announceRecord(ctx, clustered, errors.Join(n.lostDataError(fresh), meetErr))
 	}
 	if len(clustered) > 0 {
-		return n.joinAsFreshNode(ctx, clustered, faults)
+		return n.joinAsFreshNode(ctx, clustered, meetErr)
 	}
-	return n.tryToFormCluster(ctx, fresh, faults)
+	return n.tryToFormCluster(ctx, fresh, meetErr)
 }
 
 // peerAddresses of all who may be there, but for this node's own.
 func (n *Node) peerAddresses() []string {
-	all := map[string]bool{}
+	addrs := map[string]bool{}
 	for _, a := range n.cfg.PeerAddrs {
-		all[a] = true
+		addrs[a] = true
 	}
 	for _, s := range raftServers(n.raft) {
 		if s.ID != raft.ServerID(n.cfg.ID) {
-			all[string(s.Address)] = true
+			addrs[string(s.Address)] = true
 		}
 	}
-	delete(all, n.cfg.Address)
-	return slices.Sorted(maps.Keys(all))
+	delete(addrs, n.cfg.Address)
+	return slices.Sorted(maps.Keys(addrs))
 }
 
 // meetAll the nodes at addresses, side by side. Each is answered for once; the
 // faults are of those that did not answer.
-func (n *Node) meetAll(ctx context.Context, addrs []string) (met []Introduction, faults error) {
-	me := n.introduction()
-	answers := make([]Introduction, len(addrs))
+func (n *Node) meetAll(ctx context.Context, addrs []string) (peers []Introduction, meetErr error) {
+	self := n.introduction()
+	responses := make([]Introduction, len(addrs))
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, meetTimeout)
 			defer cancel()
-			answers[i], errs[i] = n.cfg.Peers.Meet(ctx, addr, me, nil)
+			responses[i], errs[i] = n.cfg.Peers.Meet(ctx, addr, self, nil)
 			if errs[i] != nil {
 				errs[i] = fmt.Errorf("meet %s: %w", addr, errs[i])
 			}
@@ -207,32 +207,32 @@ func (n *Node) meetAll(ctx context.Context, addrs []string) (met []Introduction,
 	}
 	wg.Wait()
 	seen := map[string]bool{n.cfg.ID: true, "": true}
-	for i, m := range answers {
+	for i, peer := range responses {
 		switch {
 		case errs[i] != nil:
-		case m.ID == n.cfg.ID && m.Address != me.Address:
-			errs[i] = fmt.Errorf("%w: the node at %s is also called %q; give one of them another --node-id", ErrIDTaken, m.Address, m.ID)
-		case m.ID != n.cfg.ID && m.ID != "" && m.Address == me.Address:
-			errs[i] = fmt.Errorf("the node at %s, %q, says that its address is %s, which is this node; set --advertise on that node to its own address", addrs[i], m.ID, m.Address)
+		case peer.ID == n.cfg.ID && peer.Address != self.Address:
+			errs[i] = fmt.Errorf("%w: the node at %s is also called %q; give one of them another --node-id", ErrIDTaken, peer.Address, peer.ID)
+		case peer.ID != n.cfg.ID && peer.ID != "" && peer.Address == self.Address:
+			errs[i] = fmt.Errorf("the node at %s, %q, says that its address is %s, which is this node; set --advertise on that node to its own address", addrs[i], peer.ID, peer.Address)
 		}
-		if errs[i] == nil && !seen[m.ID] {
-			seen[m.ID] = true
-			met = append(met, m)
+		if errs[i] == nil && !seen[peer.ID] {
+			seen[peer.ID] = true
+			peers = append(peers, peer)
 		}
 	}
-	return met, errors.Join(errs...)
+	return peers, errors.Join(errs...)
 }
 
 // announceRecord this member's present record to its cluster.
-func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, faults error) error {
-	mine := n.bondStore.get().cluster
-	err := faults
-	for _, m := range clustered {
-		if m.Cluster != mine {
-			err = errors.Join(err, foreignPeerError(m, mine))
+func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, meetErr error) error {
+	ownCluster := n.bondStore.get().cluster
+	err := meetErr
+	for _, peer := range clustered {
+		if peer.Cluster != ownCluster {
+			err = errors.Join(err, foreignPeerError(peer, ownCluster))
 			continue
 		}
-		if _, joined := n.requestJoin(ctx, m, mine); joined == nil {
+		if _, joined := n.requestJoin(ctx, peer, ownCluster); joined == nil {
 			return nil
 		} else if err = joinIfNew(err, joined); ctx.Err() != nil {
 			return nil
@@ -250,10 +250,10 @@ func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, fau
 // lostDataError voters have lost their logs: none of them counts before a leader has
 // taken it in again. One that is bound to this cluster has not had a log yet.
 func (n *Node) lostDataError(fresh []Introduction) error {
-	var ids []string
-	for _, m := range fresh {
-		if s, known := n.raftServer(m.ID); known && s.Suffrage == raft.Voter && m.Cluster != n.bondStore.get().cluster {
-			ids = append(ids, m.ID)
+	var lostIDs []string
+	for _, peer := range fresh {
+		if s, known := n.raftServer(peer.ID); known && s.Suffrage == raft.Voter && peer.Cluster != n.bondStore.get().cluster {
+			lostIDs = append(lostIDs, peer.ID)
 		}
 	}
 	voters := 0
@@ -262,42 +262,42 @@ func (n *Node) lostDataError(fresh []Introduction) error {
 			voters++
 		}
 	}
-	switch left := voters - len(ids); {
-	case len(ids) == 0:
+	switch left := voters - len(lostIDs); {
+	case len(lostIDs) == 0:
 		return nil
 	case left > voters/2:
-		return fmt.Errorf("%q lost their data; they can join again once the other nodes have a leader", ids)
+		return fmt.Errorf("%q lost their data; they can join again once the other nodes have a leader", lostIDs)
 	default:
 		return fmt.Errorf("%q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories or, if they are lost for good, stop all nodes, delete all data directories, start a new cluster and adopt the database",
-			ids, left, voters)
+			lostIDs, left, voters)
 	}
 }
 
 // checkForForeignPeers among the peers of a node that has its cluster.
 func (n *Node) checkForForeignPeers(ctx context.Context) error {
 	var err error
-	mine := n.bondStore.get().cluster
-	met, _ := n.meetAll(ctx, n.peerAddresses())
-	for _, m := range met {
-		n.notePeer(m)
-		if !m.Fresh && m.Cluster != mine && m.Cluster != (uid.Workflow{}) {
-			err = errors.Join(err, foreignPeerError(m, mine))
+	ownCluster := n.bondStore.get().cluster
+	peers, _ := n.meetAll(ctx, n.peerAddresses())
+	for _, peer := range peers {
+		n.notePeer(peer)
+		if !peer.Fresh && peer.Cluster != ownCluster && peer.Cluster != (uid.Workflow{}) {
+			err = errors.Join(err, foreignPeerError(peer, ownCluster))
 		}
 	}
 	return err
 }
 
-func foreignPeerError(m Introduction, mine uid.Workflow) error {
+func foreignPeerError(peer Introduction, ownCluster uid.Workflow) error {
 	return fmt.Errorf("%w: %q at %s belongs to cluster %v, but this node belongs to %v; correct --peers, or delete the data directory of the node that is wrong",
-		ErrForeignCluster, m.ID, m.Address, m.Cluster, mine)
+		ErrForeignCluster, peer.ID, peer.Address, peer.Cluster, ownCluster)
 }
 
 // requestJoin by way of a member, at its leader if it knows one.
-func (n *Node) requestJoin(ctx context.Context, m Introduction, mine uid.Workflow) (uid.Workflow, error) {
+func (n *Node) requestJoin(ctx context.Context, peer Introduction, ownCluster uid.Workflow) (uid.Workflow, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	addr := cmp.Or(m.Leader, m.Address)
-	id, err := n.cfg.Peers.Join(ctx, addr, JoinRequest{Member: n.cfg.memberRecord(), Cluster: mine})
+	addr := cmp.Or(peer.Leader, peer.Address)
+	id, err := n.cfg.Peers.Join(ctx, addr, JoinRequest{Member: n.cfg.memberRecord(), Cluster: ownCluster})
 	if err != nil {
 		return id, fmt.Errorf("join by %s: %w", addr, err)
 	}
@@ -305,10 +305,10 @@ func (n *Node) requestJoin(ctx context.Context, m Introduction, mine uid.Workflo
 }
 
 // joinAsFreshNode the cluster that peers belong to, as a fresh node.
-func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, faults error) error {
-	for _, m := range clustered[1:] {
-		if m.Cluster != clustered[0].Cluster {
-			return fmt.Errorf("the peers belong to different clusters: %q to %v, %q to %v; correct --peers", clustered[0].ID, clustered[0].Cluster, m.ID, m.Cluster)
+func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, meetErr error) error {
+	for _, peer := range clustered[1:] {
+		if peer.Cluster != clustered[0].Cluster {
+			return fmt.Errorf("the peers belong to different clusters: %q to %v, %q to %v; correct --peers", clustered[0].ID, clustered[0].Cluster, peer.ID, peer.Cluster)
 		}
 	}
 	if b := n.bondStore.get(); !b.isZero() && b.founder() != n.cfg.ID {
@@ -316,11 +316,11 @@ func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, fa
 			return n.promiseError(b)
 		}
 		// It is a member without a log, and may have moved since it became one.
-		return cmp.Or(n.announceRecord(ctx, clustered, faults), errors.New("waiting for the leader of the new cluster"))
+		return cmp.Or(n.announceRecord(ctx, clustered, meetErr), errors.New("waiting for the leader of the new cluster"))
 	}
-	err := faults
-	for _, m := range clustered {
-		id, joinErr := n.requestJoin(ctx, m, uid.Workflow{})
+	err := meetErr
+	for _, peer := range clustered {
+		id, joinErr := n.requestJoin(ctx, peer, uid.Workflow{})
 		if joinErr == nil {
 			if err := n.bondStore.set(bond{cluster: id}); err != nil {
 				return err
@@ -350,54 +350,54 @@ func (n *Node) promiseError(b bond) error {
 }
 
 // tryToFormCluster a cluster once as many fresh nodes as expected have met.
-func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, faults error) error {
+func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, meetErr error) error {
 	if n.cfg.Expect == 0 {
-		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a node that does, or set --cluster-expect to the number of nodes that form a new one"), faults)
+		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a node that does, or set --cluster-expect to the number of nodes that form a new one"), meetErr)
 	}
-	if errors.Is(faults, ErrIDTaken) {
-		return faults
+	if errors.Is(meetErr, ErrIDTaken) {
+		return meetErr
 	}
 	addrs := map[string]string{n.cfg.ID: n.cfg.Address}
-	for _, m := range fresh {
-		addrs[m.ID] = m.Address
+	for _, peer := range fresh {
+		addrs[peer.ID] = peer.Address
 	}
 	if len(addrs) < n.cfg.Expect {
-		return errors.Join(fmt.Errorf("found %d of the %d nodes that form the cluster", len(addrs), n.cfg.Expect), faults)
+		return errors.Join(fmt.Errorf("found %d of the %d nodes that form the cluster", len(addrs), n.cfg.Expect), meetErr)
 	}
-	set := slices.Sorted(maps.Keys(addrs))[:n.cfg.Expect]
-	if set[0] != n.cfg.ID {
-		if b := n.bondStore.get(); !b.isZero() && b.founder() != set[0] {
+	founders := slices.Sorted(maps.Keys(addrs))[:n.cfg.Expect]
+	if founders[0] != n.cfg.ID {
+		if b := n.bondStore.get(); !b.isZero() && b.founder() != founders[0] {
 			return n.promiseError(b)
 		}
-		return fmt.Errorf("waiting for %q to form the cluster of %s", set[0], strings.Join(set, ", "))
+		return fmt.Errorf("waiting for %q to form the cluster of %s", founders[0], strings.Join(founders, ", "))
 	}
-	return n.formCluster(ctx, set, addrs)
+	return n.formCluster(ctx, founders, addrs)
 }
 
 // formCluster a cluster of these nodes, all of which must have promised themselves to
 // it. Every promise is on its node's disk before it is given, this node's own
 // first, so of two sets that share a node at most one can begin.
-func (n *Node) formCluster(ctx context.Context, set []string, addrs map[string]string) error {
+func (n *Node) formCluster(ctx context.Context, founders []string, addrs map[string]string) error {
 	b := n.bondStore.get()
-	if b.isZero() || !slices.Equal(b.founders, set) {
-		b = bond{cluster: newClusterID(), founders: set}
+	if b.isZero() || !slices.Equal(b.founders, founders) {
+		b = bond{cluster: newClusterID(), founders: founders}
 	}
 	if err := n.bondStore.promise(b); err != nil {
 		return n.promiseError(n.bondStore.get())
 	}
 	servers := []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: raft.ServerAddress(n.cfg.Address)}}
-	me := n.introduction()
-	for _, id := range set[1:] {
+	self := n.introduction()
+	for _, id := range founders[1:] {
 		ctx, cancel := context.WithTimeout(ctx, meetTimeout)
-		m, err := n.cfg.Peers.Meet(ctx, addrs[id], me, set)
+		peer, err := n.cfg.Peers.Meet(ctx, addrs[id], self, founders)
 		cancel()
 		if err != nil {
 			return fmt.Errorf("ask %q for its promise: %w", id, err)
 		}
-		if m.ID != id || !m.Promised {
-			return fmt.Errorf("%q does not agree to form a cluster of %s; it needs the same --cluster-expect, and must not belong to another cluster", id, strings.Join(set, ", "))
+		if peer.ID != id || !peer.Promised {
+			return fmt.Errorf("%q does not agree to form a cluster of %s; it needs the same --cluster-expect, and must not belong to another cluster", id, strings.Join(founders, ", "))
 		}
-		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(m.Address)})
+		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(peer.Address)})
 	}
 	if n.bondStore.get().cluster != b.cluster {
 		return errors.New("another node is already forming the cluster")
@@ -405,6 +405,6 @@ func (n *Node) formCluster(ctx context.Context, set []string, addrs map[string]s
 	if err := n.raft.BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("begin the cluster: %w", err)
 	}
-	n.cfg.Logger.Info("cluster formed", "cluster", b.cluster, "nodes", strings.Join(set, ", "))
+	n.cfg.Logger.Info("cluster formed", "cluster", b.cluster, "nodes", strings.Join(founders, ", "))
 	return nil
 }

@@ -151,7 +151,7 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 		return fmt.Errorf("%w: node id %q belongs to the leader at %s; give the other node its own --node-id", ErrIDTaken, m.ID, n.cfg.address())
 	case !known && !fresh:
 		return fmt.Errorf("%w: node %q; delete its data directory to let it join again", ErrRemoved, m.ID)
-	case known && n.moves.Of(m.ID, string(s.Address)) != m.RaftAddr && n.isAlive(m.ID):
+	case known && n.movedAddrs.Of(m.ID, string(s.Address)) != m.RaftAddr && n.isAlive(m.ID):
 		return fmt.Errorf("%w: node id %q belongs to a running member at %s; give the other node its own --node-id, or stop that member first", ErrIDTaken, m.ID, s.Address)
 	case known && fresh && s.Suffrage == raft.Voter:
 		// It has lost its log, and with it what it had voted for and

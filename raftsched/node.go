@@ -32,9 +32,9 @@ type Node struct {
 	state          replicatedState
 	bondStore      *bondStore
 	contacts       transport.Contacts
-	moves          transport.Moves
+	movedAddrs     transport.Moves
 
-	stop           context.CancelFunc
+	stopGoroutines context.CancelFunc
 	leadershipDone chan struct{}  // closed when the leadership goroutine has ended
 	membershipWG   sync.WaitGroup // the goroutine that finds the cluster
 
@@ -47,12 +47,12 @@ type Node struct {
 	elections atomic.Uint64
 	terms     atomic.Uint64
 
-	failOnce sync.Once
-	failed   chan struct{} // closed by fail
-	started  chan struct{} // closed when Start has set raft, or failed
-	shutdown func() raft.Future
-	stopOnce sync.Once
-	stopErr  error
+	failOnce     sync.Once
+	failed       chan struct{} // closed by fail
+	started      chan struct{} // closed when Start has set raft, or failed
+	shutdownRaft func() raft.Future
+	stopOnce     sync.Once
+	stopErr      error
 
 	// Tests put themselves between here.
 	openDisk func(Config) (*disk.Disk, error)
@@ -81,7 +81,7 @@ func New(cfg Config, store Store, sink Sink) (*Node, error) {
 	}
 	n.state.fsm = fsm.NewUnderstanding(cfg.Features)
 	n.state.onHalt = func(err error) { n.fail(fmt.Errorf("replicated state: %w", err)) }
-	n.state.onMembersChanged = n.stateChanged
+	n.state.onMembersChanged = n.onMembersChanged
 	return n, nil
 }
 
@@ -102,24 +102,24 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	addr, raftTransport, closeTransport := transport.Open(transport.Config{
 		ID: n.cfg.ID, Address: n.cfg.address(), Network: n.cfg.Network, Heartbeat: n.cfg.Timings.Heartbeat, Logger: n.cfg.Logger,
-		Cluster: func() uid.Workflow { return n.bondStore.get().cluster }, Moves: &n.moves, Heard: &n.contacts,
+		Cluster: func() uid.Workflow { return n.bondStore.get().cluster }, Moves: &n.movedAddrs, Heard: &n.contacts,
 	})
-	r, err := openRaft(n.cfg, &n.state, d, n.bondStore, addr, raftTransport, n.watchDisk())
+	r, err := openRaft(n.cfg, &n.state, d, n.bondStore, addr, raftTransport, n.diskWatch())
 	if err != nil {
 		return errors.Join(err, n.state.fsm.Halted(), closeTransport(), d.Close())
 	}
 	n.state.running.Store(true)
 	n.disk, n.raft, n.closeTransport = d, r, closeTransport
-	n.shutdown = sync.OnceValue(r.Shutdown)
-	r.RegisterObserver(raft.NewObserver(nil, false, n.observe))
-	run, stop := context.WithCancel(context.Background())
-	n.stop = stop
+	n.shutdownRaft = sync.OnceValue(r.Shutdown)
+	r.RegisterObserver(raft.NewObserver(nil, false, n.observeRaft))
+	runCtx, stop := context.WithCancel(context.Background())
+	n.stopGoroutines = stop
 	if n.cfg.Network != nil {
-		n.membershipWG.Go(func() { n.maintainMembership(run) })
+		n.membershipWG.Go(func() { n.maintainMembership(runCtx) })
 	}
 	go func() {
 		defer close(n.leadershipDone)
-		n.watchLeadership(run)
+		n.watchLeadership(runCtx)
 	}()
 	return nil
 }
@@ -137,10 +137,10 @@ func (n *Node) Stop(ctx context.Context) error {
 		defer close(closed)
 		n.stopOnce.Do(func() {
 			n.handOverBeforeStop(ctx)
-			n.stop()
+			n.stopGoroutines()
 			<-n.leadershipDone
 			n.membershipWG.Wait()
-			n.stopErr = errors.Join(n.shutdown().Error(), n.closeTransport(), n.disk.Close())
+			n.stopErr = errors.Join(n.shutdownRaft().Error(), n.closeTransport(), n.disk.Close())
 		})
 	}()
 	select {
@@ -214,7 +214,7 @@ func (n *Node) watchLeadership(ctx context.Context) {
 		}
 		if leading {
 			failures++
-			n.setTrouble(fmt.Errorf("this node is the leader but cannot hand out jobs: %w", err))
+			n.setLeadTrouble(fmt.Errorf("this node is the leader but cannot hand out jobs: %w", err))
 			n.handOverAfterFailure(ctx) // another node may reach what this one does not
 			leading = n.stillLeads(ctx, changes)
 		}

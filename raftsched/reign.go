@@ -112,7 +112,7 @@ func (r *reign) run() error {
 		r.end(err)
 	} else {
 		r.dispatched = true
-		n.setTrouble(nil)
+		n.setLeadTrouble(nil)
 		n.changes.notify()
 		n.cfg.Logger.Info("dispatching", "epoch", r.epoch.Load())
 		if n.cfg.Lead != nil {

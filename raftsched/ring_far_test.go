@@ -21,12 +21,12 @@ type distance struct {
 var (
 	// near as in one data centre. The TTL is short, that sessions are lost now and
 	// then.
-	near = distance{timings: lan, ttl: 3 * time.Second, way: 200 * time.Microsecond, pace: 1}
+	near = distance{timings: lanTimings, ttl: 3 * time.Second, way: 200 * time.Microsecond, pace: 1}
 	// far as the wan profile allows: a round trip takes 150 ms, and there are four
 	// of them in a call with TLS, eight in a new connection to Postgres with TLS and
 	// a password.
 	far = distance{
-		timings: wan, ttl: 12 * time.Second, way: 75 * time.Millisecond, call: 600 * time.Millisecond,
+		timings: wanTimings, ttl: 12 * time.Second, way: 75 * time.Millisecond, call: 600 * time.Millisecond,
 		statement: 150 * time.Millisecond, connect: 1200 * time.Millisecond, pace: 5,
 	}
 )

@@ -51,8 +51,8 @@ func (w *changeNotifier) notify() {
 	}
 }
 
-// observe is told by Raft of its changes, on its goroutines.
-func (n *Node) observe(o *raft.Observation) bool {
+// observeRaft is told by Raft of its changes, on its goroutines.
+func (n *Node) observeRaft(o *raft.Observation) bool {
 	switch v := o.Data.(type) {
 	case raft.LeaderObservation:
 		n.changes.notify()
@@ -72,19 +72,19 @@ func (n *Node) observe(o *raft.Observation) bool {
 
 // logMemberContact logs once that a member does not answer this leader, and that it does
 // again.
-func (n *Node) logMemberContact(id raft.ServerID, gone bool) {
-	if !n.contacts.Lose(id, gone) {
+func (n *Node) logMemberContact(id raft.ServerID, silent bool) {
+	if !n.contacts.Lose(id, silent) {
 		return
 	}
-	if gone {
+	if silent {
 		n.cfg.Logger.Warn("member does not answer", "member", string(id))
 	} else {
 		n.cfg.Logger.Info("member answers again", "member", string(id))
 	}
 }
 
-// stateChanged is told when the members or the cluster's id have changed.
-func (n *Node) stateChanged() {
+// onMembersChanged is told when the members or the cluster's id have changed.
+func (n *Node) onMembersChanged() {
 	var cluster uid.Workflow
 	n.state.read(func(s *fsm.State) { cluster = s.Cluster() })
 	if cluster != (uid.Workflow{}) {
@@ -175,7 +175,7 @@ func (n *Node) describeRaft(st *Status) {
 	voters := 0
 	for _, s := range raftServers(r) {
 		m := MemberStatus{
-			Member: fsm.Member{ID: string(s.ID), RaftAddr: n.moves.Of(string(s.ID), string(s.Address))},
+			Member: fsm.Member{ID: string(s.ID), RaftAddr: n.movedAddrs.Of(string(s.ID), string(s.Address))},
 			Voter:  s.Suffrage == raft.Voter, Leader: s.ID == leader, LastContact: -1,
 		}
 		if m.Voter {

@@ -2,8 +2,8 @@ package raftsched
 
 import "time"
 
-// setTrouble notes what this node suffers from; nil: nothing.
-func (n *Node) setTrouble(err error) {
+// setLeadTrouble notes what this node suffers from; nil: nothing.
+func (n *Node) setLeadTrouble(err error) {
 	n.changes.mu.Lock()
 	defer n.changes.mu.Unlock()
 	n.changes.leadErr, n.changes.leadErrAt = err, time.Now()
@@ -24,8 +24,8 @@ const readErrShownFor = 3 * maxReadBackoff
 // leadership: the next leader may do better.
 const leadErrShownFor = 10 * time.Second
 
-// setSeekTrouble notes what keeps this node from its cluster, and logs it once.
-func (n *Node) setSeekTrouble(err error) {
+// setMembershipTrouble notes what keeps this node from its cluster, and logs it once.
+func (n *Node) setMembershipTrouble(err error) {
 	w := &n.changes
 	w.mu.Lock()
 	w.seekErr = err

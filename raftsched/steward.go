@@ -24,7 +24,7 @@ func (r *reign) runSteward() {
 	tick := time.NewTicker(stewardInterval)
 	defer tick.Stop()
 	caughtUp := map[raft.ServerID]bool{} // non-voters that had caught up at the last look
-	checked := time.Now()
+	comparedAt := time.Now()
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -35,8 +35,8 @@ func (r *reign) runSteward() {
 		if err == nil {
 			err = r.raiseFeatures()
 		}
-		if err == nil && time.Since(checked) >= stateCheckInterval {
-			checked = time.Now()
+		if err == nil && time.Since(comparedAt) >= stateCheckInterval {
+			comparedAt = time.Now()
 			err = r.compareStates()
 		}
 		if err != nil && r.ctx.Err() == nil {
@@ -51,7 +51,7 @@ func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]
 	n := r.node
 	servers := raftServers(n.raft)
 	isMember := make(map[string]bool, len(servers))
-	last := n.raft.LastIndex()
+	lastIndex := n.raft.LastIndex()
 	for _, s := range servers {
 		isMember[string(s.ID)] = true
 		if s.ID == raft.ServerID(n.cfg.ID) && string(s.Address) != n.cfg.address() {
@@ -62,7 +62,7 @@ func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]
 		if s.Suffrage == raft.Voter {
 			continue
 		}
-		if !n.isAlive(string(s.ID)) || n.contacts.Of(s.ID).Match+maxPromotionLag < last {
+		if !n.isAlive(string(s.ID)) || n.contacts.Of(s.ID).Match+maxPromotionLag < lastIndex {
 			delete(caughtUp, s.ID)
 			continue
 		}
@@ -92,7 +92,7 @@ func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]
 func (r *reign) raiseFeatures() error {
 	n := r.node
 	servers := raftServers(n.raft)
-	raise := map[string]uint64{}
+	newLevels := map[string]uint64{}
 	n.state.read(func(s *fsm.State) {
 		for name, level := range n.cfg.Features {
 			for _, server := range servers {
@@ -100,18 +100,18 @@ func (r *reign) raiseFeatures() error {
 				level = min(level, m.Features[name])
 			}
 			if level > s.Feature(name) && name != fsm.Abilities {
-				raise[name] = level
+				newLevels[name] = level
 			}
 		}
 	})
-	if n.cfg.Agree != nil && len(raise) > 0 {
+	if n.cfg.Agree != nil && len(newLevels) > 0 {
 		var err error
-		raise, err = n.cfg.Agree(r.ctx, raise)
+		newLevels, err = n.cfg.Agree(r.ctx, newLevels)
 		if err != nil {
 			return err
 		}
 	}
-	for name, level := range raise {
+	for name, level := range newLevels {
 		if _, err := r.commit(fsm.SetFeature{Name: name, Level: level}); err != nil {
 			return err
 		}
@@ -123,15 +123,15 @@ func (r *reign) raiseFeatures() error {
 // compareStates has all nodes compare their states (I11), if anything has happened
 // since the last time.
 func (r *reign) compareStates() error {
-	var c fsm.Check
+	var check fsm.Check
 	due := false
 	r.node.state.read(func(s *fsm.State) {
-		c = s.Checked()
-		due = s.Feature(fsm.FeatureCheck) > 0 && s.Index() > c.Index
+		check = s.Checked()
+		due = s.Feature(fsm.FeatureCheck) > 0 && s.Index() > check.Index
 	})
 	if !due {
 		return nil
 	}
-	_, err := r.commit(c)
+	_, err := r.commit(check)
 	return err
 }

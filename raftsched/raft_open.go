@@ -45,7 +45,7 @@ func raftConfig(cfg Config) *raft.Config {
 
 // openRaft starts the node's Raft. A fresh node that is to begin a cluster alone
 // does so; any other one has no members until a cluster takes it in.
-func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raft.ServerAddress, t raft.Transport, watch disk.Watch) (*raft.Raft, error) {
+func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raft.ServerAddress, t raft.Transport, diskWatch disk.Watch) (*raft.Raft, error) {
 	c := raftConfig(cfg)
 	hasState, err := raft.HasExistingState(d.Log, d.Stable, d.Snapshots)
 	if err != nil {
@@ -66,7 +66,7 @@ func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raf
 			return nil, fmt.Errorf("bootstrap: %w", err)
 		}
 	}
-	r, err := raft.NewRaft(c, fsm, disk.WatchedLog{LogStore: d.Log, Watch: watch}, disk.WatchedTerm{StableStore: d.Stable, Watch: watch}, d.Snapshots, t)
+	r, err := raft.NewRaft(c, fsm, disk.WatchedLog{LogStore: d.Log, Watch: diskWatch}, disk.WatchedTerm{StableStore: d.Stable, Watch: diskWatch}, d.Snapshots, t)
 	if err != nil {
 		return nil, fmt.Errorf("start raft: %w", err)
 	}

@@ -41,7 +41,7 @@ func (r *reign) watchDatabase() {
 			return
 		case ownErr == nil:
 			if silentForAll {
-				n.setTrouble(nil)
+				n.setLeadTrouble(nil)
 			}
 			silentForAll = false
 		case othersErr == nil:
@@ -49,7 +49,7 @@ func (r *reign) watchDatabase() {
 			return
 		default:
 			err := fmt.Errorf("%w: %w; %w", errSilentDatabase, ownErr, othersErr)
-			n.setTrouble(err)
+			n.setLeadTrouble(err)
 			if !silentForAll {
 				n.cfg.Logger.Warn("database is silent", "epoch", r.epoch.Load(), "error", err)
 			}
@@ -72,15 +72,15 @@ func (r *reign) requestDatabaseProbe() {
 func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr, othersErr error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()
-	var asking sync.WaitGroup
-	asking.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		ownErr = n.store.Answers(ctx)
 		if ownErr == nil {
 			cancel() // then it does not matter
 		}
 	})
 	successor, othersErr = n.successorWithDatabase(ctx)
-	asking.Wait()
+	wg.Wait()
 	return successor, ownErr, othersErr
 }
 
@@ -89,33 +89,33 @@ var errNobodyReaches = errors.New("it does not answer any other voter either")
 // successorWithDatabase is the voter that shall lead: the furthest of those that the database
 // answers now.
 func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {
-	others, err := n.successorCandidates("")
+	candidates, err := n.successorCandidates("")
 	if err != nil {
 		return raft.Server{}, err
 	}
-	others = n.serversWithDatabase(ctx, others)
-	if len(others) == 0 {
+	candidates = n.serversWithDatabase(ctx, candidates)
+	if len(candidates) == 0 {
 		return raft.Server{}, errNobodyReaches
 	}
-	return n.mostUpToDate(others), nil
+	return n.mostUpToDate(candidates), nil
 }
 
 // serversWithDatabase are those of the servers that the database answers now.
-func (n *Node) serversWithDatabase(ctx context.Context, servers []raft.Server) (reach []raft.Server) {
+func (n *Node) serversWithDatabase(ctx context.Context, servers []raft.Server) (withDatabase []raft.Server) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()
-	answers := make([]error, len(servers))
-	var asking sync.WaitGroup
+	errs := make([]error, len(servers))
+	var wg sync.WaitGroup
 	for i, s := range servers {
-		asking.Go(func() {
-			answers[i] = n.cfg.Peers.Reaches(ctx, n.moves.Of(string(s.ID), string(s.Address)))
+		wg.Go(func() {
+			errs[i] = n.cfg.Peers.Reaches(ctx, n.movedAddrs.Of(string(s.ID), string(s.Address)))
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	for i, s := range servers {
-		if answers[i] == nil {
-			reach = append(reach, s)
+		if errs[i] == nil {
+			withDatabase = append(withDatabase, s)
 		}
 	}
-	return reach
+	return withDatabase
 }

@@ -31,7 +31,7 @@ func (h *logHealth) diskError() error {
 	return h.storeErr
 }
 
-func (n *Node) watchDisk() disk.Watch {
+func (n *Node) diskWatch() disk.Watch {
 	return disk.Watch{Stored: n.recordStoreResult, Storing: n.health.storing.Store, Term: func() { n.terms.Add(1) }, Broken: n.fail}
 }
 
@@ -39,13 +39,13 @@ func (n *Node) watchDisk() disk.Watch {
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.cfg.Logger.Error("scheduler stopped", "error", err)
-		n.setTrouble(err)
+		n.setLeadTrouble(err)
 		close(n.failed)
 		n.changes.notify()
 		go func() {
 			<-n.started
-			if n.shutdown != nil {
-				n.shutdown() // not awaited: its disk may hang
+			if n.shutdownRaft != nil {
+				n.shutdownRaft() // not awaited: its disk may hang
 			}
 			if n.cfg.Fatal != nil {
 				n.cfg.Fatal(err) // may call Stop
@@ -78,10 +78,10 @@ func (n *Node) recordCommitResult(err error) {
 		h.firstErr, h.failingSince = err, now
 	}
 	h.lastFailedAt = now
-	first, lasts := h.firstErr, now.Sub(h.failingSince)
+	firstErr, failingFor := h.firstErr, now.Sub(h.failingSince)
 	h.mu.Unlock()
-	if lasts >= n.cfg.CommitStall {
-		n.fail(fmt.Errorf("cannot commit for %v: %w", n.cfg.CommitStall, first))
+	if failingFor >= n.cfg.CommitStall {
+		n.fail(fmt.Errorf("cannot commit for %v: %w", n.cfg.CommitStall, firstErr))
 	}
 }
 
@@ -113,12 +113,12 @@ func (p *proposer) watchForStall(n *Node) {
 			return
 		case <-tick.C:
 		}
-		done := p.completed.Load()
-		if done != lastCompleted || p.proposed.Load() == done {
+		completed := p.completed.Load()
+		if completed != lastCompleted || p.proposed.Load() == completed {
 			if reported {
-				n.setTrouble(nil)
+				n.setLeadTrouble(nil)
 			}
-			lastCompleted, stalledTicks, reported = done, 0, false
+			lastCompleted, stalledTicks, reported = completed, 0, false
 			continue
 		}
 		stalledTicks++
@@ -131,7 +131,7 @@ func (p *proposer) watchForStall(n *Node) {
 		case errors.Is(err, errNotStored):
 			if !reported {
 				n.cfg.Logger.Error("the other members do not store entries", "error", err)
-				n.setTrouble(err)
+				n.setLeadTrouble(err)
 			}
 			reported = true
 		case err != nil:
