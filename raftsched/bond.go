@@ -13,26 +13,28 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// The keys under which a node keeps, beside Raft's own, what it must not forget.
+// A node stores two values of its own in Raft's stable store, under these keys.
 var (
-	keyNode = []byte("heddle/node") // its id
-	keyBond = []byte("heddle/bond")
+	keyNode = []byte("heddle/node") // the id of the node that owns the data directory
+	keyBond = []byte("heddle/bond") // the encoded bond
 )
 
-// bond ties a node to a cluster. Its Raft listens to that cluster's members and
-// to nobody else, so a node can never serve in two.
+// bond says which cluster a node belongs to. The node's Raft accepts connections only from members of that
+// cluster, so a node can never serve in two.
+//
+// Before a cluster exists, the bond is a promise: the node has agreed to form that cluster, and no other.
 type bond struct {
-	// cluster it belongs to; zero: none.
+	// cluster is the id of the cluster, or zero if the node belongs to none.
 	cluster uid.Workflow
-	// founders, while the cluster is only promised: those who begin it, sorted.
-	// The first is the founder, the only one who carries the beginning out. A
-	// cluster's id is drawn for each try, so the founder is the only one, too,
-	// who can say that a promise is void: by making another.
+	// founders are the sorted ids of the nodes that form the cluster. They are set while the bond is a promise.
+	// The first one is the founder, which alone bootstraps Raft. It draws a new cluster id for each set of nodes
+	// that it tries, and a new id from it is the only thing that voids a promise.
 	founders []string
 }
 
 func (b bond) isZero() bool { return b.cluster == uid.Workflow{} }
 
+// founder returns the id of the node to which the promise was made, or "" if the bond is not a promise.
 func (b bond) founder() string {
 	if len(b.founders) == 0 {
 		return ""
@@ -40,8 +42,13 @@ func (b bond) founder() string {
 	return b.founders[0]
 }
 
+// bondFormat is the first byte of an encoded bond.
+const bondFormat = 1
+
+// encode returns the stored form: bondFormat, the cluster id, the number of founders, and each founder's id
+// after its length.
 func (b bond) encode() []byte {
-	out := append([]byte{1}, b.cluster[:]...)
+	out := append([]byte{bondFormat}, b.cluster[:]...)
 	out = binary.AppendUvarint(out, uint64(len(b.founders)))
 	for _, id := range b.founders {
 		out = append(binary.AppendUvarint(out, uint64(len(id))), id...)
@@ -51,7 +58,7 @@ func (b bond) encode() []byte {
 
 func decodeBond(in []byte) (b bond, err error) {
 	errMalformed := fmt.Errorf("bond %x: %w", in, fsm.ErrMalformed)
-	if len(in) < 1+len(b.cluster) || in[0] != 1 {
+	if len(in) < 1+len(b.cluster) || in[0] != bondFormat {
 		return b, errMalformed
 	}
 	copy(b.cluster[:], in[1:])
@@ -79,7 +86,7 @@ func decodeBond(in []byte) (b bond, err error) {
 	return b, nil
 }
 
-// bondStore keeps a node's bond, on disk first.
+// bondStore has the bond of a node. A change is written to the disk before anybody can see it.
 type bondStore struct {
 	mu      sync.Mutex
 	stable  raft.StableStore
@@ -101,10 +108,10 @@ func openBondStore(stable raft.StableStore) (*bondStore, error) {
 	return b, nil
 }
 
-// readKey answers nil where there is nothing.
+// readKey returns the value of a key, or nil if it has none.
 func readKey(stable raft.StableStore, key []byte) ([]byte, error) {
 	v, err := stable.Get(key)
-	if err != nil && err.Error() != "not found" { // as Raft itself tells it
+	if err != nil && err.Error() != "not found" { // Raft itself recognizes a missing key by this text
 		return nil, err
 	}
 	if len(v) == 0 {
@@ -119,13 +126,14 @@ func (b *bondStore) get() bond {
 	return b.current
 }
 
-// set ties the node to a cluster.
+// set replaces the bond, whatever it was before.
 func (b *bondStore) set(to bond) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.saveLocked(to)
 }
 
+// saveLocked writes the bond if it has changed. The caller holds b.mu.
 func (b *bondStore) saveLocked(to bond) error {
 	if b.current.cluster == to.cluster && slices.Equal(b.current.founders, to.founders) {
 		return nil
@@ -139,8 +147,8 @@ func (b *bondStore) saveLocked(to bond) error {
 
 var errPromised = errors.New("promised to another founder")
 
-// promise ties a fresh node to a cluster that is about to begin. One promise
-// stands at a time; only its own founder may replace it.
+// promise binds a fresh node to a cluster that is about to be formed. It returns errPromised if the node is
+// already bound to another cluster, unless both have the same founder.
 func (b *bondStore) promise(to bond) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,11 +158,13 @@ func (b *bondStore) promise(to bond) error {
 	return b.saveLocked(to)
 }
 
-// releaseIfAbandoned a promise that its founder has given up, as its introduction shows.
+// releaseIfAbandoned drops the promise if from is its founder, and now names another cluster.
 func (b *bondStore) releaseIfAbandoned(from Introduction) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.current.isZero() || b.current.founder() != from.ID || from.Cluster == (uid.Workflow{}) || from.Cluster == b.current.cluster {
+	isFounder := !b.current.isZero() && b.current.founder() == from.ID
+	namesOtherCluster := from.Cluster != (uid.Workflow{}) && from.Cluster != b.current.cluster
+	if !isFounder || !namesOtherCluster {
 		return nil
 	}
 	return b.saveLocked(bond{})

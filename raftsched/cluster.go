@@ -10,95 +10,92 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// The refusals of Join, Remove and Transfer. Each comes wrapped in a sentence
-// that says what to do.
+// Join, Remove and Transfer refuse with these errors. Each is wrapped in a sentence that says what to do.
 var (
-	// ErrForeignCluster: the node belongs to another cluster.
+	// ErrForeignCluster means that the node belongs to another cluster.
 	ErrForeignCluster = errors.New("node of another cluster")
-	// ErrFeatureLevel: a node does not understand what the cluster uses already.
+	// ErrFeatureLevel means that the node is too old for a feature that the cluster already uses.
 	ErrFeatureLevel = errors.New("feature level not understood")
-	// ErrIDTaken: another, living member has this id.
+	// ErrIDTaken means that another running member has this id.
 	ErrIDTaken = errors.New("node id is taken")
-	// ErrRemoved: the node was a member once and was removed.
+	// ErrRemoved means that the node has been removed from the cluster, but still has its old log.
 	ErrRemoved = errors.New("node was removed from the cluster")
-	// ErrNoMember: no member has this id.
+	// ErrNoMember means that no member has this id.
 	ErrNoMember = errors.New("no such member")
-	// ErrUnsafe: the change would leave too few voters that answer.
+	// ErrUnsafe means that after the change, too few voters would respond to make a majority.
 	ErrUnsafe = errors.New("too few voters would be left")
 )
 
-// Network carries Raft between members. Accept hands over the connections that
-// were made for Raft; raftsched introduces itself on them.
+// Network carries Raft's messages between members. Accept must return only the connections that were made for
+// Raft. This package sends its own greeting on each connection.
 type Network interface {
 	net.Listener
-	// Dial connects to the member with this id at addr, its Config.Address. A
-	// Network that can prove who answers refuses everybody but id.
+	// Dial connects to the member with the given id. addr is that member's Config.Address. A Network that can
+	// verify who is at the other end refuses any other node.
 	Dial(id, addr string, timeout time.Duration) (net.Conn, error)
 }
 
-// Introduction is how nodes present themselves to each other.
+// Introduction is what a node says about itself when it meets another one.
 type Introduction struct {
 	ID      string
 	Address string
-	// Fresh: it has no log and belongs to no cluster yet.
+	// Fresh is set if the node has no log yet, and so is not a member of any cluster.
 	Fresh bool
-	// Cluster it belongs to; of a fresh node, the one it has promised to begin.
+	// Cluster is the id of its cluster. For a fresh node, it is the cluster that the node has promised to
+	// form, or zero.
 	Cluster uid.Workflow
-	// Leader is the address of the leader it knows, or empty.
+	// Leader is the address of its leader, or empty if it knows none.
 	Leader string
-	// Promised: the promise that was asked for is given.
+	// Promised is set in a response if the node has given the promise that it was asked for.
 	Promised bool
 }
 
-// JoinRequest asks the leader to take a node in, or to note its new record.
+// JoinRequest asks the leader to add a node to the cluster, or to update the record of a member.
 type JoinRequest struct {
-	Member fsm.Member // with the features it understands
-	// Cluster it belongs to; zero: it is fresh.
+	Member fsm.Member // includes the features that the node understands
+	// Cluster is the id of the node's cluster, or zero if the node is fresh.
 	Cluster uid.Workflow
 }
 
-// Peers is how this node talks to others beside Raft. Calls must return soon
-// after ctx ends.
+// Peers makes the calls to other nodes that do not go through Raft. Each must return soon after ctx ends.
 type Peers interface {
-	// Meet has the node at addr answer by its Node.Meet.
+	// Meet calls Node.Meet on the node at addr.
 	Meet(ctx context.Context, addr string, from Introduction, founding []string) (Introduction, error)
-	// Join has the leader answer by its Node.Join; the node at addr passes the
-	// request on if it does not lead.
+	// Join calls Node.Join on the leader. If the node at addr does not lead, it passes the request on.
 	Join(ctx context.Context, addr string, req JoinRequest) (uid.Workflow, error)
-	// Reaches asks the node at addr whether the database answers it now: whether
-	// its Store.Answers. Nil: it does.
+	// Reaches calls Store.Answers on the node at addr. It returns nil if the database responds to that node.
 	Reaches(ctx context.Context, addr string) error
 }
 
 // Status describes a node and its cluster for people.
 type Status struct {
 	Node    string
-	Cluster uid.Workflow // zero: it belongs to none yet
-	// State is "leader", "follower", "candidate", "waiting" (belongs to no
-	// cluster yet) or "stopped".
+	Cluster uid.Workflow // zero if the node belongs to none yet
+	// State is "leader", "follower", "candidate", "stopped", or "waiting" if the node belongs to no cluster yet.
 	State string
-	// Leader as this node knows it; its id is empty if none is known.
+	// Leader is the leader that this node knows. Its id is empty if there is none.
 	Leader  fsm.Member
-	Members []MemberStatus // by id; those of Others by age
-	// Quorum is the smallest number of voters that can commit; 0: no members.
+	Members []MemberStatus // ordered by id, or by age if they come from Others
+	// Quorum is the smallest number of voters that can commit, or 0 if there are no members.
 	Quorum int
-	// Dispatching: this node leads and grants jobs.
+	// Dispatching is set if this node leads and grants jobs.
 	Dispatching bool
 
 	Term, Epoch                                         uint64
 	LastIndex, CommitIndex, AppliedIndex, SnapshotIndex uint64
 	Leases, Sessions                                    int
-	// Elections this node stood for, and terms it has seen begin, since Start.
+	// Elections counts the elections in which this node was a candidate, and Terms the terms that it has seen
+	// begin. Both count from Start.
 	Elections, Terms uint64
 
-	// StateHash is the hash of the replicated state at CheckedIndex, an index
-	// at which every node notes it. 0, 0: none yet.
+	// StateHash is the hash of the replicated state at CheckedIndex. All nodes compute it at the same indexes, so
+	// they can be compared. Both are 0 before the first time.
 	CheckedIndex, StateHash uint64
-	Features                map[string]uint64
-	// Trouble is what this node waits for or suffers from, in a sentence; empty:
-	// nothing.
+	// Features has the level at which the cluster uses each feature.
+	Features map[string]uint64
+	// Trouble says in a sentence what is wrong, or what this node is waiting for. It is empty if all is well.
 	Trouble string
-	// Hindered says that a trouble keeps this node from its work. Peers that are wrong do not.
+	// Hindered is set if the node cannot lead, write its log or read jobs. Trouble with peers does not set it.
 	Hindered bool
 }
 
@@ -107,16 +104,16 @@ type MemberStatus struct {
 	fsm.Member
 	Voter  bool
 	Leader bool
-	// LastContact is the time since the member's last answer to this leader;
-	// negative: this node does not lead, or it never answered. 0 of itself.
+	// LastContact is the time since the member last responded to this leader. It is 0 for this node itself, and
+	// negative if this node does not lead or the member has never responded.
 	LastContact time.Duration
-	// Match is the log index known to be stored there; 0: unknown.
+	// Match is the index up to which the member is known to have stored the log, or 0 if that is not known.
 	Match uint64
-	// StartedAt is when a replica started, and Lonely that it does not reach the
-	// leader. Only Others know.
+	// StartedAt is when a replica started. Lonely is set if it cannot reach the leader. Only Others fills in these
+	// two.
 	StartedAt time.Time
 	Lonely    bool
-	// Unproven: the replica has never answered this one. Its row may have come with a copy
-	// of the database, so callers must not be sent there.
+	// Unproven is set if the replica has never responded to this one. Its row may have come with a copy of the
+	// database, so callers must not be sent there.
 	Unproven bool
 }

@@ -12,97 +12,93 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Config of a Node. Start from DefaultConfig.
+// Config is the configuration of a Node. Start from DefaultConfig.
 type Config struct {
 	// ID names this node in the cluster; it must not change for a Dir.
 	ID string
-	// Dir holds the Raft log and its snapshots. It is locked while the node
-	// runs. Unused when Ephemeral.
+	// Dir holds the Raft log and its snapshots. It is locked while the node runs. It is not used if Ephemeral or
+	// Disk is set.
 	Dir string
-	// Ephemeral keeps the Raft log in memory: for tests, and engines that may
-	// forget their leases.
+	// Ephemeral keeps the Raft log in memory. It is for tests, and for engines that may forget their leases.
 	Ephemeral bool
 	// Disk keeps the log instead of Dir, for a cluster of one without Network. The
 	// node closes it.
 	Disk *Disk
-	// Cluster, unless zero, is the id this cluster shall have: a leader whose
-	// state has another one adopts it. Zero: kept, or drawn at random once. Only
-	// for a cluster of one without Network.
+	// Cluster is the id that the cluster must have. A leader that finds another id in the log replaces it. If
+	// zero, the cluster keeps its id, and a new one gets a random id. It must not be set with Network.
 	Cluster uid.Workflow
-	// APIAddr is the URL of this node's API. It and Version are told to the
-	// other members.
+	// APIAddr is the URL of this node's API. The other members learn it and Version from the log.
 	APIAddr string
 	Version string
 
-	// Network carries Raft; Address is the host:port by which other members
-	// reach it. Nil: a cluster of one, without a network.
+	// Network carries Raft's messages, and Address is the host:port at which other members reach it. If Network is
+	// nil, the node is a cluster of one.
 	Network Network
 	Address string
-	// Peers is how nodes talk beside Raft. Required with Network.
+	// Peers makes the other calls between nodes. It is required with Network.
 	Peers Peers
-	// PeerAddrs are the addresses of nodes to meet; the own one may be among
-	// them. A fresh node joins the cluster that it finds there.
+	// PeerAddrs are the addresses of the nodes to meet, and may include this node's own. A fresh node joins the
+	// cluster that it finds there.
 	PeerAddrs []string
-	// Expect is how many fresh nodes begin a cluster together, once that many
-	// have met. 0: a fresh node with PeerAddrs only joins, one without begins a
-	// cluster alone. 1: it begins one alone unless it finds one.
+	// Expect is how many fresh nodes form a cluster together, once they have met. If it is 1, a fresh node forms a
+	// cluster alone unless it finds one. If it is 0, a fresh node with PeerAddrs only joins, and one without forms
+	// a cluster alone.
 	Expect int
 
-	// SessionTTL: a session silent for longer is lost. Default 15 s.
+	// SessionTTL is how long a session may go without a heartbeat before it is lost. Default 15 s.
 	SessionTTL time.Duration
 	// Window is how many rows of one stream are kept in memory. Default 2,000.
 	Window int
-	// MaxGrants bounds the grants of one log entry. Default 4,096.
+	// MaxGrants is the largest number of grants in one log entry. Default 4,096.
 	MaxGrants int
-	// EntryInterval is the time between two entries under load, and between
-	// all over time (a few with few grants may go ahead, see pace): the
-	// disk's endurance, not its speed. Default 2 ms.
+	// EntryInterval is the shortest average time between two log entries. It limits the wear of the disk. Short
+	// bursts of small entries may go out faster. Default 2 ms.
 	EntryInterval time.Duration
-	// ReleaseDelay is how long releases wait for grants to ride along with;
-	// ReleaseLimit is how many may pile up before that. Defaults 200 ms, 4,096.
+	// The releases of leases wait for an entry with grants, so that they need none of their own. They wait for at
+	// most ReleaseDelay, and only until there are ReleaseLimit of them. Defaults 200 ms and 4,096.
 	ReleaseDelay time.Duration
 	ReleaseLimit int
-	// SweepInterval is how often rows that no hint told of are looked for, while
-	// a worker is free. It bounds I10 and must be below 2 s. Default 1.75 s.
+	// SweepInterval is how often the leader searches for ready jobs whose hints were lost, while a worker is free.
+	// It bounds how long such a job waits (I10), and must be below 2 s. Default 1.75 s.
 	SweepInterval time.Duration
-	// SilentGrace is how long after its own timeout an attempt is still awaited,
-	// before the scheduler ends it. Default 10 s.
+	// SilentGrace is how long after an attempt's timeout the scheduler still waits for its report. Then it ends
+	// the attempt. Default 10 s.
 	SilentGrace time.Duration
-	// CommitStall: a leader that cannot commit for so long, though a quorum does
-	// its part, stops its Raft node and calls Fatal. Default 3 s.
+	// CommitStall is how long a leader may be unable to commit by its own fault, such as a broken disk. It then
+	// stops its Raft node and calls Fatal. Default 3 s.
 	CommitStall time.Duration
 	// Timings are how long nodes wait for each other, and for the database.
 	Timings Timings
 
-	// Features this build understands. Nil: fsm.Features.
+	// Features has the highest level of each feature that this node understands. If nil, fsm.Features is used.
 	Features map[string]uint64
-	// Agree is asked before levels of features are raised, if others than the
-	// members may have to read the log. It returns those that may be. Nil: all.
+	// Agree is called before the levels of features are raised, and returns those that may be. Set it if programs
+	// other than the members may have to read the log. If nil, all are raised.
 	Agree func(ctx context.Context, levels map[string]uint64) (map[string]uint64, error)
 	// MayLead returns why the leadership must not be handed to a member. If it is nil,
 	// every voter may get it.
 	MayLead func(fsm.Member) error
 
-	// TimeoutOf reads the timeout of one attempt from a row's options; 0: none.
-	// Nil: no attempt has one. Called from one goroutine at a time.
+	// TimeoutOf returns the timeout of one attempt from a row's options, or 0 if there is none. It is called from
+	// one goroutine at a time. If nil, no attempt has a timeout.
 	TimeoutOf func(opts []byte) time.Duration
 	// Untimed are bits of a row's flags. If one of them is set, neither the timeout nor the
 	// deadline of the row ends its attempts.
 	Untimed int32
-	// CancelTold tells from a row's flags that its running job was told to
-	// cancel: a new leader tells it again. Nil: none was.
+	// CancelTold reports, from a row's flags, whether the running job has been cancelled. A new leader then sends
+	// the cancel to its worker again. If nil, it sends none.
 	CancelTold func(flags int32) bool
-	// DeadProcess says of the process id a session was opened with that this
-	// process has certainly ended, as an in-process worker that died with its
-	// engine. A new leader closes such sessions at once. Nil: none has.
+	// DeadProcess reports whether the process with the given Worker.Process has certainly ended, such as that of a
+	// worker inside an engine that has died. A new leader closes its sessions at once. If nil, all sessions get
+	// their TTL.
 	DeadProcess func(process string) bool
-	// Lead is the engine's own work while this node leads and dispatches. It
-	// must return soon after ctx has ended; the reign ends only then.
+	// Lead does the engine's own work while this node leads and dispatches. It must return soon after ctx has
+	// ended, because the reign cannot end before that.
 	Lead func(ctx context.Context, epoch uint64)
 	// Fatal is called once, from a goroutine of its own, when the node has
 	// stopped itself and will not come back.
 	Fatal func(err error)
-	// Logger gets one line per change of the node's state. Nil: none.
+	// Logger gets one line per change of the node's state. If nil, nothing is logged.
 	Logger *slog.Logger
 }
 
@@ -117,8 +113,8 @@ var (
 	}
 )
 
-// Profile has the timings for a sort of network: "lan", the default, for round
-// trips below 10 ms, "wan" for those up to 150 ms, also to the database.
+// Profile returns the timings for a sort of network: "lan", the default, for round trips below 10 ms, or "wan" for
+// those up to 150 ms. That includes the round trips to the database.
 func Profile(name string) (Timings, error) {
 	switch name {
 	case "lan", "":
@@ -132,25 +128,24 @@ func Profile(name string) (Timings, error) {
 // Timings are how long a node waits for others and for the database. All nodes
 // of a cluster should have the same.
 type Timings struct {
-	// Heartbeat without which a follower stands for election, and how long it
-	// waits for votes. Default 250 ms.
+	// Heartbeat is how long a follower waits to hear from the leader before it starts an election, and how long it
+	// then waits for votes. Default 250 ms.
 	Heartbeat time.Duration
-	// LeaderLease without contact to a quorum after which a leader steps down;
-	// at most Heartbeat. Safety does not rest on it (a grant counts once it is
-	// committed), so it need not be shorter. Default 250 ms.
+	// LeaderLease is how long a leader may be out of contact with a quorum before it steps down. It must not
+	// exceed Heartbeat. It need not be shorter, because a grant only counts once it is committed. Default 250 ms.
 	LeaderLease time.Duration
 	// Commit bounds how long followers wait to hear of a commit. Default 10 ms.
 	Commit time.Duration
-	// Silence of the database after which it is asked whether it still answers
-	// this node, and the others. Default 750 ms.
+	// Silence is how long the database may be silent. The leader then checks whether the database still responds
+	// to it, and to the other nodes. Default 750 ms.
 	Silence time.Duration
-	// Answer is how long it has for that: some twenty round trips, for a node asks
-	// over a new connection, perhaps with TLS, and another node is asked to do so
-	// over one that may be new as well. Default 1 s.
+	// Answer is the timeout of that check. It must allow for some twenty round trips: a node opens a new
+	// connection to the database, perhaps with TLS, and the call to that node may need a new connection too.
+	// Default 1 s.
 	Answer time.Duration
 }
 
-// DefaultConfig has all defaults and no names.
+// DefaultConfig returns a Config with every default. Set ID, and where the log is kept, before you use it.
 func DefaultConfig() Config {
 	return Config{
 		SessionTTL:    15 * time.Second,
@@ -166,7 +161,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// address of this node as members' records and Raft have it.
+// address returns this node's address for Raft and for its member record. Without a network, it is made up.
 func (c *Config) address() string {
 	if c.Network == nil {
 		return "member:" + c.ID
@@ -174,17 +169,17 @@ func (c *Config) address() string {
 	return c.Address
 }
 
-// formsClusterAlone: a fresh node begins a cluster of its own at once.
+// formsClusterAlone reports whether a fresh node forms a cluster of one at once, without meeting others.
 func (c *Config) formsClusterAlone() bool {
 	return c.Network == nil || c.Expect <= 1 && len(c.PeerAddrs) == 0
 }
 
-// memberRecord of this node as a member.
+// memberRecord returns what the log should say about this node.
 func (c *Config) memberRecord() fsm.Member {
 	return fsm.Member{ID: c.ID, RaftAddr: c.address(), APIAddr: c.APIAddr, Version: c.Version, Features: c.Features}
 }
 
-// Validate names every fault of the configuration.
+// Validate returns all mistakes at once, each with the name of its field.
 func (c Config) Validate() error {
 	var errs []error
 	fault := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
@@ -240,10 +235,12 @@ func (c Config) Validate() error {
 	if c.CommitStall <= 0 {
 		fault("CommitStall %v: must be positive", c.CommitStall)
 	}
-	if t := c.Timings; t.Heartbeat < 5*time.Millisecond || t.LeaderLease < 5*time.Millisecond || t.LeaderLease > t.Heartbeat || t.Commit < time.Millisecond {
+	t := c.Timings
+	tooShort := t.Heartbeat < 5*time.Millisecond || t.LeaderLease < 5*time.Millisecond || t.Commit < time.Millisecond
+	if tooShort || t.LeaderLease > t.Heartbeat {
 		fault("Timings %+v: Heartbeat and LeaderLease must be at least 5ms, LeaderLease at most Heartbeat, Commit at least 1ms", t)
 	}
-	if t := c.Timings; t.Silence < 10*time.Millisecond || t.Answer < 10*time.Millisecond {
+	if t.Silence < 10*time.Millisecond || t.Answer < 10*time.Millisecond {
 		fault("Timings %+v: Silence and Answer must be at least 10ms", t)
 	}
 	return errors.Join(errs...)

@@ -11,29 +11,29 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// Current stands for the node that an engine has at the moment, and has its
-// methods. Members of a cluster keep theirs. Replicas that share one log get a new
-// one each time they come to lead, or cease to; in between it is not started, and
-// knows nothing.
+// Current passes calls on to the Node that an engine has at the moment.
+//
+// A member of a configured cluster keeps the same Node all the time. A replica gets a new one whenever it gains or
+// loses the seat. While it does not lead, its Node is not started, and has no sessions or leases.
 type Current struct {
 	node    atomic.Pointer[Node]
-	others  Others // nil: Raft knows them
+	others  Others // nil in a configured cluster, where Raft knows the other nodes
 	changes changeNotifier
 }
 
-// Others knows the replicas beside this one.
+// Others knows the other replicas, for engines that find each other in their database.
 type Others interface {
-	// Cluster is as whom all of them own the database.
+	// Cluster returns the cluster id under which all replicas own the database.
 	Cluster() uid.Workflow
-	// Leader tells who leads, if another replica does.
+	// Leader returns the leader, if that is another replica.
 	Leader() (leader fsm.Member, known bool)
-	// Describe adds to the status of this replica's node who is there.
+	// Describe adds the replicas to the status of this one's node.
 	Describe(*Status)
-	// Transfer is Node.Transfer.
+	// Transfer hands the leadership to another replica, like Node.Transfer.
 	Transfer(ctx context.Context, to string) (string, error)
 }
 
-// NewCurrent begins with a node; others may be nil.
+// NewCurrent returns a Current whose first node is n. others may be nil.
 func NewCurrent(n *Node, others Others) *Current {
 	c := &Current{others: others}
 	c.Replace(n)
@@ -49,12 +49,11 @@ func (c *Current) Replace(n *Node) {
 
 func (c *Current) load() *Node { return c.node.Load() }
 
-// Changed is closed at the next change of LeaderHint or Ready, as far as the node
-// knows, and when there is another node. Ask for it first, then look.
+// Changed returns a channel that is closed when LeaderHint or Ready may have changed, or the node is replaced.
+// Call it before those methods, so that you miss no change.
 func (c *Current) Changed() <-chan struct{} { return c.changes.next() }
 
-// LeaderHint tells who leads, with its addresses. This node itself is told only
-// once it dispatches.
+// LeaderHint returns the leader, with its addresses. It returns this node only once it dispatches.
 func (c *Current) LeaderHint() (leader fsm.Member, known bool) {
 	if n := c.load(); c.others == nil || n.Ready() {
 		return n.LeaderHint()
@@ -62,7 +61,7 @@ func (c *Current) LeaderHint() (leader fsm.Member, known bool) {
 	return c.others.Leader()
 }
 
-// Status of the node, and of the others.
+// Status describes the node and its cluster.
 func (c *Current) Status() Status {
 	st := c.load().Status()
 	if c.others != nil {
@@ -71,7 +70,7 @@ func (c *Current) Status() Status {
 	return st
 }
 
-// Cluster is the id of the cluster, zero before its first leader.
+// Cluster returns the id of the cluster. It is zero before the first leader.
 func (c *Current) Cluster() uid.Workflow {
 	if c.others != nil {
 		return c.others.Cluster()
@@ -87,7 +86,7 @@ func (c *Current) Transfer(ctx context.Context, to string) (string, error) {
 	return c.load().Transfer(ctx, to)
 }
 
-// Remove takes a member out for good.
+// Remove takes a member out of a configured cluster for good.
 func (c *Current) Remove(ctx context.Context, id string) error {
 	if c.others != nil {
 		return fmt.Errorf("%q: replicas that find each other leave when they stop, and need not be removed", id)
@@ -95,10 +94,11 @@ func (c *Current) Remove(ctx context.Context, id string) error {
 	return c.load().Remove(ctx, id)
 }
 
-// Moved tells those who wait for Changed that the others have something new.
+// Moved wakes those who wait for Changed. Call it when Others has learnt something new, such as who leads.
 func (c *Current) Moved() { c.changes.notify() }
 
-// What the engine tells and asks.
+// The remaining methods call the method of the same name on the current Node, and are documented there.
+// The first group is for the engine's own work.
 
 func (c *Current) Begin() (m Mark)                          { return c.load().Begin() }
 func (c *Current) End(m Mark)                               { c.load().End(m) }
@@ -143,7 +143,7 @@ func (c *Current) KeptBackBy(lane dispatch.LanePriority) ([]dispatch.Resource, e
 	return c.load().KeptBackBy(lane)
 }
 
-// The calls of workers.
+// These serve the calls of workers.
 
 func (c *Current) OpenSession(ctx context.Context, w Worker) (session, epoch uint64, err error) {
 	return c.load().OpenSession(ctx, w)
@@ -161,7 +161,7 @@ func (c *Current) Admit(session uint64, leases []HeldLease) ([]Admission, []fsm.
 	return c.load().Admit(session, leases)
 }
 
-// What is read.
+// These read sessions and leases.
 
 func (c *Current) Sessions() []SessionInfo                  { return c.load().Sessions() }
 func (c *Current) Leased(id uid.Workflow) (out []fsm.Lease) { return c.load().Leased(id) }
@@ -178,7 +178,7 @@ func (c *Current) SessionLeases(session uint64, limit int) []fsm.Lease {
 	return c.load().SessionLeases(session, limit)
 }
 
-// Who leads.
+// These concern the leadership and the members.
 
 func (c *Current) Stop(ctx context.Context) error       { return c.load().Stop(ctx) }
 func (c *Current) Ready() bool                          { return c.load().Ready() }

@@ -14,21 +14,20 @@ import (
 	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
-// handoverRequest asks the goroutine that follows the leadership to give it to a
-// voter.
+// handoverRequest asks watchLeadership to end the reign and give the leadership to another voter.
 type handoverRequest struct {
 	to     raft.Server
-	result chan error
+	result chan error // has room for one; serveHandover sends
 }
 
 // handOverTimeout bounds how long a stop waits for another leader.
 const handOverTimeout = 5 * time.Second
 
-// Transfer hands the leadership to a voter, the one that is furthest if to is
-// empty, and tells its id. Leader only. The reign ends first: nothing more is
-// granted here, entries in flight come to their outcomes, the engine's work
-// returns. If the voter does not take the leadership, this node begins another
-// reign.
+// Transfer hands the leadership to the voter with the id to, and returns that id. If to is empty, it chooses the
+// voter that has stored most of the log. Only the leader can do this.
+//
+// The reign ends first: nothing more is granted, the entries in flight get their results, and Config.Lead returns.
+// If the voter does not take the leadership, this node begins another reign.
 func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 	r, err := n.activeReign()
 	if err != nil {
@@ -41,7 +40,7 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 	request := handoverRequest{to: successor, result: make(chan error, 1)}
 	select {
 	case n.handovers <- request:
-	case <-r.loopEnded: // for another reason, and nobody may take it any more
+	case <-r.loopEnded: // the reign has ended for another reason, and the request may never be received
 		return "", ErrNotLeader
 	case <-n.leadershipDone:
 		return "", ErrNotLeader
@@ -61,8 +60,8 @@ func (n *Node) Transfer(ctx context.Context, to string) (string, error) {
 	}
 }
 
-// chooseSuccessor is the voter that shall lead: the one that is named, or else the
-// furthest; one whom the database answers, if there is a choice.
+// chooseSuccessor returns the voter that should lead next. Among several candidates, it prefers those to which the
+// database responds, and then the most up-to-date one.
 func (n *Node) chooseSuccessor(ctx context.Context, to string) (raft.Server, error) {
 	candidates, err := n.successorCandidates(to)
 	if err != nil {
@@ -76,37 +75,43 @@ func (n *Node) chooseSuccessor(ctx context.Context, to string) (raft.Server, err
 	return n.mostUpToDate(candidates), nil
 }
 
-// successorCandidates are the other voters that may answer, or the one that is named. If
-// there is none, the error says why.
+// successorCandidates returns the other voters that may be alive and are allowed to lead. If to is not empty, it
+// considers only that one. If there is no candidate, the error says why.
 func (n *Node) successorCandidates(to string) (candidates []raft.Server, err error) {
 	if to == n.cfg.ID {
 		return nil, fmt.Errorf("node %q is already the leader", to)
 	}
+	if to != "" {
+		s, err := n.namedSuccessor(to)
+		if err != nil {
+			return nil, err
+		}
+		return []raft.Server{s}, nil
+	}
 	for _, s := range raftServers(n.raft) {
-		if s.ID == raft.ServerID(n.cfg.ID) || to != "" && s.ID != raft.ServerID(to) {
-			continue
-		}
-		if to != "" && s.Suffrage != raft.Voter {
-			return nil, fmt.Errorf("node %q is not a voter yet", to)
-		}
-		if to != "" && !n.mayBeAlive(s.ID) {
-			return nil, fmt.Errorf("node %q does not answer", to)
-		}
-		refusal := n.checkMayLead(s.ID)
-		if to != "" && refusal != nil {
-			return nil, refusal
-		}
-		if s.Suffrage == raft.Voter && n.mayBeAlive(s.ID) && refusal == nil {
+		isOtherVoter := s.ID != raft.ServerID(n.cfg.ID) && s.Suffrage == raft.Voter
+		if isOtherVoter && n.mayBeAlive(s.ID) && n.checkMayLead(s.ID) == nil {
 			candidates = append(candidates, s)
 		}
 	}
 	if len(candidates) == 0 {
-		if to != "" {
-			return nil, fmt.Errorf("%w: %q", ErrNoMember, to)
-		}
 		return nil, errNoSuccessor
 	}
 	return candidates, nil
+}
+
+// namedSuccessor returns the member with the given id, or why it cannot get the leadership.
+func (n *Node) namedSuccessor(id string) (raft.Server, error) {
+	s, isMember := n.raftServer(id)
+	switch {
+	case !isMember:
+		return s, fmt.Errorf("%w: %q", ErrNoMember, id)
+	case s.Suffrage != raft.Voter:
+		return s, fmt.Errorf("node %q is not a voter yet", id)
+	case !n.mayBeAlive(s.ID):
+		return s, fmt.Errorf("node %q does not answer", id)
+	}
+	return s, n.checkMayLead(s.ID)
 }
 
 // checkMayLead returns why the leadership must not be handed to a member, or nil.
@@ -119,7 +124,8 @@ func (n *Node) checkMayLead(id raft.ServerID) error {
 	return n.cfg.MayLead(member)
 }
 
-// mostUpToDate of servers that answer: the one that has stored most.
+// mostUpToDate returns the server that has stored most of the log. Servers that have responded within the last
+// heartbeat come before all others.
 func (n *Node) mostUpToDate(servers []raft.Server) raft.Server {
 	return slices.MaxFunc(servers, func(a, b raft.Server) int {
 		x, y := n.contacts.Of(a.ID), n.contacts.Of(b.ID)
@@ -130,13 +136,13 @@ func (n *Node) mostUpToDate(servers []raft.Server) raft.Server {
 
 var errNoSuccessor = errors.New("no other voter answers")
 
-// transferRaftLeadership the leadership, with no reign on.
+// transferRaftLeadership asks Raft to make another server the leader. The reign must have ended before.
 func (n *Node) transferRaftLeadership(to raft.Server) error {
 	return n.raft.LeadershipTransferToServer(to.ID, to.Address).Error()
 }
 
-// handOverAfterFailure hands the leadership to another voter, if the database answers one: a
-// leader whose reign failed gives it up.
+// handOverAfterFailure gives up the leadership after a reign has failed, provided that the database responds to
+// another voter.
 func (n *Node) handOverAfterFailure(ctx context.Context) {
 	s, err := n.successorWithDatabase(ctx)
 	if err != nil {
@@ -147,8 +153,8 @@ func (n *Node) handOverAfterFailure(ctx context.Context) {
 	}
 }
 
-// handOverBeforeStop hands the leadership over before a stop, so that the others need
-// not miss this node first. If ctx ends, they will have to.
+// handOverBeforeStop hands the leadership over, so that the others need not wait for an election timeout. If it
+// fails, or ctx ends, they elect a leader as after a crash.
 func (n *Node) handOverBeforeStop(ctx context.Context) {
 	if n.raft.State() != raft.Leader || len(raftServers(n.raft)) < 2 {
 		return
@@ -164,8 +170,8 @@ func (n *Node) handOverBeforeStop(ctx context.Context) {
 	}
 }
 
-// serveHandover the leadership, with no reign on, and tells whether this node leads
-// after that.
+// serveHandover carries out a request after the reign has ended. It reports whether this node leads afterwards.
+// changes is Raft's channel of leadership changes.
 func (n *Node) serveHandover(ctx context.Context, h handoverRequest, changes <-chan bool) bool {
 	err := n.transferRaftLeadership(h.to)
 	h.result <- err

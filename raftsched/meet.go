@@ -19,18 +19,22 @@ import (
 )
 
 const (
-	minMeetPause        = 50 * time.Millisecond // between rounds of meeting, growing
-	maxMeetPause        = time.Second
-	recordCheckInterval = time.Second      // between looks at whether the members know this node right
-	peerCheckInterval   = 30 * time.Second // between looks at whether all peers belong here
-	meetTimeout         = 2 * time.Second
-	joinTimeout         = 10 * time.Second
+	// While a node searches for its cluster, the pause between two tries grows from minMeetPause to maxMeetPause.
+	minMeetPause = 50 * time.Millisecond
+	maxMeetPause = time.Second
+	// recordCheckInterval is how often a member checks that the log has its current record.
+	recordCheckInterval = time.Second
+	// peerCheckInterval is how often a member checks that none of its peers belongs to another cluster.
+	peerCheckInterval = 30 * time.Second
+
+	meetTimeout = 2 * time.Second
+	joinTimeout = 10 * time.Second
 )
 
-// isFresh: no cluster has taken this node in yet, nor has it begun one.
+// isFresh reports whether the node has no Raft configuration: it has neither joined nor formed a cluster.
 func (n *Node) isFresh() bool { return len(raftServers(n.raft)) == 0 }
 
-// introduction of this node.
+// introduction returns what this node says about itself to others.
 func (n *Node) introduction() Introduction {
 	addr, _ := n.raft.LeaderWithID()
 	return Introduction{
@@ -38,9 +42,9 @@ func (n *Node) introduction() Introduction {
 	}
 }
 
-// Meet answers a node that introduces itself. founding, unless nil, asks for
-// the promise to begin a cluster with exactly these nodes. The answer of a node
-// that has not started has no id.
+// Meet receives the introduction of another node, and returns that of this one. If founding is not empty, the
+// other node asks for the promise to form a cluster of exactly these nodes. A node that has not started returns an
+// introduction without an id.
 func (n *Node) Meet(from Introduction, founding []string) Introduction {
 	if !n.isStarted() {
 		return Introduction{}
@@ -55,8 +59,8 @@ func (n *Node) Meet(from Introduction, founding []string) Introduction {
 	return self
 }
 
-// notePeer another node: where a member has moved, and that a founder has given up
-// what this node promised.
+// notePeer acts on the introduction of another node. A member learns from it that the other has a new address. A
+// fresh node learns that its founder has given up the cluster that it promised to form.
 func (n *Node) notePeer(from Introduction) {
 	if from.ID == n.cfg.ID {
 		return
@@ -70,23 +74,26 @@ func (n *Node) notePeer(from Introduction) {
 	}
 }
 
-// notePeerAddress notes where a member has moved, also one that has no log yet. While
-// there is a leader, it is to be told by the member.
+// notePeerAddress makes Raft's transport dial a member at its new address, even a member that has no log yet. That
+// is only needed to elect a leader. While there is one, the member must send it the address through Join.
 func (n *Node) notePeerAddress(from Introduction) {
 	s, known := n.raftServer(from.ID)
 	if !known || from.Cluster == (uid.Workflow{}) || from.Cluster != n.bondStore.get().cluster {
 		return
 	}
-	// A member that is where Raft has it undoes an earlier move from there.
+	// A member that is back at the address in Raft's configuration always cancels its earlier move.
 	if _, leader := n.raft.LeaderWithID(); leader == "" || from.Address == string(s.Address) {
 		n.movedAddrs.Note(from.ID, string(s.Address), from.Address)
 	}
 }
 
-// promiseToFounder this fresh node to a set, in writing.
+// promiseToFounder binds this fresh node to the cluster that from wants to form. It reports whether the promise is
+// on the disk.
 func (n *Node) promiseToFounder(from Introduction, founding []string) bool {
 	founders := slices.Compact(slices.Sorted(slices.Values(founding)))
-	if len(founders) != n.cfg.Expect || founders[0] != from.ID || from.ID == n.cfg.ID || from.Cluster == (uid.Workflow{}) || !slices.Contains(founders, n.cfg.ID) {
+	fitsConfig := len(founders) == n.cfg.Expect && slices.Contains(founders, n.cfg.ID)
+	askedByFounder := founders[0] == from.ID && from.ID != n.cfg.ID
+	if !fitsConfig || !askedByFounder || from.Cluster == (uid.Workflow{}) {
 		return false
 	}
 	err := n.bondStore.promise(bond{cluster: from.Cluster, founders: founders})
@@ -96,12 +103,12 @@ func (n *Node) promiseToFounder(from Introduction, founding []string) bool {
 	return err == nil
 }
 
-// maintainMembership finds a fresh node its cluster, or begins one with others, and later
-// keeps what the members know of this node right.
+// maintainMembership runs until the node stops. It makes a fresh node join or form a cluster. After that, it keeps
+// the node's record in the log up to date, and warns of peers that belong to another cluster.
 func (n *Node) maintainMembership(ctx context.Context) {
 	retryPause := minMeetPause
 	var peersCheckedAt time.Time
-	var foreignErr error // what was seen then
+	var foreignErr error // the result of that check
 	for {
 		pause := recordCheckInterval
 		if n.recordIsCurrent() {
@@ -117,7 +124,7 @@ func (n *Node) maintainMembership(ctx context.Context) {
 			pause = retryPause
 			retryPause = min(retryPause*3/2, maxMeetPause)
 		}
-		timer := time.NewTimer(pause/2 + mrand.N(pause/2+1))
+		timer := time.NewTimer(pause/2 + mrand.N(pause/2+1)) // with jitter
 		select {
 		case <-timer.C:
 		case <-n.failed:
@@ -130,7 +137,7 @@ func (n *Node) maintainMembership(ctx context.Context) {
 	}
 }
 
-// recordIsCurrent: the members know this node, by its present record.
+// recordIsCurrent reports whether this node is a member that has nothing to announce to its leader.
 func (n *Node) recordIsCurrent() bool {
 	if n.isFresh() {
 		return false
@@ -138,16 +145,16 @@ func (n *Node) recordIsCurrent() bool {
 	_, leader := n.raft.LeaderWithID()
 	servers := raftServers(n.raft)
 	if leader == raft.ServerID(n.cfg.ID) || len(servers) == 1 && servers[0].ID == raft.ServerID(n.cfg.ID) {
-		return true // its steward sees to that
+		return true // a leader writes its own record, and its steward corrects its address
 	}
 	var logged fsm.Member
 	n.state.read(func(s *fsm.State) { logged, _ = s.Member(n.cfg.ID) })
-	// A leader that is known reaches this node, wherever Raft has it.
+	// If this node knows a leader, that leader reaches it, whatever address Raft's configuration has.
 	return leader != "" && logged.Equal(n.cfg.memberRecord())
 }
 
-// findCluster all known addresses once and act on the answers. The error says what
-// this node waits for.
+// findCluster meets all known peers once. It then announces this member's record, joins a cluster, or tries to
+// form one. The error says what this node is still waiting for.
 func (n *Node) findCluster(ctx context.Context) error {
 	peers, meetErr := n.meetAll(ctx, n.peerAddresses())
 	if ctx.Err() != nil {
@@ -173,7 +180,7 @@ func (n *Node) findCluster(ctx context.Context) error {
 	return n.tryToFormCluster(ctx, fresh, meetErr)
 }
 
-// peerAddresses of all who may be there, but for this node's own.
+// peerAddresses returns the addresses of the configured peers and of Raft's members, without this node's own.
 func (n *Node) peerAddresses() []string {
 	addrs := map[string]bool{}
 	for _, a := range n.cfg.PeerAddrs {
@@ -188,8 +195,9 @@ func (n *Node) peerAddresses() []string {
 	return slices.Sorted(maps.Keys(addrs))
 }
 
-// meetAll the nodes at addresses, side by side. Each is answered for once; the
-// faults are of those that did not answer.
+// meetAll meets the nodes at addrs concurrently. It returns one introduction for each other node that has
+// responded, even if several addresses lead to it. meetErr joins the errors of those that have not responded, or
+// that claim this node's id or address.
 func (n *Node) meetAll(ctx context.Context, addrs []string) (peers []Introduction, meetErr error) {
 	self := n.introduction()
 	responses := make([]Introduction, len(addrs))
@@ -223,7 +231,8 @@ func (n *Node) meetAll(ctx context.Context, addrs []string) (peers []Introductio
 	return peers, errors.Join(errs...)
 }
 
-// announceRecord this member's present record to its cluster.
+// announceRecord sends this member's current record to the leader, through the first of the clustered peers that
+// succeeds. If none does and no leader is known, it returns why, together with meetErr.
 func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, meetErr error) error {
 	ownCluster := n.bondStore.get().cluster
 	err := meetErr
@@ -232,14 +241,14 @@ func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, mee
 			err = errors.Join(err, foreignPeerError(peer, ownCluster))
 			continue
 		}
-		if _, joined := n.requestJoin(ctx, peer, ownCluster); joined == nil {
-			return nil
-		} else if err = joinIfNew(err, joined); ctx.Err() != nil {
+		_, joinErr := n.requestJoin(ctx, peer, ownCluster)
+		if joinErr == nil || ctx.Err() != nil {
 			return nil
 		}
+		err = addErrorIfNew(err, joinErr)
 	}
 	if _, leader := n.raft.LeaderWithID(); leader != "" {
-		return nil // who leads knows this node's address; the rest can wait
+		return nil // the leader reaches this node, and the rest of the record can wait
 	}
 	if err == nil {
 		err = errors.New("no other member was found")
@@ -247,8 +256,9 @@ func (n *Node) announceRecord(ctx context.Context, clustered []Introduction, mee
 	return fmt.Errorf("no leader is known: %w", err)
 }
 
-// lostDataError voters have lost their logs: none of them counts before a leader has
-// taken it in again. One that is bound to this cluster has not had a log yet.
+// lostDataError returns an error if some of the fresh peers are voters of this cluster. They have lost their logs,
+// and cannot vote until a leader has added them again. A fresh voter that is bound to this cluster has lost
+// nothing: it has not received the log yet.
 func (n *Node) lostDataError(fresh []Introduction) error {
 	var lostIDs []string
 	for _, peer := range fresh {
@@ -273,7 +283,7 @@ func (n *Node) lostDataError(fresh []Introduction) error {
 	}
 }
 
-// checkForForeignPeers among the peers of a node that has its cluster.
+// checkForForeignPeers meets all peers, and returns an error for those that belong to another cluster.
 func (n *Node) checkForForeignPeers(ctx context.Context) error {
 	var err error
 	ownCluster := n.bondStore.get().cluster
@@ -292,7 +302,8 @@ func foreignPeerError(peer Introduction, ownCluster uid.Workflow) error {
 		ErrForeignCluster, peer.ID, peer.Address, peer.Cluster, ownCluster)
 }
 
-// requestJoin by way of a member, at its leader if it knows one.
+// requestJoin sends a JoinRequest to the leader that peer knows, or else to peer itself. It returns the id of the
+// cluster.
 func (n *Node) requestJoin(ctx context.Context, peer Introduction, ownCluster uid.Workflow) (uid.Workflow, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -304,7 +315,8 @@ func (n *Node) requestJoin(ctx context.Context, peer Introduction, ownCluster ui
 	return id, nil
 }
 
-// joinAsFreshNode the cluster that peers belong to, as a fresh node.
+// joinAsFreshNode joins the cluster that the clustered peers belong to, unless this node has promised to form
+// another one.
 func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, meetErr error) error {
 	for _, peer := range clustered[1:] {
 		if peer.Cluster != clustered[0].Cluster {
@@ -315,7 +327,8 @@ func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, me
 		if b.cluster != clustered[0].Cluster {
 			return n.promiseError(b)
 		}
-		// It is a member without a log, and may have moved since it became one.
+		// This node has already joined, or is one of the founders, but has no log yet. Its address may have
+		// changed since it became a member.
 		return cmp.Or(n.announceRecord(ctx, clustered, meetErr), errors.New("waiting for the leader of the new cluster"))
 	}
 	err := meetErr
@@ -328,7 +341,7 @@ func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, me
 			n.cfg.Logger.Info("joined cluster", "cluster", id)
 			return nil
 		}
-		err = joinIfNew(err, joinErr)
+		err = addErrorIfNew(err, joinErr)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -336,20 +349,22 @@ func (n *Node) joinAsFreshNode(ctx context.Context, clustered []Introduction, me
 	return err
 }
 
-// joinIfNew joins an error that says something new: several members pass a
-// request on to the same leader.
-func joinIfNew(err, also error) error {
+// addErrorIfNew joins also to err, unless err already has that text. Several members pass a request on to the same
+// leader, and return the same refusal.
+func addErrorIfNew(err, also error) error {
 	if err != nil && slices.Contains(strings.Split(err.Error(), "\n"), also.Error()) {
 		return err
 	}
 	return errors.Join(err, also)
 }
 
+// promiseError explains that this node is waiting for the founder to which it is bound.
 func (n *Node) promiseError(b bond) error {
 	return fmt.Errorf("this node has agreed to let %q form the cluster of %q, and is waiting for it; start that node, or delete the data directory of this one", b.founder(), b.founders)
 }
 
-// tryToFormCluster a cluster once as many fresh nodes as expected have met.
+// tryToFormCluster forms a cluster if Config.Expect fresh nodes have met, and this one has the lowest id among
+// them. Otherwise it returns what it is waiting for.
 func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, meetErr error) error {
 	if n.cfg.Expect == 0 {
 		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a node that does, or set --cluster-expect to the number of nodes that form a new one"), meetErr)
@@ -374,9 +389,9 @@ func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, meetE
 	return n.formCluster(ctx, founders, addrs)
 }
 
-// formCluster a cluster of these nodes, all of which must have promised themselves to
-// it. Every promise is on its node's disk before it is given, this node's own
-// first, so of two sets that share a node at most one can begin.
+// formCluster asks all founders for their promises, and then bootstraps Raft with them. Each promise is on its
+// node's disk before it is given, and this node's own comes first. So if two sets of founders share a node, at
+// most one of them can form a cluster.
 func (n *Node) formCluster(ctx context.Context, founders []string, addrs map[string]string) error {
 	b := n.bondStore.get()
 	if b.isZero() || !slices.Equal(b.founders, founders) {

@@ -12,15 +12,14 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// memberChangeTimeout bounds one change of the members, of which Raft carries out one at
-// a time.
+// memberChangeTimeout is how long one change of the members may take, including the wait for earlier ones.
 const memberChangeTimeout = 5 * time.Second
 
-// aliveHeartbeats: a member that answered this leader within so many heartbeats of
-// an election is alive.
+// aliveHeartbeats times Timings.Heartbeat is how long a member counts as alive after its last response.
 const aliveHeartbeats = 4
 
-// changeMembers the members: one caller at a time, as the leader.
+// changeMembers calls f if this node leads, for one caller at a time. So the members do not change between f's
+// checks and its own change.
 func (n *Node) changeMembers(ctx context.Context, f func(context.Context, *reign) error) error {
 	r, err := n.activeReign()
 	if err != nil {
@@ -39,7 +38,8 @@ func (n *Node) changeMembers(ctx context.Context, f func(context.Context, *reign
 	return f(ctx, r)
 }
 
-// awaitRaft waits for Raft to carry out what call asks of it, until over is closed.
+// awaitRaft makes a call to Raft and waits for its result. It returns ErrNotLeader if the leadership is lost, or
+// abort is closed.
 func (r *reign) awaitRaft(ctx context.Context, abort <-chan struct{}, call func() raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- call().Error() }()
@@ -64,20 +64,20 @@ func (r *reign) addNonvoter(ctx context.Context, id, addr string) error {
 	})
 }
 
-// addVoter also gives a voter that is there another address.
+// addVoter adds a voter, promotes a non-voter, or changes the address of a voter.
 func (r *reign) addVoter(ctx context.Context, id, addr string) error {
 	return r.awaitRaft(ctx, r.ctx.Done(), func() raft.Future {
 		return r.node.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, memberChangeTimeout)
 	})
 }
 
-// removeServer outlasts the reign: a leader that removes itself leads no more
-// once that is committed.
+// removeServer removes a member from Raft's configuration. It goes on waiting after the reign has ended, because
+// that is what happens when a leader removes itself.
 func (r *reign) removeServer(ctx context.Context, id string) error {
 	return r.awaitRaft(ctx, nil, func() raft.Future { return r.node.raft.RemoveServer(raft.ServerID(id), 0, memberChangeTimeout) })
 }
 
-// raftServer with an id, as the newest configuration has it.
+// raftServer returns the member with the given id from Raft's newest configuration.
 func (n *Node) raftServer(id string) (raft.Server, bool) {
 	for _, s := range raftServers(n.raft) {
 		if s.ID == raft.ServerID(id) {
@@ -87,26 +87,25 @@ func (n *Node) raftServer(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// isAlive: the member answered this leader a moment ago.
+// isAlive reports whether a member has recently responded to this leader.
 func (n *Node) isAlive(id string) bool {
 	return time.Since(n.contacts.Of(raft.ServerID(id)).At) < aliveHeartbeats*n.cfg.Timings.Heartbeat
 }
 
-// mayBeAlive it is alive: it answered this leader, or this one leads for too short
-// a time to tell.
+// mayBeAlive is like isAlive, but is also true if this leader is too new to have heard from the member.
 func (n *Node) mayBeAlive(id raft.ServerID) bool {
 	return n.isAlive(string(id)) || n.leadershipIsNew() && n.contacts.Of(id).At.IsZero()
 }
 
-// leadershipIsNew: this node leads for so short a time that voters which are alive may not
-// have been heard yet.
+// leadershipIsNew reports whether this node has led for so short a time that running voters may not have responded
+// yet.
 func (n *Node) leadershipIsNew() bool {
 	return n.contacts.Age() < aliveHeartbeats*n.cfg.Timings.Heartbeat
 }
 
-// Join takes a node in as a non-voter, which is promoted when it has caught up,
-// or notes a member's new record. Only a leader can: ErrNotLeader elsewhere.
-// Repeating it changes nothing.
+// Join adds a node as a non-voter, or updates the record of a member. A non-voter is promoted once it has caught
+// up. Join returns the id of the cluster, or ErrNotLeader on a node that does not lead. Repeating it changes
+// nothing.
 func (n *Node) Join(ctx context.Context, req JoinRequest) (cluster uid.Workflow, err error) {
 	err = n.changeMembers(ctx, func(ctx context.Context, r *reign) error {
 		if err := n.checkJoinRequest(req, &cluster); err != nil {
@@ -117,7 +116,8 @@ func (n *Node) Join(ctx context.Context, req JoinRequest) (cluster uid.Workflow,
 	return cluster, err
 }
 
-// checkJoinRequest says why a node cannot join, if it cannot.
+// checkJoinRequest returns why a node cannot join, or nil. If the request is well-formed, it stores the id of this
+// cluster in *cluster.
 func (n *Node) checkJoinRequest(req JoinRequest, cluster *uid.Workflow) error {
 	m := req.Member
 	if m.ID == "" || len(m.ID) > 100 || m.RaftAddr == "" {
@@ -126,7 +126,7 @@ func (n *Node) checkJoinRequest(req JoinRequest, cluster *uid.Workflow) error {
 	var features map[string]uint64
 	n.state.read(func(s *fsm.State) { *cluster, features = s.Cluster(), s.FeatureLevels() })
 	if *cluster == (uid.Workflow{}) {
-		return ErrNotLeader // its first entries are under way
+		return ErrNotLeader // the first leader has not committed the cluster's id yet
 	}
 	if req.Cluster != (uid.Workflow{}) && req.Cluster != *cluster {
 		return fmt.Errorf("%w: node %q belongs to cluster %v, but this is cluster %v; correct its --peers, or delete its data directory to let it join",
@@ -141,7 +141,8 @@ func (n *Node) checkJoinRequest(req JoinRequest, cluster *uid.Workflow) error {
 	return nil
 }
 
-// addOrUpdateMember a node in, or note its new record.
+// addOrUpdateMember brings the log and Raft's configuration in line with a request, unless the node's id is taken
+// or has been removed.
 func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 	n, m := r.node, req.Member
 	fresh := req.Cluster == uid.Workflow{}
@@ -154,21 +155,10 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 	case known && n.movedAddrs.Of(m.ID, string(s.Address)) != m.RaftAddr && n.isAlive(m.ID):
 		return fmt.Errorf("%w: node id %q belongs to a running member at %s; give the other node its own --node-id, or stop that member first", ErrIDTaken, m.ID, s.Address)
 	case known && fresh && s.Suffrage == raft.Voter:
-		// It has lost its log, and with it what it had voted for and
-		// acknowledged: it must not count until it has all of it again. Or it is
-		// another node by mistake, and the voter has had no time to be heard yet.
-		if n.isAlive(m.ID) || n.leadershipIsNew() {
-			return fmt.Errorf("node %q has no data, but the id of a voter that may still be running; it can join once that voter has been silent for a while, or right away with another --node-id", m.ID)
+		if err := r.removeVoterThatLostItsData(ctx, m.ID); err != nil {
+			return err
 		}
-		if err := n.checkQuorumWithout(m.ID); err != nil {
-			return fmt.Errorf("node %q has lost its data and cannot be replaced yet: %w", m.ID, err)
-		}
-		if err := r.removeServer(ctx, m.ID); err != nil {
-			return fmt.Errorf("remove voter %q, which lost its data: %w", m.ID, err)
-		}
-		n.contacts.Drop(raft.ServerID(m.ID)) // what it has stored is gone
-		n.cfg.Logger.Info("member lost its data", "member", m.ID)
-		known = false
+		known = false // it joins again below, as a non-voter
 	}
 	var record fsm.Member
 	n.state.read(func(st *fsm.State) { record, _ = st.Member(m.ID) })
@@ -184,8 +174,8 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 		}
 		n.cfg.Logger.Info("member joins", "member", m.ID, "address", m.RaftAddr)
 	case string(s.Address) != m.RaftAddr && !n.isAlive(m.ID):
-		// One that answers is found where it said it is (moves); Raft's copy of
-		// a peer's address is best changed while nothing is under way to it.
+		// Raft's copy of an address is only changed while nothing is on its way there. A member that responds is
+		// already dialled at its new address, through movedAddrs.
 		add := r.addVoter
 		if s.Suffrage != raft.Voter {
 			add = r.addNonvoter
@@ -198,7 +188,26 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 	return nil
 }
 
-// checkQuorumWithout tells whether enough voters answer to go on without id.
+// removeVoterThatLostItsData removes a voter whose id a fresh node claims. The voter has forgotten its votes and
+// the entries that it acknowledged, so it must not count until it has the whole log again.
+func (r *reign) removeVoterThatLostItsData(ctx context.Context, id string) error {
+	n := r.node
+	// The fresh node may instead be another one that was given this id by mistake.
+	if n.isAlive(id) || n.leadershipIsNew() {
+		return fmt.Errorf("node %q has no data, but the id of a voter that may still be running; it can join once that voter has been silent for a while, or right away with another --node-id", id)
+	}
+	if err := n.checkQuorumWithout(id); err != nil {
+		return fmt.Errorf("node %q has lost its data and cannot be replaced yet: %w", id, err)
+	}
+	if err := r.removeServer(ctx, id); err != nil {
+		return fmt.Errorf("remove voter %q, which lost its data: %w", id, err)
+	}
+	n.contacts.Drop(raft.ServerID(id)) // or it would seem to have caught up already
+	n.cfg.Logger.Info("member lost its data", "member", id)
+	return nil
+}
+
+// checkQuorumWithout returns ErrUnsafe unless a majority of the voters other than id is alive.
 func (n *Node) checkQuorumWithout(id string) error {
 	voters, alive := 0, 0
 	for _, s := range raftServers(n.raft) {
@@ -219,8 +228,8 @@ func (n *Node) checkQuorumWithout(id string) error {
 	return nil
 }
 
-// Remove takes a member out for good. Leader only. A leader that removes itself
-// leaves the rest to its successor.
+// Remove takes a member out of the cluster for good. Only the leader can do this. If it removes itself, its
+// successor deletes its record from the log.
 func (n *Node) Remove(ctx context.Context, id string) error {
 	return n.changeMembers(ctx, func(ctx context.Context, r *reign) error {
 		s, known := n.raftServer(id)

@@ -19,8 +19,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/internal/transport"
 )
 
-// Node is one engine node's part of the scheduler. Its methods may be called
-// from any goroutine, at any time between Start and Stop and around them.
+// Node is one engine's part of the scheduler. Its methods may be called from any goroutine, even before Start and
+// after Stop.
 type Node struct {
 	cfg   Config
 	store Store
@@ -31,39 +31,40 @@ type Node struct {
 	closeTransport func() error
 	state          replicatedState
 	bondStore      *bondStore
-	contacts       transport.Contacts
-	movedAddrs     transport.Moves
+	contacts       transport.Contacts // when each member last responded to this leader, and what it has stored
+	movedAddrs     transport.Moves    // members' new addresses that Raft's configuration does not have yet
 
-	stopGoroutines context.CancelFunc
-	leadershipDone chan struct{}  // closed when the leadership goroutine has ended
-	membershipWG   sync.WaitGroup // the goroutine that finds the cluster
+	stopGoroutines context.CancelFunc // ends watchLeadership and maintainMembership
+	leadershipDone chan struct{}      // closed when watchLeadership has returned
+	membershipWG   sync.WaitGroup     // waits for maintainMembership
 
-	reign            atomic.Pointer[reign] // the current one, nil when none
-	handovers        chan handoverRequest
-	memberChangeLock chan struct{} // holds a token while members are being changed
+	reign            atomic.Pointer[reign] // nil if there is none
+	handovers        chan handoverRequest  // Transfer sends, and watchLeadership receives
+	memberChangeLock chan struct{}         // holds a token while members are being changed
 
 	health    logHealth
+	trouble   troubleState
 	changes   changeNotifier
-	elections atomic.Uint64
-	terms     atomic.Uint64
+	elections atomic.Uint64 // for Status.Elections
+	terms     atomic.Uint64 // for Status.Terms
 
 	failOnce     sync.Once
-	failed       chan struct{} // closed by fail
-	started      chan struct{} // closed when Start has set raft, or failed
-	shutdownRaft func() raft.Future
+	failed       chan struct{}      // closed by fail
+	started      chan struct{}      // closed when Start has set raft, or failed
+	shutdownRaft func() raft.Future // may be called more than once
 	stopOnce     sync.Once
 	stopErr      error
 
-	// Tests put themselves between here.
+	// Tests replace these, to inject faults.
 	openDisk func(Config) (*disk.Disk, error)
 	leaderCh func(*raft.Raft) <-chan bool
 }
 
-// reignCounter begun in this process so far: their numbers tell the marks of one from
-// those of another, also if it was another node's.
+// reignCounter numbers the reigns of all nodes in this process. A Mark contains the number of its reign, so no
+// other reign can mistake it for one of its own.
 var reignCounter atomic.Uint64
 
-// New makes a node that does nothing before Start.
+// New checks the configuration and returns a node. The node does nothing before Start.
 func New(cfg Config, store Store, sink Sink) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("scheduler configuration: %w", err)
@@ -109,9 +110,12 @@ func (n *Node) Start(ctx context.Context) error {
 		return errors.Join(err, n.state.fsm.Halted(), closeTransport(), d.Close())
 	}
 	n.state.running.Store(true)
-	n.disk, n.raft, n.closeTransport = d, r, closeTransport
+	n.disk = d
+	n.raft = r
+	n.closeTransport = closeTransport
 	n.shutdownRaft = sync.OnceValue(r.Shutdown)
-	r.RegisterObserver(raft.NewObserver(nil, false, n.observeRaft))
+	const blocking = false
+	r.RegisterObserver(raft.NewObserver(nil, blocking, n.observeRaft))
 	runCtx, stop := context.WithCancel(context.Background())
 	n.stopGoroutines = stop
 	if n.cfg.Network != nil {
@@ -157,12 +161,13 @@ var (
 	errHandsOver = errors.New("leadership is handed over")
 )
 
-// watchLeadership watches the leadership. One reign ends entirely before the next one
-// begins; true after true means that it was lost and regained in between.
+// watchLeadership runs a reign whenever Raft makes this node the leader, until ctx ends. One reign ends entirely
+// before the next one begins. If Raft sends true twice in a row, the leadership was lost and regained in between,
+// so that too ends the reign.
 func (n *Node) watchLeadership(ctx context.Context) {
 	changes := n.leaderCh(n.raft)
 	leading := false
-	failures := 0
+	failures := 0 // reigns in a row that have ended although this node still led
 	defer n.contacts.End()
 	for {
 		if !leading {
@@ -221,8 +226,8 @@ func (n *Node) watchLeadership(ctx context.Context) {
 	}
 }
 
-// stillLeads lets the loss of the leadership, if that is what ended a reign, be
-// heard of before another reign is tried.
+// stillLeads waits a moment after a failed reign, and reports whether this node is still the leader. The reign may
+// have failed because the leadership was lost, which Raft announces a little later.
 func (n *Node) stillLeads(ctx context.Context, changes <-chan bool) bool {
 	pause := time.NewTimer(backoff(1, 20*time.Millisecond, 20*time.Millisecond))
 	defer pause.Stop()
@@ -237,21 +242,22 @@ func (n *Node) stillLeads(ctx context.Context, changes <-chan bool) bool {
 	return false
 }
 
-// backoff grows with the number of failures from first to most, with jitter.
+// backoff returns the pause after a number of failures in a row. It doubles from first up to limit, and is then
+// cut by up to a half at random.
 func backoff(failures int, first, limit time.Duration) time.Duration {
 	d := first << min(failures-1, 16)
 	d = min(d, limit)
 	return d/2 + mrand.N(d/2+1)
 }
 
-// Ready: this node leads and dispatches.
+// Ready reports whether this node leads and dispatches.
 func (n *Node) Ready() bool {
 	_, leading := n.Leader()
 	return leading
 }
 
-// Leader tells the epoch of this node's reign, and whether it has come to
-// dispatching: reports may be written under it. Epoch 0: no reign.
+// Leader returns the epoch of this node's reign, or 0 if there is none. leading is true once the takeover is
+// complete; reports may then be written under that epoch.
 func (n *Node) Leader() (epoch uint64, leading bool) {
 	r := n.reign.Load()
 	if r == nil {
@@ -260,21 +266,21 @@ func (n *Node) Leader() (epoch uint64, leading bool) {
 	return r.epoch.Load(), r.ready.Load()
 }
 
-// Fenced ends the reign of epoch, if it is the current one: a transaction of it
-// met ErrFenced. A node that still leads takes a new epoch.
+// Fenced ends the current reign if it has the given epoch. Call it when a transaction has failed with ErrFenced.
+// If the node still leads, it begins a reign with a new epoch.
 func (n *Node) Fenced(epoch uint64) {
 	if r := n.reign.Load(); r != nil && r.epoch.Load() == epoch {
 		r.end(ErrFenced)
 	}
 }
 
-// Cluster is the id of the cluster, zero before its first leader.
+// Cluster returns the id of the cluster. It is zero before the first leader.
 func (n *Node) Cluster() (id uid.Workflow) {
 	n.state.read(func(s *fsm.State) { id = s.Cluster() })
 	return id
 }
 
-// firstClusterID is the id of a cluster that this node begins.
+// firstClusterID returns the id for a cluster that this node forms.
 func firstClusterID(cfg Config) uid.Workflow {
 	if cfg.Cluster != (uid.Workflow{}) {
 		return cfg.Cluster

@@ -11,20 +11,24 @@ import (
 	"github.com/heddle-io/heddle/raftsched/internal/disk"
 )
 
-// ErrLocked: another process uses the data directory.
+// ErrLocked means that another process uses the data directory.
 var ErrLocked = disk.ErrLocked
 
 // Disk is where a node keeps its log, its votes and its snapshots.
 type Disk = disk.Disk
 
 const (
-	snapshotInterval         = 5 * time.Second // deleting 100k entries at once stalls grants 0.2 s
-	snapshotEntries          = 4096
-	trailingEntries          = 8192
-	trailingEntriesOfOwnDisk = 64 // where nobody follows
+	// Raft checks every snapshotInterval whether snapshotEntries have been added, and then takes a snapshot and
+	// deletes old entries. That must happen often: deleting 100,000 entries at once stalls grants for 0.2 s.
+	snapshotInterval = 5 * time.Second
+	snapshotEntries  = 4096
+	// trailingEntries are kept after a snapshot, so that a slow follower can catch up from the log.
+	trailingEntries = 8192
+	// trailingEntriesWithoutFollowers replaces that with Config.Disk, where Raft has only one member.
+	trailingEntriesWithoutFollowers = 64
 )
 
-// raftConfig has the settings of the design.
+// raftConfig translates the node's configuration into Raft's.
 func raftConfig(cfg Config) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(cfg.ID)
@@ -36,15 +40,15 @@ func raftConfig(cfg Config) *raft.Config {
 	c.SnapshotThreshold = snapshotEntries
 	c.TrailingLogs = trailingEntries
 	if cfg.Disk != nil {
-		c.TrailingLogs = trailingEntriesOfOwnDisk
+		c.TrailingLogs = trailingEntriesWithoutFollowers
 	}
 	c.ShutdownOnRemove = false
 	c.Logger = disk.QuietLog(cfg.Logger)
 	return c
 }
 
-// openRaft starts the node's Raft. A fresh node that is to begin a cluster alone
-// does so; any other one has no members until a cluster takes it in.
+// openRaft starts the node's Raft. A fresh node that forms a cluster alone is bootstrapped here. Any other fresh
+// node has no members until it joins or forms a cluster with others.
 func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raft.ServerAddress, t raft.Transport, diskWatch disk.Watch) (*raft.Raft, error) {
 	c := raftConfig(cfg)
 	hasState, err := raft.HasExistingState(d.Log, d.Stable, d.Snapshots)
@@ -55,7 +59,8 @@ func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raf
 	if err != nil {
 		return nil, err
 	}
-	if !hasState && cfg.formsClusterAlone() && (bonds.get().isZero() || bonds.get().founder() == cfg.ID) {
+	boundToOthers := !bonds.get().isZero() && bonds.get().founder() != cfg.ID
+	if !hasState && cfg.formsClusterAlone() && !boundToOthers {
 		if err := bonds.set(bond{cluster: firstClusterID(cfg), founders: []string{cfg.ID}}); err != nil {
 			return nil, err
 		}
@@ -79,7 +84,7 @@ func openRaft(cfg Config, fsm raft.FSM, d *disk.Disk, bonds *bondStore, addr raf
 	return r, nil
 }
 
-// raftServers of Raft's newest configuration.
+// raftServers returns the members in Raft's newest configuration, which may not be committed yet.
 func raftServers(r *raft.Raft) []raft.Server {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -88,7 +93,8 @@ func raftServers(r *raft.Raft) []raft.Server {
 	return f.Configuration().Servers
 }
 
-// checkDiskOwner tells whether the directory is known to be this node's.
+// checkDiskOwner returns an error if the data directory belongs to another node. known is false if the directory
+// does not name an owner yet.
 func checkDiskOwner(cfg Config, stable raft.StableStore) (known bool, err error) {
 	owner, err := readKey(stable, keyNode)
 	switch {
@@ -103,8 +109,8 @@ func checkDiskOwner(cfg Config, stable raft.StableStore) (known bool, err error)
 	return true, nil
 }
 
-// claimDisk notes that the directory is this node's: it is fresh, or of before
-// ids were kept in it.
+// claimDisk writes this node's id into a data directory that has none. The directory is new, or comes from a
+// version that did not store the id. In that case, this node must be among its members.
 func claimDisk(cfg Config, stable raft.StableStore, servers []raft.Server) error {
 	var ids []raft.ServerID
 	for _, s := range servers {

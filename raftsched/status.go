@@ -13,23 +13,14 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// changeNotifier wakes those who wait for a change.
+// changeNotifier wakes all who wait for the next change of the leader or the members.
 type changeNotifier struct {
 	mu       sync.Mutex
-	changed  chan struct{}
-	onChange func() // told as well, unless nil
-
-	seekErr, leadErr error     // trouble: in finding a cluster; else
-	leadErrAt        time.Time // when suffer was noted
-	readErr          error     // why the dispatcher has been unable to read for a while
-	readErrAt        time.Time // when it last was
-	seekingSince     time.Time // since when it looks for one
-	loggedSeekErr    string    // of that, in the log
+	changed  chan struct{} // nil while nobody waits
+	onChange func()        // if set, notify calls it too
 }
 
-// seekLogDelay is how long a node looks for its cluster before it says so.
-const seekLogDelay = 500 * time.Millisecond
-
+// next returns a channel that the next call of notify closes.
 func (w *changeNotifier) next() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -51,8 +42,10 @@ func (w *changeNotifier) notify() {
 	}
 }
 
-// observeRaft is told by Raft of its changes, on its goroutines.
+// observeRaft is called by Raft, on its own goroutines, for each of its events. It is registered as the filter of
+// an observer without a channel, so it always returns false.
 func (n *Node) observeRaft(o *raft.Observation) bool {
+	const responding, silent = false, true
 	switch v := o.Data.(type) {
 	case raft.LeaderObservation:
 		n.changes.notify()
@@ -63,15 +56,14 @@ func (n *Node) observeRaft(o *raft.Observation) bool {
 	case raft.PeerObservation:
 		n.contacts.Peer(v.Peer.ID, v.Removed)
 	case raft.FailedHeartbeatObservation:
-		n.logMemberContact(v.PeerID, true)
+		n.logMemberContact(v.PeerID, silent)
 	case raft.ResumedHeartbeatObservation:
-		n.logMemberContact(v.PeerID, false)
+		n.logMemberContact(v.PeerID, responding)
 	}
 	return false
 }
 
-// logMemberContact logs once that a member does not answer this leader, and that it does
-// again.
+// logMemberContact logs when a member stops responding to this leader, and when it responds again.
 func (n *Node) logMemberContact(id raft.ServerID, silent bool) {
 	if !n.contacts.Lose(id, silent) {
 		return
@@ -83,7 +75,8 @@ func (n *Node) logMemberContact(id raft.ServerID, silent bool) {
 	}
 }
 
-// onMembersChanged is told when the members or the cluster's id have changed.
+// onMembersChanged is called when the log has changed the members or the cluster's id. It binds this node to that
+// cluster, which replaces a promise.
 func (n *Node) onMembersChanged() {
 	var cluster uid.Workflow
 	n.state.read(func(s *fsm.State) { cluster = s.Cluster() })
@@ -95,7 +88,7 @@ func (n *Node) onMembersChanged() {
 	n.changes.notify()
 }
 
-// isStarted: Start has come to its end, well.
+// isStarted reports whether Start has succeeded.
 func (n *Node) isStarted() bool {
 	select {
 	case <-n.started:
@@ -105,8 +98,8 @@ func (n *Node) isStarted() bool {
 	}
 }
 
-// LeaderHint tells who leads as this node knows, with its addresses. This node
-// itself is told only once it dispatches.
+// LeaderHint returns the leader that this node knows, with its addresses. It returns this node only once it
+// dispatches.
 func (n *Node) LeaderHint() (leader fsm.Member, known bool) {
 	if !n.isStarted() {
 		return leader, false
@@ -119,37 +112,21 @@ func (n *Node) LeaderHint() (leader fsm.Member, known bool) {
 	return leader, known
 }
 
-// Changed is closed at the next change of LeaderHint or Ready. Ask for it
-// first, then look.
+// Changed returns a channel that is closed when LeaderHint or Ready may have changed. Call it before those
+// methods, so that you miss no change.
 func (n *Node) Changed() <-chan struct{} { return n.changes.next() }
 
-// Status of this node.
+// Status describes this node and its cluster.
 func (n *Node) Status() Status {
 	st := Status{Node: n.cfg.ID, State: "stopped", Elections: n.elections.Load(), Terms: n.terms.Load()}
-	n.changes.mu.Lock()
-	seekErr, leadErr := n.changes.seekErr, n.changes.leadErr
-	if time.Since(n.changes.leadErrAt) > leadErrShownFor && n.isStarted() && n.raft.State() == raft.Follower {
-		leadErr = nil
-	}
-	var readErr error
-	if time.Since(n.changes.readErrAt) < readErrShownFor {
-		readErr = n.changes.readErr
-	}
-	n.changes.mu.Unlock()
-	diskErr := n.health.diskError()
-	st.Hindered = leadErr != nil || diskErr != nil || readErr != nil
-	for _, err := range []error{leadErr, diskErr, readErr, seekErr} {
-		if err != nil && st.Trouble == "" {
-			st.Trouble = strings.ReplaceAll(err.Error(), "\n", "; ")
-		}
-	}
+	n.describeTrouble(&st)
 	if !n.isStarted() {
 		return st
 	}
 	n.describeRaft(&st)
 	n.describeState(&st)
 	if st.Cluster == (uid.Workflow{}) && len(st.Members) > 0 {
-		st.Cluster = n.bondStore.get().cluster // the log waits for a leader to tell how much of it counts
+		st.Cluster = n.bondStore.get().cluster // after a restart, no entry is applied until a leader says that it is committed
 	}
 	if st.Trouble == "" && st.Leader.ID == "" && (st.State == "follower" || st.State == "candidate") {
 		st.Trouble = "no leader is known; a majority of the voters must be running and able to reach each other"
@@ -157,6 +134,7 @@ func (n *Node) Status() Status {
 	return st
 }
 
+// describeRaft fills in what Raft knows: the node's role, the positions in the log, and the members.
 func (n *Node) describeRaft(st *Status) {
 	r := n.raft
 	switch r.State() {
@@ -168,7 +146,10 @@ func (n *Node) describeRaft(st *Status) {
 		st.State = "follower"
 	default:
 	}
-	st.Term, st.LastIndex, st.CommitIndex, st.AppliedIndex = r.CurrentTerm(), r.LastIndex(), r.CommitIndex(), r.AppliedIndex()
+	st.Term = r.CurrentTerm()
+	st.LastIndex = r.LastIndex()
+	st.CommitIndex = r.CommitIndex()
+	st.AppliedIndex = r.AppliedIndex()
 	st.SnapshotIndex, _ = strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
 	addr, leader := r.LeaderWithID()
 	st.Leader = fsm.Member{ID: string(leader), RaftAddr: string(addr)}
@@ -198,9 +179,13 @@ func (n *Node) describeRaft(st *Status) {
 	st.Dispatching = n.Ready()
 }
 
+// describeState adds what the replicated state knows. Call it after describeRaft.
 func (n *Node) describeState(st *Status) {
 	n.state.read(func(s *fsm.State) {
-		st.Cluster, st.Epoch, st.Leases, st.Sessions = s.Cluster(), s.Epoch(), s.Len(), s.SessionCount()
+		st.Cluster = s.Cluster()
+		st.Epoch = s.Epoch()
+		st.Leases = s.Len()
+		st.Sessions = s.SessionCount()
 		st.Features = s.FeatureLevels()
 		check := s.Checked()
 		st.CheckedIndex, st.StateHash = check.Index, check.Hash
@@ -209,7 +194,7 @@ func (n *Node) describeState(st *Status) {
 			if record, ok := s.Member(m.ID); ok {
 				addr := m.RaftAddr
 				m.Member = record
-				m.RaftAddr = addr // what is dialled
+				m.RaftAddr = addr // show the address that is dialled, even if the record has another
 			}
 			if m.Leader {
 				st.Leader = m.Member

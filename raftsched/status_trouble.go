@@ -1,45 +1,98 @@
 package raftsched
 
-import "time"
+import (
+	"strings"
+	"sync"
+	"time"
 
-// setLeadTrouble notes what this node suffers from; nil: nothing.
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// leadErrShownFor is how long a follower still shows why it could not lead. After that, the error is out of
+	// date, since the next leader may have done better.
+	leadErrShownFor = 10 * time.Second
+	// readErrShownFor is how long a failure to read jobs is shown. It has to expire, because a dispatcher
+	// without workers reads nothing, and so never learns that the trouble is over.
+	readErrShownFor = 3 * maxReadBackoff
+	// membershipLogDelay is how long a node searches for its cluster before it logs why it has not found it.
+	membershipLogDelay = 500 * time.Millisecond
+)
+
+// troubleState has the errors from which Status.Trouble is chosen. Each is nil while that part works.
+type troubleState struct {
+	mu sync.Mutex
+
+	leadErr   error // why this node cannot do the work of a leader, or has stopped itself
+	leadErrAt time.Time
+
+	readErr   error // why the dispatcher has been unable to read jobs for a while
+	readErrAt time.Time
+
+	membershipErr       error     // why this node has not found its cluster, or which peers are foreign
+	membershipErrSince  time.Time // since when there has been such an error
+	loggedMembershipErr string    // the text that was logged last
+}
+
+// setLeadTrouble notes why this node cannot lead. A nil error clears that.
 func (n *Node) setLeadTrouble(err error) {
-	n.changes.mu.Lock()
-	defer n.changes.mu.Unlock()
-	n.changes.leadErr, n.changes.leadErrAt = err, time.Now()
+	t := &n.trouble
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.leadErr = err
+	t.leadErrAt = time.Now()
 }
 
-// setReadTrouble notes that the dispatcher's reads keep failing; nil: they work.
+// setReadTrouble notes that the dispatcher's reads keep failing. A nil error clears that.
 func (n *Node) setReadTrouble(err error) {
-	n.changes.mu.Lock()
-	defer n.changes.mu.Unlock()
-	n.changes.readErr, n.changes.readErrAt = err, time.Now()
+	t := &n.trouble
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.readErr = err
+	t.readErrAt = time.Now()
 }
 
-// readErrShownFor is how long that counts. A dispatcher without workers reads nothing, and so
-// never learns that the trouble is over.
-const readErrShownFor = 3 * maxReadBackoff
-
-// leadErrShownFor is how long a reign's failure is shown after this node lost the
-// leadership: the next leader may do better.
-const leadErrShownFor = 10 * time.Second
-
-// setMembershipTrouble notes what keeps this node from its cluster, and logs it once.
+// setMembershipTrouble notes what keeps this node from its cluster. A nil error clears that. If the trouble
+// lasts, it is logged, and again whenever its text changes.
 func (n *Node) setMembershipTrouble(err error) {
-	w := &n.changes
-	w.mu.Lock()
-	w.seekErr = err
-	say := false
+	t := &n.trouble
+	t.mu.Lock()
+	t.membershipErr = err
+	shouldLog := false
 	switch {
 	case err == nil:
-		w.seekingSince, w.loggedSeekErr = time.Time{}, ""
-	case w.seekingSince.IsZero():
-		w.seekingSince = time.Now()
-	case time.Since(w.seekingSince) >= seekLogDelay && w.loggedSeekErr != err.Error():
-		w.loggedSeekErr, say = err.Error(), true
+		t.membershipErrSince = time.Time{}
+		t.loggedMembershipErr = ""
+	case t.membershipErrSince.IsZero():
+		t.membershipErrSince = time.Now()
+	case time.Since(t.membershipErrSince) >= membershipLogDelay && t.loggedMembershipErr != err.Error():
+		t.loggedMembershipErr = err.Error()
+		shouldLog = true
 	}
-	w.mu.Unlock()
-	if say {
+	t.mu.Unlock()
+	if shouldLog {
 		n.cfg.Logger.Info("looking for the cluster", "reason", err)
+	}
+}
+
+// describeTrouble sets st.Hindered, and puts the most serious of the current errors into st.Trouble.
+func (n *Node) describeTrouble(st *Status) {
+	t := &n.trouble
+	t.mu.Lock()
+	membershipErr, leadErr := t.membershipErr, t.leadErr
+	if time.Since(t.leadErrAt) > leadErrShownFor && n.isStarted() && n.raft.State() == raft.Follower {
+		leadErr = nil
+	}
+	var readErr error
+	if time.Since(t.readErrAt) < readErrShownFor {
+		readErr = t.readErr
+	}
+	t.mu.Unlock()
+	diskErr := n.health.diskError()
+	st.Hindered = leadErr != nil || diskErr != nil || readErr != nil
+	for _, err := range []error{leadErr, diskErr, readErr, membershipErr} {
+		if err != nil && st.Trouble == "" {
+			st.Trouble = strings.ReplaceAll(err.Error(), "\n", "; ")
+		}
 	}
 }

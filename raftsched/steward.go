@@ -11,19 +11,19 @@ import (
 
 const (
 	stewardInterval = 250 * time.Millisecond
-	// maxPromotionLag: a non-voter that misses at most so many entries, at two looks in
-	// a row, is made a voter.
-	maxPromotionLag    = 64
+	// maxPromotionLag is how many entries a non-voter may be behind and still count as caught up. It is promoted
+	// if it has caught up at two ticks in a row.
+	maxPromotionLag = 64
+	// stateCheckInterval is how often the nodes compare the hashes of their replicated states.
 	stateCheckInterval = 10 * time.Second
 )
 
-// runSteward keeps the cluster's house while this node leads: addresses, voters,
-// members' records, features, and the comparison of the states. What it does
-// not manage is looked at again at its next round.
+// runSteward does the leader's periodic work on the cluster until the reign ends: it maintains the members, raises
+// the levels of features, and has the nodes compare their states. What fails is tried again at a later tick.
 func (r *reign) runSteward() {
 	tick := time.NewTicker(stewardInterval)
 	defer tick.Stop()
-	caughtUp := map[raft.ServerID]bool{} // non-voters that had caught up at the last look
+	caughtUp := map[raft.ServerID]bool{} // the non-voters that had caught up at the previous tick
 	comparedAt := time.Now()
 	for {
 		select {
@@ -45,8 +45,8 @@ func (r *reign) runSteward() {
 	}
 }
 
-// maintainMembers corrects this node's address, promotes who has caught up, and
-// drops records of who has gone.
+// maintainMembers corrects this node's address in Raft's configuration, promotes the non-voters that have caught
+// up, and deletes the records of nodes that are no longer members.
 func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]bool) error {
 	n := r.node
 	servers := raftServers(n.raft)
@@ -88,7 +88,8 @@ func (r *reign) maintainMembers(ctx context.Context, caughtUp map[raft.ServerID]
 	return nil
 }
 
-// raiseFeatures to what all members understand by their records.
+// raiseFeatures raises each feature to the highest level that all members understand, according to their records.
+// It leaves out fsm.Abilities.
 func (r *reign) raiseFeatures() error {
 	n := r.node
 	servers := raftServers(n.raft)
@@ -120,8 +121,8 @@ func (r *reign) raiseFeatures() error {
 	return nil
 }
 
-// compareStates has all nodes compare their states (I11), if anything has happened
-// since the last time.
+// compareStates commits the last hash of this node's state, which each node compares with its own (I11). It does
+// nothing if no entry has been applied since that hash.
 func (r *reign) compareStates() error {
 	var check fsm.Check
 	due := false

@@ -8,23 +8,25 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// silenceCheckInterval is the time between two looks at whether the database is silent.
+// silenceCheckInterval is how often the leader checks whether the database is silent.
 const silenceCheckInterval = 100 * time.Millisecond
 
 var errSilentDatabase = errors.New("the database does not answer this node")
 
-// watchDatabase ends the reign when the database answers another voter and not
-// this node. Silence alone, or reads that fail, say little: a statement may be
-// slow, a connection dead. So the database is asked over a new connection, and
-// the others ask it for themselves. If it answers nobody, there is nothing to be
-// gained by another leader.
+// watchDatabase ends the reign if the database responds to another voter but not to this node.
+//
+// Silence or failed reads prove little, since a statement may be slow, or one connection dead. So they only start
+// a probe, in which each voter tries a new connection. If the database responds to none of them, the reign
+// continues, because another leader would do no better.
 func (r *reign) watchDatabase() {
 	n := r.node
 	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()
-	silentForAll := false // nobody else reaches it either, and it was said
+	silentForAll := false // the last probe has failed on all voters, and that has been logged
 	for {
 		select {
 		case <-ticker.C:
@@ -59,16 +61,11 @@ func (r *reign) watchDatabase() {
 	}
 }
 
-// requestDatabaseProbe has the watch ask now.
-func (r *reign) requestDatabaseProbe() {
-	select {
-	case r.probeNow <- struct{}{}:
-	default:
-	}
-}
+// requestDatabaseProbe makes watchDatabase probe at once, without waiting for silence.
+func (r *reign) requestDatabaseProbe() { pace.Wake(r.probeNow) }
 
-// probeDatabase asks the database for an answer, here and on the other voters at
-// once. others is nil if one of them has got it: heir.
+// probeDatabase tries to reach the database from this node and from the other voters at the same time. ownErr is
+// this node's result. othersErr is nil if another voter has succeeded, and successor is then the best of those.
 func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr, othersErr error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()
@@ -76,7 +73,7 @@ func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr
 	wg.Go(func() {
 		ownErr = n.store.Answers(ctx)
 		if ownErr == nil {
-			cancel() // then it does not matter
+			cancel() // the results of the others no longer matter
 		}
 	})
 	successor, othersErr = n.successorWithDatabase(ctx)
@@ -86,8 +83,7 @@ func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr
 
 var errNobodyReaches = errors.New("it does not answer any other voter either")
 
-// successorWithDatabase is the voter that shall lead: the furthest of those that the database
-// answers now.
+// successorWithDatabase returns the most up-to-date of the other voters to which the database responds.
 func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {
 	candidates, err := n.successorCandidates("")
 	if err != nil {
@@ -100,7 +96,7 @@ func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {
 	return n.mostUpToDate(candidates), nil
 }
 
-// serversWithDatabase are those of the servers that the database answers now.
+// serversWithDatabase asks the servers to probe the database, and returns those that succeed.
 func (n *Node) serversWithDatabase(ctx context.Context, servers []raft.Server) (withDatabase []raft.Server) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timings.Answer)
 	defer cancel()

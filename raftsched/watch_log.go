@@ -12,30 +12,30 @@ import (
 	"github.com/heddle-io/heddle/raftsched/internal/disk"
 )
 
-// logHealth follows whether this node can store and commit.
+// logHealth tracks whether this node can store and commit entries.
 type logHealth struct {
-	storing atomic.Bool // entries are being stored now
+	storing atomic.Bool // a write to the disk is in progress
 
 	mu           sync.Mutex
-	firstErr     error // the first one of a row
-	failingSince time.Time
-	lastFailedAt time.Time // the last one
-	storeErr     error     // why the newest entries could not be stored
+	firstErr     error     // the first of the current series of failures; nil if there is none
+	failingSince time.Time // when that series began
+	lastFailedAt time.Time // when its latest failure was
+	storeErr     error     // why the last write to the disk has failed; nil if it has succeeded
 }
 
-// diskError tells why this node stores nothing now; nil: it does. A follower in that
-// state goes on, for its cluster does without it, and says so.
+// diskError returns why the last write of the log has failed, or nil. Status shows it.
 func (h *logHealth) diskError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.storeErr
 }
 
+// diskWatch returns the callbacks by which the disk reports its writes to this node.
 func (n *Node) diskWatch() disk.Watch {
 	return disk.Watch{Stored: n.recordStoreResult, Storing: n.health.storing.Store, Term: func() { n.terms.Add(1) }, Broken: n.fail}
 }
 
-// fail stops the Raft node for good and tells the owner.
+// fail stops the Raft node for good, and calls Config.Fatal.
 func (n *Node) fail(err error) {
 	n.failOnce.Do(func() {
 		n.cfg.Logger.Error("scheduler stopped", "error", err)
@@ -45,7 +45,7 @@ func (n *Node) fail(err error) {
 		go func() {
 			<-n.started
 			if n.shutdownRaft != nil {
-				n.shutdownRaft() // not awaited: its disk may hang
+				n.shutdownRaft() // do not wait for it, since the disk may hang
 			}
 			if n.cfg.Fatal != nil {
 				n.cfg.Fatal(err) // may call Stop
@@ -54,10 +54,9 @@ func (n *Node) fail(err error) {
 	})
 }
 
-// recordCommitResult follows the log's health from the outcomes of entries. On a full or
-// broken disk the first entry fails and Raft steps down; from then on it is
-// elected again and again without coming to commit anything. That the
-// leadership was lost says nothing of the disk.
+// recordCommitResult stops the node if entries have kept failing for Config.CommitStall. On a full or broken disk,
+// the first entry fails and Raft steps down. The node could then be elected again and again without ever
+// committing anything. Errors that only mean a lost leadership say nothing about the disk, and are ignored.
 func (n *Node) recordCommitResult(err error) {
 	for _, leadershipErr := range []error{raft.ErrLeadershipLost, raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress, raft.ErrRaftShutdown, raft.ErrEnqueueTimeout} {
 		if errors.Is(err, leadershipErr) {
@@ -68,14 +67,15 @@ func (n *Node) recordCommitResult(err error) {
 	h := &n.health
 	h.mu.Lock()
 	if err == nil || now.Sub(h.lastFailedAt) > n.cfg.CommitStall {
-		h.firstErr = nil // after so long, others have led meanwhile
+		h.firstErr = nil // the series is over; after so long a gap, other nodes have led in between
 	}
 	if err == nil {
 		h.mu.Unlock()
 		return
 	}
 	if h.firstErr == nil {
-		h.firstErr, h.failingSince = err, now
+		h.firstErr = err
+		h.failingSince = now
 	}
 	h.lastFailedAt = now
 	firstErr, failingFor := h.firstErr, now.Sub(h.failingSince)
@@ -85,7 +85,8 @@ func (n *Node) recordCommitResult(err error) {
 	}
 }
 
-// recordStoreResult follows the same from what Raft stores, also for itself.
+// recordStoreResult notes the result of a write to the log, and counts it like that of a commit. So the entries
+// that Raft writes for itself count too.
 func (n *Node) recordStoreResult(err error) {
 	if err != nil {
 		err = fmt.Errorf("store the log: %w", err)
@@ -96,12 +97,12 @@ func (n *Node) recordStoreResult(err error) {
 	n.recordCommitResult(err)
 }
 
-// stallTicks is in how many looks at the entries that wait a stall is found. It
-// takes that many, and not only that much time: a process that was stopped for
-// a while and goes on has looked once.
+// stallTicks is the number of checks into which Config.CommitStall is divided. A stall is measured in checks and
+// not in time, so a process that was suspended for a while does not mistake that for one.
 const stallTicks = 12
 
-// watchForStall looks whether entries come to their outcomes while this node leads.
+// watchForStall acts if entries are waiting and none gets its result for Config.CommitStall. If the other members
+// are at fault, it reports that as trouble. Otherwise it stops the node.
 func (p *proposer) watchForStall(n *Node) {
 	tick := time.NewTicker(n.cfg.CommitStall / stallTicks)
 	defer tick.Stop()
@@ -118,7 +119,9 @@ func (p *proposer) watchForStall(n *Node) {
 			if reported {
 				n.setLeadTrouble(nil)
 			}
-			lastCompleted, stalledTicks, reported = completed, 0, false
+			lastCompleted = completed
+			stalledTicks = 0
+			reported = false
 			continue
 		}
 		stalledTicks++
@@ -143,10 +146,12 @@ func (p *proposer) watchForStall(n *Node) {
 
 var errNotStored = errors.New("not stored by a quorum")
 
-// diagnoseStall tells why nothing is committed. A quorum that does not store is not
-// this node's fault, and it can do no more about it than another leader could:
-// if it does not even answer, Raft steps down by itself. Of the entries up to before,
-// others may have had some under an earlier leader: Raft commits none of those alone.
+// diagnoseStall returns why nothing is committed. The error is errNotStored if too few voters store the entries.
+// That is not this node's fault, and another leader would do no better. If they do not even respond, Raft steps
+// down by itself.
+//
+// Only entries after indexAtStart count. Voters may have earlier ones from a previous leader, but Raft commits
+// those only together with an entry of this term.
 func (n *Node) diagnoseStall(indexAtStart uint64) error {
 	stall := n.cfg.CommitStall
 	if n.health.storing.Load() {
