@@ -89,7 +89,7 @@ func (c Config) lowerCaseOrigins() []string {
 
 // newGate makes what says who calls.
 func (e *Engine) newGate() (*access.Gate, error) {
-	c := access.Config{
+	config := access.Config{
 		Authorize: e.cfg.Authorize, Anonymous: e.cfg.Anonymous, Secret: e.cfg.ClusterSecret,
 		ReadOnly: e.cfg.ReadOnly, HidePayloads: e.cfg.HidePayloads,
 	}
@@ -98,12 +98,12 @@ func (e *Engine) newGate() (*access.Gate, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Tokens = tokens
+		config.Tokens = tokens
 	}
 	if e.cfg.TLSCA != "" {
-		c.PeerCert = hasPeerCert
+		config.PeerCert = hasPeerCert
 	}
-	return access.NewGate(c), nil
+	return access.NewGate(config), nil
 }
 
 // hasPeerCert tells whether a request came over a connection on which a node of

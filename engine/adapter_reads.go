@@ -44,9 +44,9 @@ func (r viewReader) Jobs(ctx context.Context, req *heddlev1.JobServiceListReques
 	return r.Views.Jobs(ctx, req)
 }
 
-// findUnlessRefused is lead.Find for what may be the refusal of a submission: another one of the
+// findReplacingRefusal is lead.Find for what may be the refusal of a submission: another one of the
 // same id may lie in the inbox, and takes its place.
-func findUnlessRefused[T any](ctx context.Context, r viewReader, id uid.Workflow, read func() (T, error), isRefusal func(T) bool) (T, error) {
+func findReplacingRefusal[T any](ctx context.Context, r viewReader, id uid.Workflow, read func() (T, error), isRefusal func(T) bool) (T, error) {
 	v, err := lead.Find(ctx, r.leader, id, read)
 	if err != nil || !isRefusal(v) {
 		return v, err
@@ -63,7 +63,7 @@ func findUnlessRefused[T any](ctx context.Context, r viewReader, id uid.Workflow
 
 // Workflow implements api.Reader.
 func (r viewReader) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
-	return findUnlessRefused(ctx, r, id, func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) },
+	return findReplacingRefusal(ctx, r, id, func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) },
 		func(w *heddlev1.Workflow) bool {
 			return w.GetState() == heddlev1.State_STATE_FAILED && w.GetNodes() == 1
 		})
@@ -104,7 +104,7 @@ func (r viewReader) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, p
 
 // NodeState implements api.Reader.
 func (r viewReader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.WaitResponse, error) {
-	res, err := findUnlessRefused(ctx, r, id, func() (*heddlev1.WaitResponse, error) { return r.Views.NodeState(ctx, id, node) },
+	res, err := findReplacingRefusal(ctx, r, id, func() (*heddlev1.WaitResponse, error) { return r.Views.NodeState(ctx, id, node) },
 		(*heddlev1.WaitResponse).GetRefused)
 	var waits *model.WaitsError
 	if errors.As(err, &waits) {

@@ -58,8 +58,8 @@ const stepSettleTimeout = 500 * time.Millisecond
 // CloseSession implements api.Scheduler. Steps that have arrived are stored first: whoever
 // runs the jobs next finds them.
 func (s schedulerAdapter) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
-	settle, cancel := context.WithTimeout(ctx, stepSettleTimeout)
-	s.engine.steps.Settle(settle)
+	settleCtx, cancel := context.WithTimeout(ctx, stepSettleTimeout)
+	s.engine.steps.Settle(settleCtx)
 	cancel()
 	err := s.Current.CloseSession(ctx, session, pollsClosed)
 	if err == nil && s.lostSeat(ctx) {
@@ -74,8 +74,8 @@ func (s schedulerAdapter) lostSeat(ctx context.Context) bool {
 	return s.engine.seat != nil && !s.engine.seat.Holds(ctx)
 }
 
-// unlessDeposed passes on that a session is gone only if this node can know it.
-func (s schedulerAdapter) unlessDeposed(ctx context.Context, err error) error {
+// notLeaderIfSeatLost passes on that a session is gone only if this node can know it.
+func (s schedulerAdapter) notLeaderIfSeatLost(ctx context.Context, err error) error {
 	if errors.Is(err, raftsched.ErrUnknownSession) && s.lostSeat(ctx) {
 		return raftsched.ErrNotLeader
 	}
@@ -85,7 +85,7 @@ func (s schedulerAdapter) unlessDeposed(ctx context.Context, err error) error {
 // Heartbeat implements api.Scheduler.
 func (s schedulerAdapter) Heartbeat(ctx context.Context, hb raftsched.Heartbeat) (raftsched.Commands, error) {
 	commands, err := s.Current.Heartbeat(ctx, hb)
-	return commands, s.unlessDeposed(ctx, err)
+	return commands, s.notLeaderIfSeatLost(ctx, err)
 }
 
 // Poll implements api.Scheduler. What a report will need is noted before the
@@ -101,7 +101,7 @@ func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) (
 	}
 	s.engine.watchers.Notify(workflows, nil)
 	s.engine.tally.Started(s.engine.clock.now(), len(grants))
-	return grants, epoch, s.unlessDeposed(ctx, err)
+	return grants, epoch, s.notLeaderIfSeatLost(ctx, err)
 }
 
 // Ready implements api.Scheduler.
@@ -214,11 +214,11 @@ func (s schedulerAdapter) Name(session uint64) string {
 // Forget implements lead.Workers. It reads the names of the sessions there are;
 // others are dropped.
 func (s schedulerAdapter) Forget() {
-	known := make(map[uint64]string)
+	current := make(map[uint64]string)
 	for _, info := range s.Sessions() {
-		known[info.ID] = info.Worker
+		current[info.ID] = info.Worker
 	}
 	s.engine.workerNames.mu.Lock()
 	defer s.engine.workerNames.mu.Unlock()
-	s.engine.workerNames.bySession = known
+	s.engine.workerNames.bySession = current
 }

@@ -34,27 +34,27 @@ var (
 // Health implements live.Node.
 func (a statusAdapter) Health() *heddlev1.Health {
 	a.engine.cluster.ExamineSoon()
-	here := a.engine.cluster.Here()
+	status := a.engine.cluster.Here()
 	h := &heddlev1.Health{
-		Node: here.GetNode(), Version: a.engine.cfg.Version, Leader: here.GetLeader(), Dispatching: here.GetDispatching(),
-		Members: int32(len(here.GetMembers())), Trouble: here.GetTrouble(), ReadOnly: a.engine.cfg.ReadOnly,
+		Node: status.GetNode(), Version: a.engine.cfg.Version, Leader: status.GetLeader(), Dispatching: status.GetDispatching(),
+		Members: int32(len(status.GetMembers())), Trouble: status.GetTrouble(), ReadOnly: a.engine.cfg.ReadOnly,
 	}
 	if moved, fresh := a.engine.cluster.Moved(); fresh {
 		h.Moved = moved
 	}
-	if here.GetLeader() != here.GetNode() {
-		h.Dispatching = here.GetLeader() != ""
+	if status.GetLeader() != status.GetNode() {
+		h.Dispatching = status.GetLeader() != ""
 		return h
 	}
-	for _, m := range here.GetMembers() {
-		if here.GetDiscover() && !m.GetLonely() {
+	for _, m := range status.GetMembers() {
+		if status.GetDiscover() && !m.GetLonely() {
 			h.Reachable++
 			continue
 		}
 		if m.GetSuffrage() != heddlev1.Suffrage_SUFFRAGE_VOTER {
 			continue
 		}
-		if m.GetId() == here.GetNode() || m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout {
+		if m.GetId() == status.GetNode() || m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout {
 			h.Reachable++
 		}
 	}
@@ -100,18 +100,18 @@ const (
 )
 
 // Sessions implements api.Sessions.
-func (a statusAdapter) Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error) {
+func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1.Session, error) {
 	infos := a.engine.node.Sessions()
 	maxJobs := maxJobsPerListedSession
-	if only != 0 {
-		infos = slices.DeleteFunc(infos, func(i raftsched.SessionInfo) bool { return i.ID != only })
+	if onlyID != 0 {
+		infos = slices.DeleteFunc(infos, func(i raftsched.SessionInfo) bool { return i.ID != onlyID })
 		maxJobs = maxJobsOfSingleSession
 		if len(infos) == 0 {
-			return nil, fmt.Errorf("session %d: %w", only, model.ErrNotFound)
+			return nil, fmt.Errorf("session %d: %w", onlyID, model.ErrNotFound)
 		}
 	}
 	out := make([]*heddlev1.Session, len(infos))
-	byJob := make(map[uid.Job]*heddlev1.Session)
+	sessionOf := make(map[uid.Job]*heddlev1.Session)
 	leases := make(map[uid.Job]fsm.Lease)
 	var ids []uid.Job
 	for i, info := range infos {
@@ -127,7 +127,7 @@ func (a statusAdapter) Sessions(ctx context.Context, only uint64) ([]*heddlev1.S
 		}
 		out[i] = s
 		for _, lease := range a.engine.node.SessionLeases(info.ID, maxJobs) {
-			byJob[lease.Job], leases[lease.Job] = s, lease
+			sessionOf[lease.Job], leases[lease.Job] = s, lease
 			ids = append(ids, lease.Job)
 		}
 	}
@@ -137,9 +137,9 @@ func (a statusAdapter) Sessions(ctx context.Context, only uint64) ([]*heddlev1.S
 	}
 	for _, id := range ids {
 		if j := jobs[id]; j != nil && j.GetFinishedAt() == nil {
-			j.State, j.Worker = heddlev1.State_STATE_RUNNING, byJob[id].GetWorker()
+			j.State, j.Worker = heddlev1.State_STATE_RUNNING, sessionOf[id].GetWorker()
 			j.StartedAt = timestamppb.New(time.UnixMicro(leases[id].GrantedAt))
-			byJob[id].Jobs = append(byJob[id].Jobs, j)
+			sessionOf[id].Jobs = append(sessionOf[id].Jobs, j)
 		}
 	}
 	slices.SortFunc(out, func(a, b *heddlev1.Session) int {

@@ -14,7 +14,7 @@ func (c Config) ownAddr() (addr string, known bool) {
 		return c.Advertise, true
 	}
 	host, port, err := splitAddr(c.Listen)
-	return c.Listen, err == nil && port != 0 && !isUnspecified(host)
+	return c.Listen, err == nil && port != 0 && !isWildcardHost(host)
 }
 
 // advertisedAddr is the address of a node that listens at addr, "" if only people
@@ -24,7 +24,7 @@ func (c Config) advertisedAddr(addr net.Addr) string {
 		return c.Advertise
 	}
 	host, _, err := splitAddr(c.Listen)
-	if err != nil || isUnspecified(host) {
+	if err != nil || isWildcardHost(host) {
 		return ""
 	}
 	_, port, err := net.SplitHostPort(addr.String())
@@ -52,7 +52,7 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-func isUnspecified(host string) bool {
+func isWildcardHost(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }

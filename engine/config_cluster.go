@@ -37,14 +37,14 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 	if c.Advertise != "" {
 		if host, port, err := splitAddr(c.Advertise); err != nil {
 			fault("Advertise: %w", err)
-		} else if isUnspecified(host) || hasZone(host) || port == 0 {
+		} else if isWildcardHost(host) || hasZone(host) || port == 0 {
 			fault("Advertise: %q is not an address that others can call; give the host:port at which they reach this node", c.Advertise)
 		}
 	}
 	for i, p := range c.Peers {
 		if host, port, err := splitAddr(p); err != nil {
 			fault("Peers: %w", err)
-		} else if isUnspecified(host) || hasZone(host) || port == 0 {
+		} else if isWildcardHost(host) || hasZone(host) || port == 0 {
 			fault("Peers: %q is not an address that can be called; give the host:port of a node", p)
 		} else if slices.Contains(c.Peers[:i], p) {
 			fault("Peers: %q is listed twice", p)
@@ -100,24 +100,24 @@ func (c Config) validateListen(fault func(format string, args ...any)) {
 		fault("Listen: %q can be reached from other machines, so anybody there could read and change everything; "+
 			"set TLSCert and TLSKey, or AllowPlaintext if you trust the network", c.Listen)
 	}
-	if (isUnspecified(host) || hasZone(host)) && c.Advertise == "" && len(c.Peers) > 0 {
+	if (isWildcardHost(host) || hasZone(host)) && c.Advertise == "" && len(c.Peers) > 0 {
 		fault("Advertise: empty, and other nodes cannot call the Listen address %q; give the host:port at which they reach this one", c.Listen)
 	}
 }
 
 // warnings are what may be meant so, but seldom is.
-func (c Config) warnings() (w []string) {
+func (c Config) warnings() (warnings []string) {
 	if n := c.ClusterExpect; n > 0 && n%2 == 0 {
-		w = append(w, fmt.Sprintf("a cluster of %d nodes survives no more failures than one of %d", n, n-1))
+		warnings = append(warnings, fmt.Sprintf("a cluster of %d nodes survives no more failures than one of %d", n, n-1))
 	}
-	known := len(c.Peers)
+	listed := len(c.Peers)
 	if own, ok := c.ownAddr(); ok && !slices.Contains(c.Peers, own) {
-		known++
+		listed++
 	}
-	if known < c.ClusterExpect {
-		w = append(w, fmt.Sprintf("%d nodes should form the cluster, but Peers lists only %d, including this one: %q", c.ClusterExpect, known, c.Peers))
+	if listed < c.ClusterExpect {
+		warnings = append(warnings, fmt.Sprintf("%d nodes should form the cluster, but Peers lists only %d, including this one: %q", c.ClusterExpect, listed, c.Peers))
 	}
-	return w
+	return warnings
 }
 
 // validateDiscover checks what does not go with engines that find each other.
@@ -153,7 +153,7 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 	}
 	if host, port, err := splitAddr(c.DiscoverAdvertise); err != nil {
 		fault("DiscoverAdvertise: %w", err)
-	} else if isUnspecified(host) || port == 0 {
+	} else if isWildcardHost(host) || port == 0 {
 		fault("DiscoverAdvertise: %q is not an address that others can call; name a host and a port, such as 203.0.113.7:7401", c.DiscoverAdvertise)
 	}
 	if _, port, err := splitAddr(cmp.Or(c.DiscoverListen, ":0")); err == nil && port == 0 {

@@ -24,13 +24,13 @@ var ErrForeign = takeover.ErrForeign
 // openDatabase migrates and opens the store, and makes the partitions of these days,
 // as soon as Postgres answers.
 func (e *Engine) openDatabase(ctx context.Context) error {
-	pause := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
+	backoff := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
 	for {
 		err := e.tryOpenDatabase(ctx)
 		switch {
 		case err == nil:
-			if pause.Tries() > 0 {
-				e.log.Info("postgres reached", "tries", pause.Tries()+1)
+			if backoff.Tries() > 0 {
+				e.log.Info("postgres reached", "tries", backoff.Tries()+1)
 			}
 			return nil
 		case ctx.Err() != nil:
@@ -38,10 +38,10 @@ func (e *Engine) openDatabase(ctx context.Context) error {
 		case !store.WorthWaitingAtStart(err):
 			return err
 		}
-		if pause.Tries() == 0 {
+		if backoff.Tries() == 0 {
 			e.log.Warn("postgres cannot be reached, waiting for it", "error", store.WithAdvice(err))
 		}
-		pause.Sleep(ctx.Done())
+		backoff.Sleep(ctx.Done())
 	}
 }
 
@@ -81,12 +81,12 @@ type database struct {
 
 func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err error) {
 	main, flush, read := splitConns(maxConns)
-	var idle time.Duration
+	var idleTime time.Duration
 	if e.cfg.Discover {
-		flush, idle = flush+1, replicaConnIdleTime // one writes the log
+		flush, idleTime = flush+1, replicaConnIdleTime // one writes the log
 	}
 	d.pg, err = pg.Open(ctx, pg.Config{
-		DSN: e.cfg.Postgres, Schema: e.cfg.Schema, MaxConns: main, FlushConns: flush, ReadConns: read, IdleTime: idle,
+		DSN: e.cfg.Postgres, Schema: e.cfg.Schema, MaxConns: main, FlushConns: flush, ReadConns: read, IdleTime: idleTime,
 		BeforeConnect: e.cfg.BeforeConnect, Leads: e.hasReign, AnswerTime: e.cfg.timings().Answer, Logger: e.log,
 	})
 	if err != nil {
@@ -158,8 +158,8 @@ func (e *Engine) endReignAfterDataLoss() {
 
 // warnOfDatabaseSettings warns of what is wrong with the server, though it can be used.
 func (e *Engine) warnOfDatabaseSettings(ctx context.Context) {
-	if losing, err := e.pg.Losing(ctx); err == nil && len(losing) > 0 && !e.cfg.Ephemeral {
-		e.log.Warn("postgres may lose acknowledged data in a crash or a failover, because of its settings", "settings", strings.Join(losing, ", "))
+	if unsafeSettings, err := e.pg.Losing(ctx); err == nil && len(unsafeSettings) > 0 && !e.cfg.Ephemeral {
+		e.log.Warn("postgres may lose acknowledged data in a crash or a failover, because of its settings", "settings", strings.Join(unsafeSettings, ", "))
 	}
 	if encoding, err := e.pg.Encoding(ctx); err == nil && encoding != "UTF8" {
 		e.log.Warn("the database does not store text as UTF8: other programs may see other letters; move it into a database with ENCODING 'UTF8'", "encoding", encoding)

@@ -33,8 +33,8 @@ const (
 	// replicaConnIdleTime is how long a replica that does not lead keeps connections to Postgres
 	// that it does not need. There may be fifty of them.
 	replicaConnIdleTime = 4 * time.Second
-	// awaitLeaderTimeout bounds how long a start waits for a leader.
-	awaitLeaderTimeout = 2 * time.Second
+	// startLeaderWait bounds how long a start waits for a leader.
+	startLeaderWait = 2 * time.Second
 )
 
 // discovery is what an engine has that finds others in its database.
@@ -94,16 +94,16 @@ func (e *Engine) openSeat(ctx context.Context) error {
 	}
 	// Callers of other engines are told of this one's API, unless that is for this
 	// machine only.
-	api := e.cluster.API()
+	apiURL := e.cluster.API()
 	if host, _, err := splitAddr(e.cluster.Address()); err != nil || loopback(host) {
-		api = ""
+		apiURL = ""
 	}
 	var err error
 	e.seat, err = seat.Open(ctx, seat.Config{
 		Server: e.pg, Reign: e.leadFromSeat, Reaches: e.cluster.Answers, Logger: e.log,
-		Workers: func() bool { return e.node.SessionCount() > 0 }, Called: e.server.workersCalled,
+		Workers: func() bool { return e.node.SessionCount() > 0 }, Called: e.server.hasRecentWorkerCalls,
 		Self: seat.Replica{
-			Name: e.cfg.NodeID, Version: e.cfg.Version, API: api, Features: features,
+			Name: e.cfg.NodeID, Version: e.cfg.Version, API: apiURL, Features: features,
 			Addresses: e.replicaAddresses(), Key: e.link.Key(),
 		},
 		Changed: func() { e.node.Moved() },
@@ -139,8 +139,8 @@ func (e *Engine) claimDatabase(ctx context.Context) error {
 		return fmt.Errorf("%w; if this database is a copy, or if you have stopped that cluster for good, start once with Adopt: jobs that were running there then run again",
 			&takeover.ForeignError{Owner: owner, Cluster: own})
 	}
-	taken, err := e.store.Disown(ctx, owner)
-	if err == nil && taken {
+	disowned, err := e.store.Disown(ctx, owner)
+	if err == nil && disowned {
 		e.log.Warn("database taken over from another cluster", "owner", owner.String())
 	}
 	return err
@@ -168,14 +168,14 @@ func (e *Engine) adjustForReplica(c *raftsched.Config) {
 }
 
 // leadFromSeat leads over the replicas' log until ctx ends or it fails.
-func (e *Engine) leadFromSeat(ctx context.Context, log *raftsched.Disk) error {
+func (e *Engine) leadFromSeat(ctx context.Context, sharedLog *raftsched.Disk) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c := e.nodeConfig()
-	c.Ephemeral, c.Disk, c.Fatal = false, log, fail
+	c.Ephemeral, c.Disk, c.Fatal = false, sharedLog, fail
 	n, err := e.newNode(c)
 	if err != nil {
-		return errors.Join(err, log.Close())
+		return errors.Join(err, sharedLog.Close())
 	}
 	e.node.Replace(n)
 	if err := n.Start(context.WithoutCancel(ctx)); err != nil {
@@ -183,16 +183,16 @@ func (e *Engine) leadFromSeat(ctx context.Context, log *raftsched.Disk) error {
 	}
 	<-ctx.Done()
 	err = n.Stop(context.WithoutCancel(ctx))
-	if next, failed := e.newNode(e.nodeConfig()); failed == nil { // as the first one was made
+	if next, newErr := e.newNode(e.nodeConfig()); newErr == nil { // as the first one was made
 		e.node.Replace(next)
 	}
 	return errors.Join(context.Cause(ctx), err)
 }
 
-// awaitLeader gives a start the time in which a leader is found as a rule. Calls wait
+// waitBrieflyForLeader gives a start the time in which a leader is found as a rule. Calls wait
 // for one, too.
-func (e *Engine) awaitLeader(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, awaitLeaderTimeout)
+func (e *Engine) waitBrieflyForLeader(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, startLeaderWait)
 	defer cancel()
 	for !e.cluster.Led() {
 		_, changed := e.cluster.Leadership().Leader()

@@ -19,12 +19,12 @@ func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }
 
 // inProcessTransport is a listener whose connections begin and end in this process.
 type inProcessTransport struct {
-	client   *http.Client
-	overPipe *http.Transport
-	// handler takes calls without a connection, while it is set; calls is their context.
-	handler     atomic.Pointer[http.Handler]
-	callsCtx    context.Context
-	cancelCalls context.CancelFunc
+	client        *http.Client
+	pipeTransport *http.Transport
+	// directHandler takes calls without a connection, while it is set; calls is their context.
+	directHandler atomic.Pointer[http.Handler]
+	callsCtx      context.Context
+	cancelCalls   context.CancelFunc
 
 	conns     chan net.Conn
 	closed    chan struct{}
@@ -38,16 +38,16 @@ func (t *inProcessTransport) init() {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
 	// Workers are told the addresses of the engines, which may begin with https.
-	t.overPipe = &http.Transport{Protocols: &protocols, DialContext: t.dial, DialTLSContext: t.dial}
+	t.pipeTransport = &http.Transport{Protocols: &protocols, DialContext: t.dial, DialTLSContext: t.dial}
 	t.client = &http.Client{Transport: t}
 	t.callsCtx, t.cancelCalls = context.WithCancel(context.Background())
 }
 
 func (t *inProcessTransport) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	ours, theirs := net.Pipe()
+	clientEnd, serverEnd := net.Pipe()
 	select {
-	case t.conns <- theirs:
-		return ours, nil
+	case t.conns <- serverEnd:
+		return clientEnd, nil
 	case <-t.closed:
 		return nil, &net.OpError{Op: "dial", Net: "memory", Err: errors.New("the engine has stopped")}
 	case <-ctx.Done():
@@ -67,7 +67,7 @@ func (t *inProcessTransport) Accept() (net.Conn, error) {
 
 // Close implements net.Listener.
 func (t *inProcessTransport) Close() error {
-	t.handler.Store(nil)
+	t.directHandler.Store(nil)
 	t.closeOnce.Do(func() { close(t.closed) })
 	return nil
 }

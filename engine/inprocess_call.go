@@ -16,9 +16,9 @@ import (
 // RoundTrip implements http.RoundTripper. A call with one message each way goes straight to the engine's
 // handler, since HTTP/2 would cost more than most calls do. Streams and the page use a connection.
 func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	h := t.handler.Load()
+	h := t.directHandler.Load()
 	if h == nil || req.Method != http.MethodPost || req.Header.Get("Content-Type") != "application/proto" || req.ContentLength < 0 {
-		return t.overPipe.RoundTrip(req)
+		return t.pipeTransport.RoundTrip(req)
 	}
 	// As over a connection, the handler sees none of the caller's values, and the caller does not wait for it to give up.
 	ctx, cancel := context.WithCancel(access.OfProcess(t.callsCtx, nil))
@@ -47,7 +47,7 @@ func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error
 }
 
 // CloseIdleConnections is what http.Client calls.
-func (t *inProcessTransport) CloseIdleConnections() { t.overPipe.CloseIdleConnections() }
+func (t *inProcessTransport) CloseIdleConnections() { t.pipeTransport.CloseIdleConnections() }
 
 // toServerRequest returns a request as a server sees it. It shares no memory with the caller's.
 func toServerRequest(ctx context.Context, req *http.Request) (*http.Request, error) {
@@ -81,10 +81,10 @@ func (w *responseRecorder) WriteHeader(status int) {
 	}
 }
 
-func (w *responseRecorder) response(to *http.Request) *http.Response {
+func (w *responseRecorder) response(req *http.Request) *http.Response {
 	w.WriteHeader(http.StatusOK)
 	return &http.Response{
 		Status: fmt.Sprintf("%d %s", w.status, http.StatusText(w.status)), StatusCode: w.status, Proto: "HTTP/2.0", ProtoMajor: 2,
-		Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: to,
+		Header: w.header, Body: io.NopCloser(&w.Buffer), ContentLength: int64(w.Len()), Request: req,
 	}
 }

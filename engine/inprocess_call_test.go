@@ -13,7 +13,7 @@ import (
 // callOf makes a call that needs no connection.
 func callOf(ctx context.Context, m *inProcessTransport, h http.HandlerFunc) (status int, body string, err error) {
 	handler := http.Handler(h)
-	m.handler.Store(&handler)
+	m.directHandler.Store(&handler)
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://elsewhere/service/Method", strings.NewReader("question"))
 	req.Header.Set("Content-Type", "application/proto")
 	res, err := m.client.Do(req)

@@ -28,7 +28,7 @@ var (
 	kindLabel      = []string{"kind"}
 
 	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Open flows by the call at which they stand, counted up to 10,000; only on the leader.", standingLabels, nil)
-	standingDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest of the open flows has stood at its call; only on the leader.", standingLabels, nil)
+	flowWaitDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest of the open flows has stood at its call; only on the leader.", standingLabels, nil)
 	stuckDesc     = prometheus.NewDesc("heddle_flows_stuck", "Flows whose rounds fail through their code; only on the leader.", kindLabel, nil)
 	owingDesc     = prometheus.NewDesc("heddle_flows_owing_undo",
 		"Flows that are undoing their work, or have ended with an open mark because their undoing failed or was skipped; only on the leader.", kindLabel, nil)
@@ -42,15 +42,15 @@ type flowCollector struct {
 	engine *Engine
 	counts *pace.Reading[*flowCounts]
 
-	mu    sync.Mutex
-	names flowLabels
+	mu     sync.Mutex
+	labels flowLabels
 }
 
 // flowCounts is what the leader reads from Postgres for a scrape.
 type flowCounts struct {
-	at    time.Time
-	kinds []*heddlev1.FlowKindStandings
-	mail  map[string]views.MailOfKind
+	readAt time.Time
+	kinds  []*heddlev1.FlowKindStandings
+	mail   map[string]views.MailOfKind
 }
 
 // start is called once the engine has its database.
@@ -67,12 +67,12 @@ func (c *flowCollector) read(ctx context.Context) (*flowCounts, error) {
 		slices.SortFunc(k.Rows, func(a, b *heddlev1.StandingRow) int { return cmp.Compare(b.GetFlows().GetN(), a.GetFlows().GetN()) })
 	}
 	mail, err := c.engine.views.MailByKind(ctx)
-	return &flowCounts{at: statusAdapter{c.engine}.Now(), kinds: kinds, mail: mail}, err
+	return &flowCounts{readAt: statusAdapter{c.engine}.Now(), kinds: kinds, mail: mail}, err
 }
 
 // Describe implements prometheus.Collector.
 func (c *flowCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{openFlowsDesc, standingDesc, stuckDesc, owingDesc, openMarksDesc, unreadDesc, fillingDesc} {
+	for _, d := range []*prometheus.Desc{openFlowsDesc, flowWaitDesc, stuckDesc, owingDesc, openMarksDesc, unreadDesc, fillingDesc} {
 		out <- d
 	}
 }
@@ -90,7 +90,7 @@ func (c *flowCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for s, value := range counts.gauges(&c.names) {
+	for s, value := range counts.gauges(&c.labels) {
 		out <- prometheus.MustNewConstMetric(s.desc, prometheus.GaugeValue, value, s.values[:s.labelCount]...)
 	}
 }
@@ -109,33 +109,33 @@ func seriesOf(desc *prometheus.Desc, values ...string) flowSeries {
 }
 
 // gauges returns the value of each series. Names without a label of their own add up.
-func (c *flowCounts) gauges(names *flowLabels) map[flowSeries]float64 {
-	all := map[flowSeries]float64{}
+func (c *flowCounts) gauges(labels *flowLabels) map[flowSeries]float64 {
+	values := map[flowSeries]float64{}
 	for _, k := range c.kinds {
-		kind, mail := names.ofKind(k.GetKind()), c.mail[k.GetKind()]
-		all[seriesOf(stuckDesc, kind)] += float64(k.GetStuck().GetN())
-		all[seriesOf(owingDesc, kind)] += float64(k.GetUndoing().GetN())
-		all[seriesOf(unreadDesc, kind)] += float64(mail.Unread)
-		all[seriesOf(fillingDesc, kind)] += float64(mail.Filling)
+		kind, mail := labels.ofKind(k.GetKind()), c.mail[k.GetKind()]
+		values[seriesOf(stuckDesc, kind)] += float64(k.GetStuck().GetN())
+		values[seriesOf(owingDesc, kind)] += float64(k.GetUndoing().GetN())
+		values[seriesOf(unreadDesc, kind)] += float64(mail.Unread)
+		values[seriesOf(fillingDesc, kind)] += float64(mail.Filling)
 		for mark, word := range flow.MarkWords {
 			if mark != heddlev1.Mark_MARK_UNDONE {
-				all[seriesOf(openMarksDesc, kind, word)] += 0
+				values[seriesOf(openMarksDesc, kind, word)] += 0
 			}
 		}
 		for _, r := range k.GetRows() {
 			flows, standing := float64(r.GetFlows().GetN()), r.GetStanding()
 			if standing == nil {
-				all[seriesOf(openMarksDesc, kind, flow.MarkWords[r.GetMark()])] += flows
-				all[seriesOf(owingDesc, kind)] += flows * oneIf(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
+				values[seriesOf(openMarksDesc, kind, flow.MarkWords[r.GetMark()])] += flows
+				values[seriesOf(owingDesc, kind)] += flows * oneIf(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
 				continue
 			}
-			labelValues := []string{kind, names.ofCall(kind, standing.GetCall()), flow.WaitingWords[standing.GetWaitingFor()], strconv.FormatBool(standing.GetUndoing())}
-			all[seriesOf(openFlowsDesc, labelValues...)] += flows
+			labelValues := []string{kind, labels.ofCall(kind, standing.GetCall()), flow.WaitingWords[standing.GetWaitingFor()], strconv.FormatBool(standing.GetUndoing())}
+			values[seriesOf(openFlowsDesc, labelValues...)] += flows
 			if standing.GetSince() != nil {
-				longest := seriesOf(standingDesc, labelValues...)
-				all[longest] = max(all[longest], c.at.Sub(standing.GetSince().AsTime()).Seconds())
+				waitSeries := seriesOf(flowWaitDesc, labelValues...)
+				values[waitSeries] = max(values[waitSeries], c.readAt.Sub(standing.GetSince().AsTime()).Seconds())
 			}
 		}
 	}
-	return all
+	return values
 }

@@ -13,7 +13,7 @@ func TestNamesOfCallsDoNotMultiplySeries(t *testing.T) {
 	var names flowLabels
 	everSeen := map[flowSeries]bool{}
 	for scrape := range 10 {
-		counts := &flowCounts{at: time.Now()}
+		counts := &flowCounts{readAt: time.Now()}
 		for kind := range 50 {
 			k := &heddlev1.FlowKindStandings{Kind: fmt.Sprint("flow:", kind)}
 			for call := range 100 {

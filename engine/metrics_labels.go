@@ -4,19 +4,19 @@ package engine
 type labelSet map[string]bool
 
 // valueFor returns the value for a name.
-func (l labelSet) valueFor(name string) string {
-	if !l[name] && len(l) >= maxLabelValues {
+func (s labelSet) valueFor(name string) string {
+	if !s[name] && len(s) >= maxLabelValues {
 		return otherLabel
 	}
-	l[name] = true
+	s[name] = true
 	return name
 }
 
 // reserve makes room for a name that has nothing to count yet, since Prometheus sees no increase in
 // the first sample of a series. Half of the room stays for the names that turn out to be in use.
-func (l labelSet) reserve(name string) {
-	if len(l) < maxLabelValues/2 {
-		l[name] = true
+func (s labelSet) reserve(name string) {
+	if len(s) < maxLabelValues/2 {
+		s[name] = true
 	}
 }
 
@@ -36,17 +36,17 @@ func (l *flowLabels) ofKind(kind string) string {
 }
 
 func (l *flowLabels) ofCall(kind, call string) string {
-	known := l.calls[kind]
+	ofKind := l.calls[kind]
 	switch {
-	case call == "" || known[call]:
+	case call == "" || ofKind[call]:
 		return call
-	case len(known) >= maxCallLabelsPerKind || l.callCount >= maxCallLabels:
+	case len(ofKind) >= maxCallLabelsPerKind || l.callCount >= maxCallLabels:
 		return otherLabel
-	case known == nil:
-		known = labelSet{}
-		l.calls[kind] = known
+	case ofKind == nil:
+		ofKind = labelSet{}
+		l.calls[kind] = ofKind
 	}
-	known[call] = true
+	ofKind[call] = true
 	l.callCount++
 	return call
 }

@@ -47,7 +47,7 @@ type workCollector struct {
 
 // backlog is what the leader reads from Postgres for a scrape.
 type backlog struct {
-	at                time.Time
+	readAt            time.Time
 	queues            []*heddlev1.Queue // the fullest first
 	schedules         []string
 	oldestTransaction time.Duration
@@ -61,7 +61,7 @@ func newWorkCollector(e *Engine) *workCollector {
 func (c *workCollector) start() { c.backlog = live.Share(c.engine.pages, time.Second, c.read) }
 
 func (c *workCollector) read(ctx context.Context) (b *backlog, err error) {
-	b = &backlog{at: statusAdapter{c.engine}.Now()}
+	b = &backlog{readAt: statusAdapter{c.engine}.Now()}
 	b.oldestTransaction, err = c.engine.views.OldestTransaction(ctx)
 	if err != nil {
 		return nil, err
@@ -127,9 +127,9 @@ func (c *workCollector) collectAttempts(ctx context.Context, out chan<- promethe
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sums := map[string][4]int64{}
-	for kind, all := range ended {
+	for kind, ofRoutes := range ended {
 		label := c.kinds.valueFor(kind)
-		for _, a := range all {
+		for _, a := range ofRoutes {
 			s := sums[label]
 			sums[label] = [4]int64{s[0] + a.Succeeded, s[1] + a.Failed, s[2] + a.Retried, s[3] + a.Cancelled}
 		}
@@ -169,7 +169,7 @@ func (c *workCollector) collectBacklog(b *backlog, out chan<- prometheus.Metric)
 		s.jobs += float64(q.GetAvailable())
 		s.paused = oneIf(q.GetPaused() && label != otherLabel)
 		if q.GetOldest() != nil {
-			s.longest = max(s.longest, b.at.Sub(q.GetOldest().AsTime()).Seconds())
+			s.longest = max(s.longest, b.readAt.Sub(q.GetOldest().AsTime()).Seconds())
 		}
 		sums[label] = s
 	}

@@ -54,7 +54,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 // isDeadProcess reports whether a worker's process has certainly ended. Whoever holds
 // the directory's lock knows that the engine before it has ended, and with it the
 // workers in its process.
-func (e *Engine) isDeadProcess(p string) bool {
-	mark := inProcessPrefix + e.cfg.NodeID + ":"
-	return strings.HasPrefix(p, mark) && !strings.HasPrefix(p, mark+process.ID())
+func (e *Engine) isDeadProcess(processID string) bool {
+	ownPrefix := inProcessPrefix + e.cfg.NodeID + ":"
+	return strings.HasPrefix(processID, ownPrefix) && !strings.HasPrefix(processID, ownPrefix+process.ID())
 }

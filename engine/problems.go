@@ -37,8 +37,8 @@ func (c Config) validateOnProblem(fault func(format string, args ...any)) {
 	}
 }
 
-// newProblemTeller returns what tells of problems, or nil if the configuration names no job.
-func (e *Engine) newProblemTeller() (teller *problems.Teller, err error) {
+// newProblemNotifier returns what tells of problems, or nil if the configuration names no job.
+func (e *Engine) newProblemNotifier() (teller *problems.Teller, err error) {
 	if e.cfg.OnProblem != nil {
 		teller = &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: func(ctx context.Context) (*model.Problems, error) {
 			return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})

@@ -67,7 +67,7 @@ func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) err
 	}
 	stopFunctions()
 
-	begun := time.Now()
+	stopBegan := time.Now()
 	timeout := time.NewTimer(e.runTimeouts.functions.Total())
 	defer timeout.Stop()
 	for running > 0 {
@@ -81,8 +81,8 @@ func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) err
 		}
 	}
 	// What the functions have not used is the engine's.
-	rest := e.runTimeouts.functions.Total() + e.runTimeouts.engine - time.Since(begun)
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rest)
+	remaining := e.runTimeouts.functions.Total() + e.runTimeouts.engine - time.Since(stopBegan)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), remaining)
 	defer cancel()
 	return errors.Join(append(errs, e.Stop(stopCtx))...)
 }

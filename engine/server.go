@@ -30,8 +30,8 @@ const (
 	// newConnDrainTimeout bounds how long a stop waits for connections that have just been
 	// made.
 	newConnDrainTimeout = 250 * time.Millisecond
-	// maxStreams is how many calls one HTTP/2 connection may have open.
-	maxStreams = 4096
+	// maxCallsPerConn is how many calls one HTTP/2 connection may have open.
+	maxCallsPerConn = 4096
 	// maxHeaderBytes bounds the head of a request, which is read before anybody is refused.
 	maxHeaderBytes = 64 << 10
 )
@@ -89,7 +89,7 @@ func (s *server) listen() error {
 		s.serve(s.pprofListener, profiles.Handler(), access.Remember)
 	}
 	h := alsoAtRoot(s.engine.cfg.Prefix, s)
-	s.engine.inProcess.handler.Store(&h)
+	s.engine.inProcess.directHandler.Store(&h)
 	s.serve(&s.engine.inProcess, h, access.OfProcess)
 	return nil
 }
@@ -153,7 +153,7 @@ func (s *server) serve(l net.Listener, h http.Handler, connContext func(context.
 	httpServer := &http.Server{
 		Handler: h, Protocols: &protocols, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		MaxHeaderBytes: maxHeaderBytes,
-		HTTP2:          &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
+		HTTP2:          &http.HTTP2Config{MaxConcurrentStreams: maxCallsPerConn},
 		ConnContext:    connContext,
 	}
 	s.httpServers = append(s.httpServers, httpServer)
@@ -228,7 +228,7 @@ func (s *server) endCall() {
 
 // drain takes no more calls, ends the long ones, and waits for the others a
 // bounded time. It tells how many are left.
-func (s *server) drain(ctx context.Context) (left int) {
+func (s *server) drain(ctx context.Context) (unfinished int) {
 	s.mu.Lock()
 	s.draining = true
 	if s.activeCalls == 0 {
@@ -325,6 +325,6 @@ func (s *server) noteWorkerCall(r *http.Request) {
 	}
 }
 
-func (s *server) workersCalled() bool {
+func (s *server) hasRecentWorkerCalls() bool {
 	return time.Since(time.Unix(0, s.lastWorkerCall.Load())) < workerCallWindow
 }

@@ -63,7 +63,7 @@ func (e *Engine) start(ctx context.Context) error {
 		}
 		e.dataDirLock = lock
 	}
-	if err := e.openCluster(); err != nil {
+	if err := e.createCluster(); err != nil {
 		return err
 	}
 	// The addresses are taken first: a second engine fails before it touches
@@ -138,7 +138,7 @@ func (e *Engine) start(ctx context.Context) error {
 		},
 	})
 	e.background.Go(func() { e.logs.Run(e.backgroundCtx) })
-	teller, err := e.newProblemTeller()
+	teller, err := e.newProblemNotifier()
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	if e.cfg.Discover {
-		e.awaitLeader(ctx)
+		e.waitBrieflyForLeader(ctx)
 	} else if e.cluster.Alone() {
 		select {
 		case <-e.firstReign:
@@ -188,9 +188,9 @@ func (e *Engine) start(ctx context.Context) error {
 	return nil
 }
 
-// openCluster makes this node's part in its cluster.
-func (e *Engine) openCluster() error {
-	c := cluster.Config{
+// createCluster makes this node's part in its cluster.
+func (e *Engine) createCluster() error {
+	config := cluster.Config{
 		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt, Paused: e.cfg.Paused,
 		Secret: e.cfg.ClusterSecret, Answer: e.cfg.timings().Answer, Observe: e.clock.observe, Logger: e.log,
 		Hint:  func(hint api.Hint) { e.leader.Hint(hint) },
@@ -198,7 +198,7 @@ func (e *Engine) openCluster() error {
 	}
 	fields := "TLSCert, TLSKey, TLSCA"
 	if e.cfg.TLSCert != "" {
-		c.Files = &port.Files{
+		config.Files = &port.Files{
 			Cert: e.cfg.TLSCert, Key: e.cfg.TLSKey, CA: e.cfg.TLSCA, PublicCert: e.cfg.PublicTLSCert, PublicKey: e.cfg.PublicTLSKey,
 		}
 		if e.cfg.PublicTLSCert != "" {
@@ -211,9 +211,9 @@ func (e *Engine) openCluster() error {
 		if err != nil {
 			return err
 		}
-		c.Link = e.link
+		config.Link = e.link
 	}
-	e.cluster, err = cluster.New(c)
+	e.cluster, err = cluster.New(config)
 	if err != nil {
 		return fmt.Errorf("%s: %w", fields, err)
 	}

@@ -34,11 +34,11 @@ func (e *Engine) Stop(ctx context.Context) error {
 		defer context.AfterFunc(ctx, e.pg.Cut)()
 	}
 	var errs []error
-	var left int
+	var abandonedReports int
 	e.handOver(ctx)
-	calls := e.server.drain(ctx)
+	abandonedCalls := e.server.drain(ctx)
 	if e.completer != nil {
-		left = e.completer.Stop(ctx)
+		abandonedReports = e.completer.Stop(ctx)
 	}
 	if e.steps != nil {
 		e.steps.Wait()
@@ -64,8 +64,8 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if e.pg != nil {
 		e.database.close()
 	}
-	if ctx.Err() != nil && calls+left > 0 {
-		errs = append(errs, fmt.Errorf("%d calls and %d finished attempts were abandoned, and may or may not have been recorded: %w", calls, left, ctx.Err()))
+	if ctx.Err() != nil && abandonedCalls+abandonedReports > 0 {
+		errs = append(errs, fmt.Errorf("%d calls and %d finished attempts were abandoned, and may or may not have been recorded: %w", abandonedCalls, abandonedReports, ctx.Err()))
 	}
 	if e.dataDirLock != nil {
 		errs = append(errs, e.dataDirLock.release())

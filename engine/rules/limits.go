@@ -23,15 +23,15 @@ const maxLimits = 10_000
 
 // Rules reads and writes them.
 type Rules struct {
-	store   *store.Store
-	queries *db.Queries
-	known   atomic.Pointer[[]dispatch.Limit]
+	store        *store.Store
+	queries      *db.Queries
+	inDispatcher atomic.Pointer[[]dispatch.Limit]
 }
 
 // New gives the rules of a database.
 func New(s *store.Store, server *pg.Server) *Rules {
 	r := &Rules{store: s, queries: db.New(server.Flush)}
-	r.known.Store(new([]dispatch.Limit))
+	r.inDispatcher.Store(new([]dispatch.Limit))
 	return r
 }
 
@@ -39,13 +39,13 @@ func New(s *store.Store, server *pg.Server) *Rules {
 func (r *Rules) Load(ctx context.Context) ([]dispatch.Limit, error) {
 	all, err := r.All(ctx)
 	if err == nil {
-		r.known.Store(&all)
+		r.inDispatcher.Store(&all)
 	}
 	return all, err
 }
 
 // Known are the rules of which the leader's dispatcher has been told.
-func (r *Rules) Known() []dispatch.Limit { return *r.known.Load() }
+func (r *Rules) Known() []dispatch.Limit { return *r.inDispatcher.Load() }
 
 // All reads the rules, by match.
 func (r *Rules) All(ctx context.Context) ([]dispatch.Limit, error) {
@@ -68,38 +68,38 @@ func listLimits(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 // Put writes a rule in the place of that of the same match. Unless overwrite is set, it
 // is a program's: if that is what somebody has overwritten, their rule stays. Put returns the
 // rule that counts, and all rules; nil if nothing has changed.
-func (r *Rules) Put(ctx context.Context, reign model.Reign, l dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
-	note := l.Match
-	if l.Running != 0 {
-		note += fmt.Sprintf(", running %d", l.Running)
+func (r *Rules) Put(ctx context.Context, reign model.Reign, limit dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
+	note := limit.Match
+	if limit.Running != 0 {
+		note += fmt.Sprintf(", running %d", limit.Running)
 	}
-	if l.Rate != 0 {
-		note += fmt.Sprintf(", rate %d in %v", l.Rate, time.Duration(l.Per)*time.Microsecond)
+	if limit.Rate != 0 {
+		note += fmt.Sprintf(", rate %d in %v", limit.Rate, time.Duration(limit.Per)*time.Microsecond)
 	}
-	if l.Weight != 0 {
-		note += fmt.Sprintf(", weight %v", l.Weight)
+	if limit.Weight != 0 {
+		note += fmt.Sprintf(", weight %v", limit.Weight)
 	}
 	all, err = r.changeLimits(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
-		stored, fromProgram, err := lockLimit(ctx, q, l.Match)
+		stored, fromProgram, err := lockLimit(ctx, q, limit.Match)
 		if err != nil {
 			return 0, err
 		}
-		if !overwrite && fromProgram == encodeSettings(l) {
+		if !overwrite && fromProgram == encodeSettings(limit) {
 			inForce = stored
 			return 0, nil
 		}
-		inForce = l
+		inForce = limit
 		n, err := q.PutLimit(ctx, db.PutLimitParams{
-			Match: l.Match, Running: l.Running, Rate: l.Rate, PerUs: l.Per, Smooth: l.Smooth, Weight: l.Weight,
+			Match: limit.Match, Running: limit.Running, Rate: limit.Rate, PerUs: limit.Per, Smooth: limit.Smooth, Weight: limit.Weight,
 		})
 		if err != nil {
 			return 0, err
 		}
-		mark := db.SetOverwrittenLimitParams{Match: l.Match}
-		if overwrite && fromProgram != encodeSettings(l) {
-			mark.Overwritten = &fromProgram
+		overwritten := db.SetOverwrittenLimitParams{Match: limit.Match}
+		if overwrite && fromProgram != encodeSettings(limit) {
+			overwritten.Overwritten = &fromProgram
 		}
-		return n, q.SetOverwrittenLimit(ctx, mark)
+		return n, q.SetOverwrittenLimit(ctx, overwritten)
 	})
 	return inForce, all, err
 }
@@ -138,8 +138,8 @@ func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]
 func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
 	err = r.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
-		n, err := write(q)
-		if err != nil || n == 0 {
+		changed, err := write(q)
+		if err != nil || changed == 0 {
 			return err
 		}
 		all, err = listLimits(ctx, q)
@@ -155,7 +155,7 @@ func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, not
 		return nil, fmt.Errorf("%s: %w", action, err)
 	}
 	if all != nil {
-		r.known.Store(&all)
+		r.inDispatcher.Store(&all)
 	}
 	return all, nil
 }

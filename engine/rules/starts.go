@@ -23,14 +23,14 @@ const startsBatchSize = 10_000
 // KeepStarts writes the windows of rates, in case the log is lost.
 func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
 	for chunk := range slices.Chunk(all, startsBatchSize) {
-		p := db.KeepStartsParams{}
-		for _, k := range chunk {
-			p.Resources = append(p.Resources, k.Resource)
-			p.OverAts = append(p.OverAts, tables.TimeParam(time.UnixMicro(k.Last+k.Per)))
-			p.PersUs = append(p.PersUs, k.Per)
-			p.Runs = append(p.Runs, "{"+strings.Trim(strings.ReplaceAll(fmt.Sprint(k.Runs), " ", ","), "[]")+"}")
+		params := db.KeepStartsParams{}
+		for _, starts := range chunk {
+			params.Resources = append(params.Resources, starts.Resource)
+			params.OverAts = append(params.OverAts, tables.TimeParam(time.UnixMicro(starts.Last+starts.Per)))
+			params.PersUs = append(params.PersUs, starts.Per)
+			params.Runs = append(params.Runs, "{"+strings.Trim(strings.ReplaceAll(fmt.Sprint(starts.Runs), " ", ","), "[]")+"}")
 		}
-		if err := r.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, p) }); err != nil {
+		if err := r.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, params) }); err != nil {
 			return fmt.Errorf("keep the starts that rates count: %w", err)
 		}
 	}
