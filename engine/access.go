@@ -12,8 +12,8 @@ import (
 	"github.com/heddle-io/heddle/internal/port"
 )
 
-// Role says what a caller may do. The zero value is no role: such a caller may
-// only log in and ask whether the engine is well.
+// Role says what a caller may do. The zero value is no role: such a caller may only log in and ask whether the
+// engine is healthy.
 type Role = access.Role
 
 // The roles that [Config.Authorize] can return. An operator may do everything
@@ -38,14 +38,15 @@ func NewToken(name string, role Role) (secret, line string, err error) {
 	return access.NewToken(name, role)
 }
 
-// minSecretBytes is the shortest secret of a cluster, in bytes.
+// minSecretBytes is the shortest allowed Config.ClusterSecret.
 const minSecretBytes = 16
 
+// validateAccess checks the fields that say who may call the engine, and at which URL.
 func (c Config) validateAccess(fault func(string, ...any)) {
 	if c.Prefix != "" && (!strings.HasPrefix(c.Prefix, "/") || strings.HasSuffix(c.Prefix, "/")) {
 		fault("Prefix: %q must start with a slash and not end with one", c.Prefix)
 	}
-	if u, err := url.Parse(c.PublicURL); c.PublicURL != "" && (err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.RawQuery != "" || u.Fragment != "") {
+	if c.PublicURL != "" && !isPageURL(c.PublicURL) {
 		fault("PublicURL: %q is not the address of a page, such as https://heddle.example.com", c.PublicURL)
 	}
 	if c.Tokens != "" && c.Authorize != nil {
@@ -57,10 +58,12 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	if c.ClusterSecret != "" && len(c.ClusterSecret) < minSecretBytes {
 		fault("ClusterSecret: too short; it needs at least %d bytes", minSecretBytes)
 	}
-	if len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == "" && (c.Tokens != "" || c.Authorize != nil) {
+	peersCannotAuthenticate := len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == ""
+	checksCallers := c.Tokens != "" || c.Authorize != nil
+	if peersCannotAuthenticate && checksCallers {
 		fault("ClusterSecret: empty, and there are no certificates; this engine checks who calls it, so give all nodes the same secret, or set TLSCert, TLSKey and TLSCA")
 	}
-	if len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == "" && c.Anonymous != access.Admin {
+	if peersCannotAuthenticate && c.Anonymous != access.Admin {
 		for _, addr := range append([]string{c.Listen, c.Advertise}, c.Peers...) {
 			if host, _, err := splitAddr(addr); err == nil && !loopback(host) {
 				fault("ClusterSecret: empty, and there are no certificates, so anybody who can reach %q could pass for a node; give all nodes the same secret, or set TLSCert, TLSKey and TLSCA", addr)
@@ -69,7 +72,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 		}
 	}
 	for _, origin := range c.AllowOrigins {
-		if u, err := url.Parse(origin); origin != "*" && (err != nil || u.Scheme == "" || u.Host == "" || u.Scheme+"://"+u.Host != origin) {
+		if origin != "*" && !isOrigin(origin) {
 			fault("AllowOrigins: %q is not a site such as https://shop.example.com; it has no path and no slash at its end", origin)
 		}
 	}
@@ -78,7 +81,23 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	}
 }
 
-// lowerCaseOrigins are Config.AllowOrigins as browsers write them.
+// isPageURL reports whether s is an HTTP or HTTPS URL to which a path can be appended.
+func isPageURL(s string) bool {
+	u, err := url.Parse(s)
+	if err != nil {
+		return false
+	}
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && u.RawQuery == "" && u.Fragment == ""
+}
+
+// isOrigin reports whether s consists of only a scheme and a host, like the header Origin.
+func isOrigin(s string) bool {
+	u, err := url.Parse(s)
+	return err == nil && u.Scheme != "" && u.Host != "" && u.Scheme+"://"+u.Host == s
+}
+
+// lowerCaseOrigins returns AllowOrigins in lower case, which is how browsers send them.
 func (c Config) lowerCaseOrigins() []string {
 	all := make([]string, len(c.AllowOrigins))
 	for i, origin := range c.AllowOrigins {
@@ -87,7 +106,7 @@ func (c Config) lowerCaseOrigins() []string {
 	return all
 }
 
-// newGate makes what says who calls.
+// newGate returns the gate, which finds the name and the role of each caller.
 func (e *Engine) newGate() (*access.Gate, error) {
 	config := access.Config{
 		Authorize: e.cfg.Authorize, Anonymous: e.cfg.Anonymous, Secret: e.cfg.ClusterSecret,
@@ -106,8 +125,8 @@ func (e *Engine) newGate() (*access.Gate, error) {
 	return access.NewGate(config), nil
 }
 
-// hasPeerCert tells whether a request came over a connection on which a node of
-// that id, "" any, has shown its certificate.
+// hasPeerCert reports whether the sender of a request has shown a verified certificate that names the given node.
+// If node is empty, any verified certificate will do.
 func hasPeerCert(r *http.Request, node string) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return false
@@ -115,7 +134,7 @@ func hasPeerCert(r *http.Request, node string) bool {
 	return node == "" || port.Names(r.TLS.PeerCertificates[0], node) == nil
 }
 
-// newAdminPage is the admin page.
+// newAdminPage returns the handler that serves the admin page.
 func (e *Engine) newAdminPage(welcome http.Handler) (http.Handler, error) {
 	h, err := admin.New(admin.Config{Demo: e.cfg.Demo, Welcome: welcome})
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// flowReader reads for rounds only while their leases are valid, and looks into the inbox as reader does.
+// flowReader implements api.Flows. It adds two things to flows.Reader: a round may only read while its lease is
+// valid, and a flow that is not found is searched for in the inbox, as by viewReader.
 type flowReader struct {
 	*flows.Reader
 	store  *store.Store

@@ -21,9 +21,9 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// viewReader reads what the views show. A workflow it does not find may still lie in the
-// inbox, committed by its user's own transaction a moment ago: the inbox is
-// imported before not_found is answered. Lists are read as they are, unless they are of one workflow.
+// viewReader implements api.Reader. It adds to views.Views that users can read their own writes: a workflow that
+// they have just committed in their own transaction may still be in the inbox. So if a workflow is not found, the
+// inbox is imported and the read is repeated. Lists do not do this, unless they are of one workflow.
 type viewReader struct {
 	*views.Views
 	store    *store.Store
@@ -33,6 +33,8 @@ type viewReader struct {
 
 var _ api.Reader = viewReader{}
 
+// Jobs implements api.Reader. An empty list is read again if the filter's workflow was still in the inbox, or if
+// another run does its work.
 func (r viewReader) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
 	res, err := r.Views.Jobs(ctx, req)
 	if err != nil || len(res.GetJobs()) > 0 {
@@ -44,8 +46,8 @@ func (r viewReader) Jobs(ctx context.Context, req *heddlev1.JobServiceListReques
 	return r.Views.Jobs(ctx, req)
 }
 
-// findReplacingRefusal is lead.Find for what may be the refusal of a submission: another one of the
-// same id may lie in the inbox, and takes its place.
+// findReplacingRefusal is like lead.Find, but also checks the inbox if read finds a refused submission. The user
+// may have submitted the same id again, and that submission then replaces the refusal.
 func findReplacingRefusal[T any](ctx context.Context, r viewReader, id uid.Workflow, read func() (T, error), isRefusal func(T) bool) (T, error) {
 	v, err := lead.Find(ctx, r.leader, id, read)
 	if err != nil || !isRefusal(v) {
@@ -58,15 +60,16 @@ func findReplacingRefusal[T any](ctx context.Context, r viewReader, id uid.Workf
 	if err != nil {
 		return v, err
 	}
-	return read() // it may have been imported since the first look
+	return read() // even if it is not in the inbox now, it may have been imported since the first read
 }
 
 // Workflow implements api.Reader.
 func (r viewReader) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
-	return findReplacingRefusal(ctx, r, id, func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) },
-		func(w *heddlev1.Workflow) bool {
-			return w.GetState() == heddlev1.State_STATE_FAILED && w.GetNodes() == 1
-		})
+	read := func() (*heddlev1.Workflow, error) { return r.Views.Workflow(ctx, id) }
+	mayBeRefusal := func(w *heddlev1.Workflow) bool { // a refusal is stored as a failed workflow with only a root
+		return w.GetState() == heddlev1.State_STATE_FAILED && w.GetNodes() == 1
+	}
+	return findReplacingRefusal(ctx, r, id, read, mayBeRefusal)
 }
 
 // Graph implements api.Reader.
@@ -113,8 +116,7 @@ func (r viewReader) NodeState(ctx context.Context, id uid.Workflow, node dag.ID)
 	return res, err
 }
 
-// Find implements api.Reader. What has just been committed with the key may lie in
-// the inbox.
+// Find implements api.Reader. If no run has the unique key, it imports the inbox and tries again.
 func (r viewReader) Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error) {
 	run, holds, err = r.store.Keys.Find(ctx, key)
 	if errors.Is(err, model.ErrNotFound) {

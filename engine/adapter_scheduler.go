@@ -20,8 +20,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// schedulerAdapter is the node with what the rest of the engine has to know of its
-// workers.
+// schedulerAdapter is the scheduler as the API and the leader's work use it. Around the calls of workers, it
+// informs the completer, the watchers and the metrics.
 type schedulerAdapter struct {
 	*raftsched.Current
 	engine *Engine
@@ -34,9 +34,10 @@ var (
 
 func (e *Engine) scheduler() schedulerAdapter { return schedulerAdapter{e.node, e} }
 
-// OpenSession implements api.Scheduler. A worker in this very process is noted
-// as one: it dies with the engine. A caller without a name does not become the
-// owner: its session must go on when the engine begins to ask for tokens.
+// OpenSession implements api.Scheduler. It adds two things to the worker's process id. A worker inside this
+// process gets a prefix, by which isDeadProcess recognizes it after a crash. And a caller with a name becomes the
+// session's owner. An anonymous caller does not, because its session must continue when the engine begins to ask
+// for tokens.
 func (s schedulerAdapter) OpenSession(ctx context.Context, w raftsched.Worker) (uint64, uint64, error) {
 	if strings.HasPrefix(w.Process, process.ID()) {
 		w.Process = inProcessPrefix + s.engine.cfg.NodeID + ":" + w.Process
@@ -52,29 +53,30 @@ func (s schedulerAdapter) OpenSession(ctx context.Context, w raftsched.Worker) (
 	return session, epoch, err
 }
 
-// stepSettleTimeout bounds how long the end of a session waits for its steps.
+// stepSettleTimeout is how long CloseSession waits for steps to be written.
 const stepSettleTimeout = 500 * time.Millisecond
 
-// CloseSession implements api.Scheduler. Steps that have arrived are stored first: whoever
-// runs the jobs next finds them.
+// CloseSession implements api.Scheduler. The steps that have arrived are written first, so that the next attempts
+// of the session's jobs find them.
 func (s schedulerAdapter) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
 	settleCtx, cancel := context.WithTimeout(ctx, stepSettleTimeout)
 	s.engine.steps.Settle(settleCtx)
 	cancel()
 	err := s.Current.CloseSession(ctx, session, pollsClosed)
 	if err == nil && s.lostSeat(ctx) {
-		return raftsched.ErrNotLeader // it may have closed nothing
+		return raftsched.ErrNotLeader // the session may still be open at the new leader
 	}
 	return err
 }
 
-// lostSeat asks whether another replica has taken the seat from this one meanwhile. If
-// this one stood still, it takes the sessions of its successor for ones that are gone.
+// lostSeat asks the database whether another replica has taken the seat. A replica whose process was suspended may
+// not have noticed yet. It would then declare the sessions of its successor unknown.
 func (s schedulerAdapter) lostSeat(ctx context.Context) bool {
 	return s.engine.seat != nil && !s.engine.seat.Holds(ctx)
 }
 
-// notLeaderIfSeatLost passes on that a session is gone only if this node can know it.
+// notLeaderIfSeatLost replaces ErrUnknownSession with ErrNotLeader if this replica has lost the seat. The worker
+// then asks the new leader, and does not drop its jobs.
 func (s schedulerAdapter) notLeaderIfSeatLost(ctx context.Context, err error) error {
 	if errors.Is(err, raftsched.ErrUnknownSession) && s.lostSeat(ctx) {
 		return raftsched.ErrNotLeader
@@ -88,8 +90,8 @@ func (s schedulerAdapter) Heartbeat(ctx context.Context, hb raftsched.Heartbeat)
 	return commands, s.notLeaderIfSeatLost(ctx, err)
 }
 
-// Poll implements api.Scheduler. What a report will need is noted before the
-// worker learns of its jobs.
+// Poll implements api.Scheduler. The completer learns of the grants before the worker does, so that it has their
+// rows when the reports arrive.
 func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) ([]raftsched.Grant, uint64, error) {
 	grants, epoch, err := s.Current.Poll(ctx, req)
 	s.engine.completer.Granted(grants)
@@ -104,13 +106,13 @@ func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) (
 	return grants, epoch, s.notLeaderIfSeatLost(ctx, err)
 }
 
-// Ready implements api.Scheduler.
+// Ready implements api.Scheduler. It reports whether any node leads, which need not be this one.
 func (s schedulerAdapter) Ready() bool { return s.engine.cluster.Led() }
 
 // Now implements api.Scheduler.
 func (s schedulerAdapter) Now() int64 { return s.engine.clock.now() }
 
-// Running implements api.Scheduler.
+// Running implements api.Scheduler. It counts the running jobs by queue.
 func (s schedulerAdapter) Running() map[string]int {
 	out := make(map[string]int)
 	ctx, cancel := context.WithTimeout(s.engine.backgroundCtx, 5*time.Second)
@@ -139,7 +141,7 @@ func (s schedulerAdapter) Serving(queue, kind string) api.Serving {
 	return out
 }
 
-// KeptBackBy implements api.Scheduler. Who shows a job knows its route.
+// KeptBackBy implements api.Scheduler. The caller has just read the job, so the store has its route in memory.
 func (s schedulerAdapter) KeptBackBy(j *heddlev1.Job) ([]dispatch.Resource, error) {
 	route, ok := s.engine.store.RouteID(j.GetQueue(), j.GetKind())
 	if !ok {
@@ -158,16 +160,18 @@ func (s schedulerAdapter) Isolation(id uid.Job, j *heddlev1.Job) (dispatch.Isola
 	return s.Current.Isolation(id, route)
 }
 
-// blocksOthers reports whether a running job keeps others from starting. So it does if this node no longer leads and
-// cannot know: the next leader decides.
+// blocksOthers reports whether a running job keeps others from starting, through a limit, a unique key or a
+// schedule's overlap. It also returns true if this node no longer leads, which leaves the decision to the next
+// leader.
 func (s schedulerAdapter) blocksOthers(ctx context.Context, job uid.Job) (bool, error) {
-	if _, places, err := s.Holding(job); err != nil || len(places) > 0 {
+	if _, limitedResources, err := s.Holding(job); err != nil || len(limitedResources) > 0 {
 		return true, nil
 	}
 	return s.engine.views.Excludes(ctx, job.Workflow)
 }
 
-// explainKeptBack says what keeps the jobs of a stream back; empty: nothing does.
+// explainKeptBack returns a sentence about the full resource that keeps the jobs of a stream from starting, or ""
+// if there is none.
 func (s schedulerAdapter) explainKeptBack(lane dispatch.LanePriority) string {
 	full, err := s.Current.KeptBackBy(lane)
 	if err != nil || len(full) == 0 {
@@ -176,7 +180,7 @@ func (s schedulerAdapter) explainKeptBack(lane dispatch.LanePriority) string {
 	return api.ExplainFullResource(full[0], time.UnixMicro(s.engine.clock.now()))
 }
 
-// workerNames remembers the worker of each session. Safe for concurrent use.
+// workerNames caches the name of each session's worker. It is safe for concurrent use.
 type workerNames struct {
 	mu        sync.RWMutex
 	bySession map[uint64]string
@@ -191,34 +195,37 @@ func (s *workerNames) put(session uint64, worker string) {
 	s.bySession[session] = worker
 }
 
-// Name implements lead.Workers. Sessions opened before this start are asked of the
-// node.
+func (s *workerNames) get(session uint64) (worker string, ok bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	worker, ok = s.bySession[session]
+	return worker, ok
+}
+
+func (s *workerNames) replaceAll(bySession map[uint64]string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bySession = bySession
+}
+
+// Name implements lead.Workers. If the session is not in the cache, such as one that was opened under an
+// earlier leader, the cache is filled again from the scheduler.
 func (s schedulerAdapter) Name(session uint64) string {
-	names := &s.engine.workerNames
-	names.mu.RLock()
-	worker, ok := names.bySession[session]
-	names.mu.RUnlock()
-	if ok {
+	if worker, ok := s.engine.workerNames.get(session); ok {
 		return worker
 	}
 	s.Forget()
-	names.mu.RLock()
-	defer names.mu.RUnlock()
-	worker, ok = names.bySession[session]
-	if !ok {
-		return "unknown"
+	if worker, ok := s.engine.workerNames.get(session); ok {
+		return worker
 	}
-	return worker
+	return "unknown"
 }
 
-// Forget implements lead.Workers. It reads the names of the sessions there are;
-// others are dropped.
+// Forget implements lead.Workers. It replaces the cached names with those of the current sessions.
 func (s schedulerAdapter) Forget() {
 	current := make(map[uint64]string)
 	for _, info := range s.Sessions() {
 		current[info.ID] = info.Worker
 	}
-	s.engine.workerNames.mu.Lock()
-	defer s.engine.workerNames.mu.Unlock()
-	s.engine.workerNames.bySession = current
+	s.engine.workerNames.replaceAll(current)
 }

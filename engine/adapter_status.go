@@ -20,10 +20,10 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// contactTimeout is the silence after which a member counts as out of reach.
+// contactTimeout is how long a member may be silent and still count as reachable.
 const contactTimeout = 3 * time.Second
 
-// statusAdapter shows this node to people.
+// statusAdapter gives the admin page and the API the state of this node and of its workers.
 type statusAdapter struct{ engine *Engine }
 
 var (
@@ -43,6 +43,7 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		h.Moved = moved
 	}
 	if status.GetLeader() != status.GetNode() {
+		// Only the leader knows which members are reachable, and whether it dispatches.
 		h.Dispatching = status.GetLeader() != ""
 		return h
 	}
@@ -54,7 +55,8 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		if m.GetSuffrage() != heddlev1.Suffrage_SUFFRAGE_VOTER {
 			continue
 		}
-		if m.GetId() == status.GetNode() || m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout {
+		respondedRecently := m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout
+		if m.GetId() == status.GetNode() || respondedRecently {
 			h.Reachable++
 		}
 	}
@@ -93,13 +95,14 @@ func (a statusAdapter) Subscribe(id uid.Workflow) api.Subscription {
 // Now implements live.Node.
 func (a statusAdapter) Now() time.Time { return time.UnixMicro(a.engine.clock.now()).UTC() }
 
-// Jobs shown of a session among others, and of one by itself.
+// Sessions returns at most this many running jobs with a session.
 const (
 	maxJobsPerListedSession = 20
 	maxJobsOfSingleSession  = 1000
 )
 
-// Sessions implements api.Sessions.
+// Sessions implements api.Sessions. It returns all sessions with their running jobs, or only one if onlyID is not
+// 0.
 func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1.Session, error) {
 	infos := a.engine.node.Sessions()
 	maxJobs := maxJobsPerListedSession
@@ -115,19 +118,11 @@ func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1
 	leases := make(map[uid.Job]fsm.Lease)
 	var ids []uid.Job
 	for i, info := range infos {
-		s := &heddlev1.Session{
-			Id: info.ID, Worker: info.Worker, Process: strings.TrimPrefix(info.Process, inProcessPrefix), Closing: info.Closing, Draining: info.Draining,
-			Running: int32(info.Leases), Queues: info.Queues, Kinds: info.Kinds, Version: info.Version, Slots: int32(info.Capacity),
-		}
-		if info.OpenedAt != 0 {
-			s.OpenedAt = timestamppb.New(time.UnixMicro(info.OpenedAt))
-		}
-		if info.HeartbeatAge >= 0 {
-			s.HeartbeatAge = durationpb.New(info.HeartbeatAge)
-		}
+		s := sessionMessage(info)
 		out[i] = s
 		for _, lease := range a.engine.node.SessionLeases(info.ID, maxJobs) {
-			sessionOf[lease.Job], leases[lease.Job] = s, lease
+			sessionOf[lease.Job] = s
+			leases[lease.Job] = lease
 			ids = append(ids, lease.Job)
 		}
 	}
@@ -137,7 +132,8 @@ func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1
 	}
 	for _, id := range ids {
 		if j := jobs[id]; j != nil && j.GetFinishedAt() == nil {
-			j.State, j.Worker = heddlev1.State_STATE_RUNNING, sessionOf[id].GetWorker()
+			j.State = heddlev1.State_STATE_RUNNING
+			j.Worker = sessionOf[id].GetWorker()
 			j.StartedAt = timestamppb.New(time.UnixMicro(leases[id].GrantedAt))
 			sessionOf[id].Jobs = append(sessionOf[id].Jobs, j)
 		}
@@ -146,4 +142,27 @@ func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1
 		return cmp.Or(cmp.Compare(a.GetWorker(), b.GetWorker()), cmp.Compare(a.GetId(), b.GetId()))
 	})
 	return out, nil
+}
+
+// sessionMessage converts a session for the API, without its jobs.
+func sessionMessage(info raftsched.SessionInfo) *heddlev1.Session {
+	s := &heddlev1.Session{
+		Id:       info.ID,
+		Worker:   info.Worker,
+		Process:  strings.TrimPrefix(info.Process, inProcessPrefix),
+		Closing:  info.Closing,
+		Draining: info.Draining,
+		Running:  int32(info.Leases),
+		Queues:   info.Queues,
+		Kinds:    info.Kinds,
+		Version:  info.Version,
+		Slots:    int32(info.Capacity),
+	}
+	if info.OpenedAt != 0 {
+		s.OpenedAt = timestamppb.New(time.UnixMicro(info.OpenedAt))
+	}
+	if info.HeartbeatAge >= 0 {
+		s.HeartbeatAge = durationpb.New(info.HeartbeatAge)
+	}
+	return s
 }

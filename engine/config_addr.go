@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// ownAddr is the address of this node as far as the configuration tells it.
+// ownAddr returns the address at which others reach this node. known is false if the configuration alone does not
+// determine it, because Listen has no fixed host or port.
 func (c Config) ownAddr() (addr string, known bool) {
 	if c.Advertise != "" {
 		return c.Advertise, true
@@ -17,8 +18,8 @@ func (c Config) ownAddr() (addr string, known bool) {
 	return c.Listen, err == nil && port != 0 && !isWildcardHost(host)
 }
 
-// advertisedAddr is the address of a node that listens at addr, "" if only people
-// can tell it.
+// advertisedAddr returns the address at which others reach this node, given the one that its listener got. It
+// returns "" if Listen covers every address of the machine and Advertise is not set.
 func (c Config) advertisedAddr(addr net.Addr) string {
 	if c.Advertise != "" {
 		return c.Advertise
@@ -34,13 +35,15 @@ func (c Config) advertisedAddr(addr net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
+// splitAddr splits host:port. Its errors say how to correct the address.
 func splitAddr(addr string) (host string, port int, err error) {
 	if strings.Contains(addr, "://") || strings.ContainsAny(addr, " \t") {
 		return "", 0, fmt.Errorf("%q is not an address; use host:port, without a scheme and without spaces", addr)
 	}
 	host, p, err := net.SplitHostPort(addr)
-	if why := (*net.AddrError)(nil); errors.As(err, &why) {
-		return "", 0, fmt.Errorf("%q: %s; use host:port, with an IPv6 address in brackets", addr, why.Err)
+	var addrErr *net.AddrError
+	if errors.As(err, &addrErr) {
+		return "", 0, fmt.Errorf("%q: %s; use host:port, with an IPv6 address in brackets", addr, addrErr.Err)
 	}
 	if err != nil {
 		return "", 0, err
@@ -52,12 +55,13 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
+// isWildcardHost reports whether host stands for every address of the machine, as "" and 0.0.0.0 do.
 func isWildcardHost(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// hasZone is an address that means something on one machine only.
+// hasZone reports whether host has an IPv6 zone, as in fe80::1%eth0. A zone means nothing on other machines.
 func hasZone(host string) bool { return strings.Contains(host, "%") }
 
 func loopback(host string) bool {

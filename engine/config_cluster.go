@@ -9,16 +9,24 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// maxClusterExpect is the largest cluster that is begun at once: each further voter
-// makes every grant slower.
+// maxClusterExpect is the highest allowed Config.ClusterExpect. Each further voter makes every grant slower.
 const maxClusterExpect = 9
 
-// clusterNodeID is what a node that others know may be called: it stands in
-// certificates and addresses.
+// clusterNodeID matches the ids that members of a cluster may have. They appear in certificates and addresses.
 var clusterNodeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// validateCluster checks what concerns the network and other nodes.
+// validateCluster checks the fields that concern the network and other nodes.
 func (c Config) validateCluster(fault func(format string, args ...any)) {
+	c.validateOwnAddresses(fault)
+	c.validatePeers(fault)
+	c.validateTLS(fault)
+	if _, err := raftsched.Profile(c.RaftProfile); err != nil {
+		fault("RaftProfile: %w", err)
+	}
+}
+
+// validateOwnAddresses checks Listen and Advertise, and that nothing is set which needs a missing Listen.
+func (c Config) validateOwnAddresses(fault func(format string, args ...any)) {
 	if c.Listen != "" {
 		c.validateListen(fault)
 	} else {
@@ -41,6 +49,10 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 			fault("Advertise: %q is not an address that others can call; give the host:port at which they reach this node", c.Advertise)
 		}
 	}
+}
+
+// validatePeers checks Peers and ClusterExpect, and that this node can be a member beside them.
+func (c Config) validatePeers(fault func(format string, args ...any)) {
 	for i, p := range c.Peers {
 		if host, port, err := splitAddr(p); err != nil {
 			fault("Peers: %w", err)
@@ -64,6 +76,10 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 	if (len(c.Peers) > 0 || c.TLSCA != "") && !clusterNodeID.MatchString(c.NodeID) {
 		fault("NodeID: %q is not usable in a cluster; use only letters, digits, dots, dashes and underscores", c.NodeID)
 	}
+}
+
+// validateTLS checks that the certificates and keys that belong together are all set.
+func (c Config) validateTLS(fault func(format string, args ...any)) {
 	if (c.TLSCert == "") != (c.TLSKey == "") {
 		fault("TLSCert: certificate %q and key %q must be set together", c.TLSCert, c.TLSKey)
 	}
@@ -79,12 +95,9 @@ func (c Config) validateCluster(fault func(format string, args ...any)) {
 	if len(c.Peers) > 0 && c.TLSCert != "" && c.TLSCA == "" {
 		fault("TLSCA: empty; give the file of the CA that signed the certificates of the nodes")
 	}
-	if _, err := raftsched.Profile(c.RaftProfile); err != nil {
-		fault("RaftProfile: %w", err)
-	}
 }
 
-// timings of the profile, which Validate has seen.
+// timings returns the timings of RaftProfile. Validate has already refused an unknown profile.
 func (c Config) timings() raftsched.Timings {
 	t, _ := raftsched.Profile(c.RaftProfile)
 	return t
@@ -105,7 +118,7 @@ func (c Config) validateListen(fault func(format string, args ...any)) {
 	}
 }
 
-// warnings are what may be meant so, but seldom is.
+// warnings returns a sentence for each setting that is valid, but probably a mistake.
 func (c Config) warnings() (warnings []string) {
 	if n := c.ClusterExpect; n > 0 && n%2 == 0 {
 		warnings = append(warnings, fmt.Sprintf("a cluster of %d nodes survives no more failures than one of %d", n, n-1))
@@ -120,7 +133,7 @@ func (c Config) warnings() (warnings []string) {
 	return warnings
 }
 
-// validateDiscover checks what does not go with engines that find each other.
+// validateDiscover checks the addresses for Discover, and that no field is set which it excludes.
 func (c Config) validateDiscover(fault func(format string, args ...any)) {
 	if !c.Discover {
 		if c.DiscoverListen != "" {

@@ -21,8 +21,8 @@ import (
 // jobs.
 var ErrForeign = takeover.ErrForeign
 
-// openDatabase migrates and opens the store, and makes the partitions of these days,
-// as soon as Postgres answers.
+// openDatabase calls tryOpenDatabase until Postgres can be reached, or ctx ends. An error that waiting cannot cure
+// is returned at once.
 func (e *Engine) openDatabase(ctx context.Context) error {
 	backoff := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
 	for {
@@ -45,6 +45,8 @@ func (e *Engine) openDatabase(ctx context.Context) error {
 	}
 }
 
+// tryOpenDatabase connects, migrates the schema if it is too old, and creates the partitions for the current days.
+// If Postgres allows fewer connections than configured, it connects again with smaller pools.
 func (e *Engine) tryOpenDatabase(ctx context.Context) error {
 	maxConns := max(e.cfg.MaxConns, minConns)
 	d, err := e.connect(ctx, maxConns)
@@ -72,18 +74,20 @@ func (e *Engine) tryOpenDatabase(ctx context.Context) error {
 	return nil
 }
 
-// database is the connection to Postgres, and what goes over it.
+// database has the pools of connections to Postgres, and the writer and the reader that use them.
 type database struct {
 	pg    *pg.Server
 	store *store.Store
 	views *views.Views
 }
 
+// connect opens the pools and the store. It fails with schema.ErrOlder if the schema needs a migration.
 func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err error) {
 	main, flush, read := splitConns(maxConns)
 	var idleTime time.Duration
 	if e.cfg.Discover {
-		flush, idleTime = flush+1, replicaConnIdleTime // one writes the log
+		flush++ // for the writes of the shared log
+		idleTime = replicaConnIdleTime
 	}
 	d.pg, err = pg.Open(ctx, pg.Config{
 		DSN: e.cfg.Postgres, Schema: e.cfg.Schema, MaxConns: main, FlushConns: flush, ReadConns: read, IdleTime: idleTime,
@@ -119,22 +123,22 @@ func (d database) close() {
 }
 
 const (
-	// minConns are the connections without which calls would wait for each other.
+	// minConns is the fewest connections that the pools get together. With fewer, calls would wait for each other.
 	minConns = 6
-	// connsOutsidePools connections of a node: one listens for submissions, one asks whether
-	// the server still answers.
+	// connsOutsidePools is how many further connections a node opens: one listens for submissions, and one checks
+	// whether the server still responds.
 	connsOutsidePools = 2
 )
 
-// splitConns divides the connections of a node among its pools: for submissions and
-// commands, for the scheduler and group commit, for what people look at.
+// splitConns divides the connections of a node among its pools. main is for submissions and commands, flush for
+// the scheduler and the completer, and read for the views.
 func splitConns(total int32) (main, flush, read int32) {
 	flush, read = min(total*2/5, 8), min(total/5, 4)
 	return total - flush - read, flush, read
 }
 
-// allowedConns is how many connections this node takes so that it gets all of them, at most
-// most. Otherwise one pool would take what the others need.
+// allowedConns returns how many connections this node's pools may have: wanted, or its share of what Postgres
+// allows if that is less. Otherwise one pool could take the connections that the others need.
 func (e *Engine) allowedConns(ctx context.Context, server *pg.Server, wanted int32) int32 {
 	role, allowed, err := server.ConnectionLimit(ctx)
 	nodes := int32(max(len(e.cfg.Peers), e.cfg.ClusterExpect, 1))
@@ -148,15 +152,15 @@ func (e *Engine) allowedConns(ctx context.Context, server *pg.Server, wanted int
 	return min(perNode, wanted)
 }
 
-// endReignAfterDataLoss has this node, if it leads, take the database over anew: what it knows
-// of it may not be there any more.
+// endReignAfterDataLoss is called when the database has lost committed data, as after a failover. If this node
+// leads, its memory may no longer match the database, so it ends its reign and takes over again.
 func (e *Engine) endReignAfterDataLoss() {
 	if epoch, _ := e.node.Leader(); epoch != 0 {
 		e.node.Fenced(epoch)
 	}
 }
 
-// warnOfDatabaseSettings warns of what is wrong with the server, though it can be used.
+// warnOfDatabaseSettings logs settings of Postgres with which the engine works, but which are risky.
 func (e *Engine) warnOfDatabaseSettings(ctx context.Context) {
 	if unsafeSettings, err := e.pg.Losing(ctx); err == nil && len(unsafeSettings) > 0 && !e.cfg.Ephemeral {
 		e.log.Warn("postgres may lose acknowledged data in a crash or a failover, because of its settings", "settings", strings.Join(unsafeSettings, ", "))

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// dbClock tells the database's time by this process's monotonic clock and the
-// distance between the two, seen at the reads of the scheduler. Until the first
-// of them it tells this machine's time. Safe for concurrent use.
+// dbClock estimates the database's time: it adds an offset to this process's monotonic clock. The scheduler's
+// reads keep the offset up to date. Before the first reading, it gives this machine's time. It is safe for
+// concurrent use.
 type dbClock struct {
-	base   time.Time // has a monotonic reading: steps of the wall clock do not matter
-	offset atomic.Int64
+	base   time.Time    // has a monotonic reading, so setting the wall clock does not affect it
+	offset atomic.Int64 // the database's time at base, in microseconds since the Unix epoch
 }
 
 func newDBClock() *dbClock {
@@ -19,13 +19,13 @@ func newDBClock() *dbClock {
 	return c
 }
 
-// observe takes a reading of the database's clock that has just arrived. It may
-// be late by its way here, so that the clock is never ahead.
+// observe sets the clock to a reading that has just arrived from the database. The time that the reading spent on
+// the way is not added, so the estimate may be late but is not early.
 func (c *dbClock) observe(micros int64) {
 	if micros > 0 {
 		c.offset.Store(micros - time.Since(c.base).Microseconds())
 	}
 }
 
-// now is the database's time in microseconds since the Unix epoch.
+// now returns the database's time in microseconds since the Unix epoch.
 func (c *dbClock) now() int64 { return c.offset.Load() + time.Since(c.base).Microseconds() }

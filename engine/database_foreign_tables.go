@@ -10,12 +10,12 @@ import (
 	"github.com/heddle-io/heddle/internal/searchpath"
 )
 
-// foreignTablesCheckDelay is how long after its start the engine looks at its neighbours: that takes a
+// foreignTablesCheckDelay is how long after its start the engine checks for foreign tables. The check needs a
 // connection and a large query, and is not urgent.
 const foreignTablesCheckDelay = 5 * time.Second
 
-// warnOfForeignTables says so where the tables of other programs get mixed with the
-// engine's, and how to part them.
+// warnOfForeignTables logs a warning if other programs have tables in the engine's schema, or would create them
+// there through the search_path of the shared role. The warning has the statements that separate them.
 func (e *Engine) warnOfForeignTables() {
 	if !pace.Wait(e.backgroundCtx, nil, foreignTablesCheckDelay) {
 		return

@@ -14,6 +14,7 @@ var ErrDataDirInUse = errors.New("data directory is in use by another engine")
 // dirLock keeps two engines out of one data directory.
 type dirLock struct{ file *os.File }
 
+// lockDir locks a data directory until release is called. It returns ErrDataDirInUse if it cannot get the lock.
 func lockDir(dir string) (*dirLock, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {

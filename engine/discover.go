@@ -25,34 +25,35 @@ import (
 )
 
 const (
-	// sharedVoterID is the id under which every replica votes in the log: it is the same log,
-	// with one voter, whoever leads.
+	// sharedVoterID is the Raft id of every replica. They take turns on one log, whose only voter must stay the
+	// same whoever leads.
 	sharedVoterID = "engine"
-	// soleVoterTimeout is how long a node waits for other voters that nobody can join. There are none.
+	// soleVoterTimeout replaces Raft's timeouts on a node that nobody can join. It has no other voters to wait
+	// for, and so elects itself at once.
 	soleVoterTimeout = 10 * time.Millisecond
-	// replicaConnIdleTime is how long a replica that does not lead keeps connections to Postgres
-	// that it does not need. There may be fifty of them.
+	// replicaConnIdleTime is how long a replica that does not lead keeps an idle connection to Postgres. It is
+	// short because there may be fifty replicas.
 	replicaConnIdleTime = 4 * time.Second
-	// startLeaderWait bounds how long a start waits for a leader.
+	// startLeaderWait is how long the start of a replica waits for a leader.
 	startLeaderWait = 2 * time.Second
 )
 
-// discovery is what an engine has that finds others in its database.
+// discovery has the parts that an engine only needs with Config.Discover.
 type discovery struct {
-	link            *link.Link
+	link            *link.Link   // authenticates the connections between replicas
 	replicaListener net.Listener // where other replicas call
 	seat            *seat.Seat
 }
 
-// replicaName is new for each start. It begins with the host's name, unless the
-// program has one for it.
+// replicaName returns a name for this start of a replica. It consists of id, or of the host's name if id is the
+// default, and a random suffix.
 func replicaName(id string) string {
 	if id == DefaultConfig().NodeID {
-		host, _ := os.Hostname() // "": as below
+		host, _ := os.Hostname() // if this fails, host is empty and id is used
 		id = cmp.Or(host, id)
 	}
 	plain := strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '-' {
+		if ('a' <= r && r <= 'z') || ('0' <= r && r <= '9') || r == '-' {
 			return r
 		}
 		return '-'
@@ -60,7 +61,7 @@ func replicaName(id string) string {
 	return strings.Trim(plain[:min(len(plain), 80)], "-") + "-" + strings.ToLower(rand.Text()[:5])
 }
 
-// listenForReplicas takes the port on which other replicas call this one.
+// listenForReplicas opens the port on which other replicas call this one.
 func (e *Engine) listenForReplicas() error {
 	l, err := net.Listen("tcp", cmp.Or(e.cfg.DiscoverListen, ":0"))
 	if err != nil {
@@ -70,7 +71,7 @@ func (e *Engine) listenForReplicas() error {
 	return nil
 }
 
-// replicaAddresses are those at which other replicas try to reach this one, in order.
+// replicaAddresses returns the addresses of this replica, in the order in which the others try them.
 func (e *Engine) replicaAddresses() []string {
 	own := link.Addresses(e.replicaListener.Addr())
 	if a := e.cfg.DiscoverAdvertise; a != "" {
@@ -79,8 +80,8 @@ func (e *Engine) replicaAddresses() []string {
 	return own
 }
 
-// openSeat tells the other replicas of this one. Without Discover, it only sees to it
-// that they are left alone.
+// openSeat registers this replica in the database, and begins to serve the calls of the others. Without Discover,
+// it only keeps an ephemeral engine from taking over a database on which replicas run.
 func (e *Engine) openSeat(ctx context.Context) error {
 	if !e.cfg.Discover {
 		if e.cfg.Ephemeral {
@@ -92,8 +93,7 @@ func (e *Engine) openSeat(ctx context.Context) error {
 	if features == nil {
 		features = fsm.Features()
 	}
-	// Callers of other engines are told of this one's API, unless that is for this
-	// machine only.
+	// Other replicas pass this URL on to their callers, so it is left out if only this machine can reach it.
 	apiURL := e.cluster.API()
 	if host, _, err := splitAddr(e.cluster.Address()); err != nil || loopback(host) {
 		apiURL = ""
@@ -119,8 +119,8 @@ func (e *Engine) openSeat(ctx context.Context) error {
 	return nil
 }
 
-// withoutTLSState hides from the API that replicas call by TLS: it would ask for certificates
-// that a CA has signed.
+// withoutTLSState hides from the API that replicas call over TLS. The API would otherwise demand a certificate
+// that the CA has signed, but replicas know each other by their keys.
 func withoutTLSState(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = nil
@@ -128,7 +128,8 @@ func withoutTLSState(next http.Handler) http.Handler {
 	})
 }
 
-// claimDatabase refuses a database that belongs to a configured cluster, or takes it.
+// claimDatabase returns an error if the database belongs to a configured cluster. With Config.Adopt, it takes the
+// database from that cluster instead.
 func (e *Engine) claimDatabase(ctx context.Context) error {
 	owner, _, err := e.store.Owner(ctx)
 	own := e.seat.Cluster()
@@ -146,7 +147,7 @@ func (e *Engine) claimDatabase(ctx context.Context) error {
 	return err
 }
 
-// otherReplicas are the replicas beside this one, if it looks for any.
+// otherReplicas returns the scheduler's source of knowledge about the other replicas, or nil without Discover.
 func (e *Engine) otherReplicas() raftsched.Others {
 	if e.seat == nil {
 		return nil
@@ -154,25 +155,31 @@ func (e *Engine) otherReplicas() raftsched.Others {
 	return e.seat
 }
 
-// adjustForReplica is that of a node whose log others have written before, and will go
-// on with.
+// adjustForReplica changes the scheduler's configuration for a replica, which has no network for Raft and no data
+// directory. leadFromSeat adds the shared log once the replica leads.
 func (e *Engine) adjustForReplica(c *raftsched.Config) {
-	c.ID, c.Dir, c.Ephemeral = sharedVoterID, "", true
-	c.Network, c.Peers = nil, nil
-	// Each term numbers its sessions anew: a server that was promoted may not know the
-	// last ones of the term before.
+	c.ID = sharedVoterID
+	c.Dir = ""
+	c.Ephemeral = true
+	c.Network = nil
+	c.Peers = nil
+	// The ids of sessions derive from the cluster id, so each term of the seat gets a new one. After a failover of
+	// Postgres, the log may lack the last sessions of the previous term, and their ids must not be used again.
 	c.Cluster = uid.Workflow(uuid.New())
-	// Workers in other replicas go on when the leader ends.
+	// The workers inside other replicas keep running when a leader ends, so none counts as dead.
 	c.DeadProcess = nil
 	c.Agree = e.seat.Agree
 }
 
-// leadFromSeat leads over the replicas' log until ctx ends or it fails.
+// leadFromSeat is called while this replica has the seat. It runs a scheduler node over the shared log until ctx
+// ends or the node fails, and then replaces it with one that is not started.
 func (e *Engine) leadFromSeat(ctx context.Context, sharedLog *raftsched.Disk) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	c := e.nodeConfig()
-	c.Ephemeral, c.Disk, c.Fatal = false, sharedLog, fail
+	c.Ephemeral = false
+	c.Disk = sharedLog
+	c.Fatal = fail
 	n, err := e.newNode(c)
 	if err != nil {
 		return errors.Join(err, sharedLog.Close())
@@ -183,14 +190,14 @@ func (e *Engine) leadFromSeat(ctx context.Context, sharedLog *raftsched.Disk) er
 	}
 	<-ctx.Done()
 	err = n.Stop(context.WithoutCancel(ctx))
-	if next, newErr := e.newNode(e.nodeConfig()); newErr == nil { // as the first one was made
+	if next, newErr := e.newNode(e.nodeConfig()); newErr == nil { // this cannot fail, since the start made one with the same configuration
 		e.node.Replace(next)
 	}
 	return errors.Join(context.Cause(ctx), err)
 }
 
-// waitBrieflyForLeader gives a start the time in which a leader is found as a rule. Calls wait
-// for one, too.
+// waitBrieflyForLeader returns when a leader is known, or after startLeaderWait. It is no error if there is none
+// by then, because calls wait for a leader too.
 func (e *Engine) waitBrieflyForLeader(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startLeaderWait)
 	defer cancel()

@@ -42,41 +42,46 @@ type Engine struct {
 	cfg Config
 	log *slog.Logger
 
-	dataDirLock  *dirLock
-	database     // once it is connected
-	node         *raftsched.Current
-	newNode      func(raftsched.Config) (*raftsched.Node, error)
-	discovery    // empty unless Config.Discover
-	inProcess    inProcessTransport
-	completer    *finish.Completer
-	watchers     *live.Watchers
-	clock        *dbClock
-	workerNames  workerNames
-	leader       *lead.Leader
-	tally        live.Tally
+	// New sets these.
+	clock       *dbClock
+	gate        *access.Gate
+	server      server
+	inProcess   inProcessTransport
+	metrics     *engineMetrics
+	tally       live.Tally
+	workerNames workerNames
+
+	// Start sets these. If it fails, some of them are still nil when Stop runs.
+	dataDirLock *dirLock // nil if there is no data directory
+	cluster     *cluster.Cluster
+	database
+	discovery                   // empty without Config.Discover
+	watchers     *live.Watchers // wake those who wait for changes of a workflow
+	newsWatchers *live.Watchers // wake those who wait for its progress and log lines
 	pages        *live.Pages
-	server       server
-	gate         *access.Gate
-	cluster      *cluster.Cluster
 	limits       *rules.Rules
+	completer    *finish.Completer
+	node         *raftsched.Current
+	newNode      func(raftsched.Config) (*raftsched.Node, error) // a replica needs a new node for each term
 	steps        *steps.Steps
 	logs         *logs.Logs
-	newsWatchers *live.Watchers // of what jobs tell
-	metrics      *engineMetrics
+	leader       *lead.Leader
 
-	startMu    sync.Mutex      // held by Start
-	startCtx   context.Context // ends a start under way
+	startMu    sync.Mutex      // Start holds it, so that Stop waits for a start in progress
+	startCtx   context.Context // Stop ends it, through abortStart
 	abortStart context.CancelFunc
 
-	backgroundCtx  context.Context // of the goroutines that stop last
-	stopBackground context.CancelFunc
+	// The goroutines in background run until Stop has stopped the scheduler and the server.
 	background     sync.WaitGroup
-	firstReign     chan struct{} // closed at the first reign
-	firstReignOnce sync.Once
-	fatal          chan error  // why the engine stopped itself; holds one
-	runTimeouts    runTimeouts // of Run
+	backgroundCtx  context.Context
+	stopBackground context.CancelFunc
 
-	state atomic.Int32 // stateNew, stateStarted, stateStopped
+	firstReign     chan struct{} // closed when this node has completed its first takeover
+	firstReignOnce sync.Once
+	fatal          chan error // has room for the one error with which the scheduler stops itself
+	runTimeouts    runTimeouts
+
+	state atomic.Int32 // stateNew, stateStarted or stateStopped
 }
 
 const (
@@ -96,7 +101,14 @@ func New(cfg Config) (*Engine, error) {
 	if cfg.Discover {
 		cfg.NodeID = replicaName(cfg.NodeID)
 	}
-	e := &Engine{cfg: cfg, log: cfg.Logger, clock: newDBClock(), firstReign: make(chan struct{}), fatal: make(chan error, 1), runTimeouts: defaultRunTimeouts}
+	e := &Engine{
+		cfg:         cfg,
+		log:         cfg.Logger,
+		clock:       newDBClock(),
+		firstReign:  make(chan struct{}),
+		fatal:       make(chan error, 1),
+		runTimeouts: defaultRunTimeouts,
+	}
 	gate, err := e.newGate()
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)

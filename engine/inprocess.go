@@ -17,16 +17,17 @@ import (
 //	heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient()})
 func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }
 
-// inProcessTransport is a listener whose connections begin and end in this process.
+// inProcessTransport carries the calls of HTTPClient. It is the client's http.RoundTripper, and also a
+// net.Listener that the engine serves. Its connections are pipes in memory.
 type inProcessTransport struct {
 	client        *http.Client
-	pipeTransport *http.Transport
-	// directHandler takes calls without a connection, while it is set; calls is their context.
+	pipeTransport *http.Transport // for the calls that need a connection
+	// directHandler serves the calls that need no connection. It is nil before the start and after the stop.
 	directHandler atomic.Pointer[http.Handler]
-	callsCtx      context.Context
+	callsCtx      context.Context // the context of those calls; it ends when the server closes
 	cancelCalls   context.CancelFunc
 
-	conns     chan net.Conn
+	conns     chan net.Conn // dial sends the server's end of each pipe, and Accept receives it
 	closed    chan struct{}
 	closeOnce sync.Once
 }
@@ -34,15 +35,17 @@ type inProcessTransport struct {
 var _ net.Listener = (*inProcessTransport)(nil)
 
 func (t *inProcessTransport) init() {
-	t.conns, t.closed = make(chan net.Conn), make(chan struct{})
+	t.conns = make(chan net.Conn)
+	t.closed = make(chan struct{})
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	// Workers are told the addresses of the engines, which may begin with https.
+	// Workers learn the URLs of the engines, which may begin with https. Those get a plain pipe too.
 	t.pipeTransport = &http.Transport{Protocols: &protocols, DialContext: t.dial, DialTLSContext: t.dial}
 	t.client = &http.Client{Transport: t}
 	t.callsCtx, t.cancelCalls = context.WithCancel(context.Background())
 }
 
+// dial returns a new pipe to the engine, whatever the address. It waits until the engine accepts it.
 func (t *inProcessTransport) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	clientEnd, serverEnd := net.Pipe()
 	select {

@@ -17,17 +17,20 @@ import (
 // handler, since HTTP/2 would cost more than most calls do. Streams and the page use a connection.
 func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	h := t.directHandler.Load()
-	if h == nil || req.Method != http.MethodPost || req.Header.Get("Content-Type") != "application/proto" || req.ContentLength < 0 {
+	isUnaryCall := req.Method == http.MethodPost && req.Header.Get("Content-Type") == "application/proto" && req.ContentLength >= 0
+	if h == nil || !isUnaryCall {
 		return t.pipeTransport.RoundTrip(req)
 	}
-	// As over a connection, the handler sees none of the caller's values, and the caller does not wait for it to give up.
+	// The call behaves like one over a connection: the handler sees none of the values in the caller's context,
+	// and a caller that gives up does not wait for the handler to return.
 	ctx, cancel := context.WithCancel(access.OfProcess(t.callsCtx, nil))
 	defer cancel()
 	r, err := toServerRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	w, done := &responseRecorder{header: http.Header{}}, make(chan any, 1)
+	w := &responseRecorder{header: http.Header{}}
+	done := make(chan any, 1) // gets the value of the handler's panic, or nil
 	go func() {
 		pace.GrowStack()
 		defer func() { done <- recover() }()
@@ -46,7 +49,7 @@ func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error
 	}
 }
 
-// CloseIdleConnections is what http.Client calls.
+// CloseIdleConnections is called by the method of that name of http.Client.
 func (t *inProcessTransport) CloseIdleConnections() { t.pipeTransport.CloseIdleConnections() }
 
 // toServerRequest returns a request as a server sees it. It shares no memory with the caller's.
@@ -66,7 +69,7 @@ func toServerRequest(ctx context.Context, req *http.Request) (*http.Request, err
 	return r.WithContext(ctx), nil
 }
 
-// responseRecorder is an http.ResponseWriter that keeps what it is given.
+// responseRecorder is an http.ResponseWriter that collects the response in memory.
 type responseRecorder struct {
 	bytes.Buffer
 	header http.Header
@@ -81,6 +84,7 @@ func (w *responseRecorder) WriteHeader(status int) {
 	}
 }
 
+// response returns what the handler has written, as a client sees it.
 func (w *responseRecorder) response(req *http.Request) *http.Response {
 	w.WriteHeader(http.StatusOK)
 	return &http.Response{

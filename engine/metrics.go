@@ -20,8 +20,8 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// raftMetrics are those of Raft itself, which go through a place that the whole
-// process shares.
+// raftMetrics has Raft's own metrics. They are global, because Raft reports them to one instance of go-metrics for
+// the whole process.
 var raftMetrics struct {
 	once     sync.Once
 	registry *prometheus.Registry
@@ -52,15 +52,15 @@ func CollectRaftMetrics() error {
 	return r.err
 }
 
-// engineMetrics is what an engine measures of itself.
+// engineMetrics has the Prometheus metrics of one engine.
 type engineMetrics struct {
 	registry            *prometheus.Registry
 	grants              prometheus.Counter
-	flushSize           prometheus.Histogram // ends per transaction
-	flushSeconds        prometheus.Histogram // seconds of a transaction
+	flushSize           prometheus.Histogram // ends per flush
+	flushSeconds        prometheus.Histogram
 	flushFailures       prometheus.Counter
-	scheduleTimes       *prometheus.CounterVec // of schedules
-	scheduleLateSeconds prometheus.Histogram   // seconds
+	scheduleTimes       *prometheus.CounterVec // by fate
+	scheduleLateSeconds prometheus.Histogram
 	work                *workCollector
 	flows               *flowCollector
 }
@@ -81,7 +81,7 @@ func newEngineMetrics(e *Engine) *engineMetrics {
 			Buckets: prometheus.ExponentialBuckets(0.1, 4, 10)}),
 	}
 	for fate := heddlev1.Fate_FATE_STARTED; fate <= heddlev1.Fate_FATE_FAILED; fate++ {
-		m.scheduleTimes.WithLabelValues(fateLabel(fate)) // so that a first one is an increase
+		m.scheduleTimes.WithLabelValues(fateLabel(fate)) // starts at 0, or Prometheus would miss the first increase
 	}
 	m.registry.MustRegister(m.grants, m.flushSize, m.flushSeconds, m.flushFailures, m.scheduleTimes, m.scheduleLateSeconds, m.work, m.flows, nodeCollector{e},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -92,7 +92,8 @@ func fateLabel(f heddlev1.Fate) string {
 	return strings.ToLower(strings.TrimPrefix(f.String(), "FATE_"))
 }
 
-// countScheduleTimes counts what became of times of schedules.
+// countScheduleTimes counts the fates of the schedules' times that the leader has just decided, and how late their
+// runs have started.
 func (m *engineMetrics) countScheduleTimes(done *schedule.Turned) {
 	for fate, times := range done.Fates {
 		m.scheduleTimes.WithLabelValues(fateLabel(fate)).Add(float64(times))
@@ -103,7 +104,7 @@ func (m *engineMetrics) countScheduleTimes(done *schedule.Turned) {
 	}
 }
 
-// handler serves the metrics as Prometheus reads them.
+// handler returns the handler of /metrics.
 func (m *engineMetrics) handler() http.Handler {
 	all := prometheus.Gatherers{m.registry}
 	if raftMetrics.registry != nil {
@@ -112,7 +113,7 @@ func (m *engineMetrics) handler() http.Handler {
 	return promhttp.HandlerFor(all, promhttp.HandlerOpts{})
 }
 
-// measuredStore measures the flushes.
+// measuredStore wraps the completer's store, and records the size, duration and failure of each flush.
 type measuredStore struct {
 	finish.Store
 	metrics *engineMetrics

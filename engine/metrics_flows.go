@@ -17,7 +17,8 @@ import (
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
-// The names of calls may come from data. So many have series of their own for one kind, and so many for all kinds.
+// Users may build the names of calls from their data, so the values of the label call are bounded: for each kind,
+// and in total. Further names share otherLabel.
 const (
 	maxCallLabelsPerKind = 20
 	maxCallLabels        = 500
@@ -37,10 +38,10 @@ var (
 	fillingDesc   = prometheus.NewDesc("heddle_flows_filling_mailboxes", "Open flows in whose mailbox a signal takes at least half of its room; only on the leader.", kindLabel, nil)
 )
 
-// flowCollector measures where flows stand, and which of them need somebody.
+// flowCollector collects the metrics of flows: where they stand, and how many need a person's attention.
 type flowCollector struct {
 	engine *Engine
-	counts *pace.Reading[*flowCounts]
+	counts *pace.Reading[*flowCounts] // shares one read among concurrent scrapes
 
 	mu     sync.Mutex
 	labels flowLabels
@@ -53,7 +54,7 @@ type flowCounts struct {
 	mail   map[string]views.MailOfKind
 }
 
-// start is called once the engine has its database.
+// start prepares the reads. Call it once the engine has its database.
 func (c *flowCollector) start() { c.counts = live.Share(c.engine.pages, time.Second, c.read) }
 
 func (c *flowCollector) read(ctx context.Context) (*flowCounts, error) {
@@ -61,7 +62,7 @@ func (c *flowCollector) read(ctx context.Context) (*flowCounts, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The names with the most flows get the series that are free.
+	// The kinds and calls with the most flows come first, so that they get the label values that are still free.
 	slices.SortStableFunc(kinds, func(a, b *heddlev1.FlowKindStandings) int { return cmp.Compare(b.GetOpen().GetN(), a.GetOpen().GetN()) })
 	for _, k := range kinds {
 		slices.SortFunc(k.Rows, func(a, b *heddlev1.StandingRow) int { return cmp.Compare(b.GetFlows().GetN(), a.GetFlows().GetN()) })
@@ -95,7 +96,7 @@ func (c *flowCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// flowSeries names one series.
+// flowSeries identifies a series by its metric and the values of its labels. It can be the key of a map.
 type flowSeries struct {
 	desc       *prometheus.Desc
 	labelCount int
@@ -108,7 +109,7 @@ func seriesOf(desc *prometheus.Desc, values ...string) flowSeries {
 	return s
 }
 
-// gauges returns the value of each series. Names without a label of their own add up.
+// gauges returns the value of each series. The names that share otherLabel are combined.
 func (c *flowCounts) gauges(labels *flowLabels) map[flowSeries]float64 {
 	values := map[flowSeries]float64{}
 	for _, k := range c.kinds {
@@ -119,12 +120,12 @@ func (c *flowCounts) gauges(labels *flowLabels) map[flowSeries]float64 {
 		values[seriesOf(fillingDesc, kind)] += float64(mail.Filling)
 		for mark, word := range flow.MarkWords {
 			if mark != heddlev1.Mark_MARK_UNDONE {
-				values[seriesOf(openMarksDesc, kind, word)] += 0
+				values[seriesOf(openMarksDesc, kind, word)] += 0 // so that the series exists
 			}
 		}
 		for _, r := range k.GetRows() {
 			flows, standing := float64(r.GetFlows().GetN()), r.GetStanding()
-			if standing == nil {
+			if standing == nil { // the row counts ended flows with an open mark
 				values[seriesOf(openMarksDesc, kind, flow.MarkWords[r.GetMark()])] += flows
 				values[seriesOf(owingDesc, kind)] += flows * oneIf(r.GetMark() != heddlev1.Mark_MARK_UNSURE)
 				continue

@@ -6,7 +6,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// nodeCollector describes the node at the moment it is asked.
+// nodeCollector collects the metrics of the node, its cluster and its connections. It reads them at each scrape.
 type nodeCollector struct{ engine *Engine }
 
 var (
@@ -98,7 +98,8 @@ func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(buildDesc, 1, c.engine.cfg.Version, st.Node)
 }
 
-// collectLimits has series for each rule, not for each resource: there may be a million.
+// collectLimits reports the use of each limit on running jobs. It sums over the resources that a limit matches,
+// because there may be a million of them.
 func (c nodeCollector) collectLimits(gauge func(d *prometheus.Desc, v float64, labels ...string)) {
 	use := map[string]dispatch.LimitUse{}
 	for _, u := range c.engine.leader.Limits().Use() {

@@ -35,14 +35,14 @@ var (
 	transactionDesc = prometheus.NewDesc("heddle_postgres_oldest_transaction_seconds", "Age of the oldest open transaction that the engine's role can see; only on the leader.", nil, nil)
 )
 
-// workCollector measures the users' work: attempts, queues, schedules and problems.
+// workCollector collects the metrics of the users' work: attempts, queues, schedules and problems.
 type workCollector struct {
 	engine  *Engine
-	backlog *pace.Reading[*backlog]
+	backlog *pace.Reading[*backlog] // shares one read among concurrent scrapes
 
 	mu                       sync.Mutex
 	kinds, queues, schedules labelSet
-	skipped                  map[string]int64 // by label
+	skipped                  map[string]int64 // skipped times, by the label of their schedule
 }
 
 // backlog is what the leader reads from Postgres for a scrape.
@@ -57,7 +57,7 @@ func newWorkCollector(e *Engine) *workCollector {
 	return &workCollector{engine: e, kinds: labelSet{}, queues: labelSet{}, schedules: labelSet{}, skipped: map[string]int64{}}
 }
 
-// start is called once the engine has its database.
+// start prepares the reads. Call it once the engine has its database.
 func (c *workCollector) start() { c.backlog = live.Share(c.engine.pages, time.Second, c.read) }
 
 func (c *workCollector) read(ctx context.Context) (b *backlog, err error) {
@@ -105,19 +105,20 @@ func (c *workCollector) Collect(out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name := range c.schedules {
-		c.skipped[name] += 0
+		c.skipped[name] += 0 // so that the series exists
 	}
 	for name, n := range c.skipped {
 		out <- prometheus.MustNewConstMetric(skippedDesc, prometheus.CounterValue, float64(n), name)
 	}
 }
 
+// collectAttempts reports the ended attempts by kind and outcome. The tally counts them by route.
 func (c *workCollector) collectAttempts(ctx context.Context, out chan<- prometheus.Metric) {
 	ended := map[string][]live.Attempts{}
 	for id, a := range c.engine.tally.ByRoute() {
-		route, err := c.engine.store.Route(ctx, id) // from memory: a job of it has run
+		route, err := c.engine.store.Route(ctx, id) // the route is in memory, since one of its jobs has run
 		if err != nil {
-			return // a part of the sum would look like a restart
+			return // an incomplete sum would look like a restart to Prometheus
 		}
 		if id > 0 {
 			ended[route.Kind] = append(ended[route.Kind], a)
@@ -126,13 +127,18 @@ func (c *workCollector) collectAttempts(ctx context.Context, out chan<- promethe
 	routes, _ := c.engine.store.Routes(ctx) // without Postgres, kinds appear with their first attempt
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	sums := map[string][4]int64{}
+	type outcomeCounts struct{ succeeded, failed, retried, cancelled int64 }
+	sums := map[string]outcomeCounts{}
 	for kind, ofRoutes := range ended {
 		label := c.kinds.valueFor(kind)
+		sum := sums[label]
 		for _, a := range ofRoutes {
-			s := sums[label]
-			sums[label] = [4]int64{s[0] + a.Succeeded, s[1] + a.Failed, s[2] + a.Retried, s[3] + a.Cancelled}
+			sum.succeeded += a.Succeeded
+			sum.failed += a.Failed
+			sum.retried += a.Retried
+			sum.cancelled += a.Cancelled
 		}
+		sums[label] = sum
 	}
 	for _, r := range slices.Backward(routes) {
 		if r.ID > 0 {
@@ -141,23 +147,28 @@ func (c *workCollector) collectAttempts(ctx context.Context, out chan<- promethe
 	}
 	for kind := range c.kinds {
 		if _, counted := sums[kind]; !counted {
-			sums[kind] = [4]int64{}
+			sums[kind] = outcomeCounts{}
 		}
 	}
+	report := func(kind, outcome string, count int64) {
+		out <- prometheus.MustNewConstMetric(attemptsDesc, prometheus.CounterValue, float64(count), kind, outcome)
+	}
 	for kind, sum := range sums {
-		for i, outcome := range []string{"succeeded", "failed", "retried", "cancelled"} {
-			out <- prometheus.MustNewConstMetric(attemptsDesc, prometheus.CounterValue, float64(sum[i]), kind, outcome)
-		}
+		report(kind, "succeeded", sum.succeeded)
+		report(kind, "failed", sum.failed)
+		report(kind, "retried", sum.retried)
+		report(kind, "cancelled", sum.cancelled)
 	}
 }
 
+// collectBacklog reports the waiting jobs of each queue, and the age of the oldest transaction.
 func (c *workCollector) collectBacklog(b *backlog, out chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, name := range b.schedules {
 		c.schedules.reserve(name)
 	}
-	type sum struct{ jobs, longest, paused float64 }
+	type sum struct{ jobs, maxWaitSeconds, paused float64 }
 	sums := map[string]sum{}
 	for _, q := range b.queues {
 		c.queues.reserve(q.GetName())
@@ -169,18 +180,19 @@ func (c *workCollector) collectBacklog(b *backlog, out chan<- prometheus.Metric)
 		s.jobs += float64(q.GetAvailable())
 		s.paused = oneIf(q.GetPaused() && label != otherLabel)
 		if q.GetOldest() != nil {
-			s.longest = max(s.longest, b.readAt.Sub(q.GetOldest().AsTime()).Seconds())
+			s.maxWaitSeconds = max(s.maxWaitSeconds, b.readAt.Sub(q.GetOldest().AsTime()).Seconds())
 		}
 		sums[label] = s
 	}
 	for queue, s := range sums {
 		out <- prometheus.MustNewConstMetric(backlogDesc, prometheus.GaugeValue, s.jobs, queue)
-		out <- prometheus.MustNewConstMetric(longestWaitDesc, prometheus.GaugeValue, s.longest, queue)
+		out <- prometheus.MustNewConstMetric(longestWaitDesc, prometheus.GaugeValue, s.maxWaitSeconds, queue)
 		out <- prometheus.MustNewConstMetric(pausedDesc, prometheus.GaugeValue, s.paused, queue)
 	}
 	out <- prometheus.MustNewConstMetric(transactionDesc, prometheus.GaugeValue, b.oldestTransaction.Seconds())
 }
 
+// collectProblems reports the number of ongoing problems of each type, also if that is 0.
 func (c *workCollector) collectProblems(ctx context.Context, out chan<- prometheus.Metric) {
 	found, err := c.engine.pages.Problems(ctx)
 	if err != nil {

@@ -12,26 +12,36 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// inProcessPrefix marks sessions of workers that live in an engine's own process.
+// inProcessPrefix begins the process id of a session whose worker runs inside an engine's own process.
 const inProcessPrefix = "in-process:"
 
+// nodeConfig returns the configuration of the scheduler.
 func (e *Engine) nodeConfig() raftsched.Config {
 	c := raftsched.DefaultConfig()
-	c.ID, c.Ephemeral, c.Version = e.cfg.NodeID, e.cfg.Ephemeral, e.cfg.Version
+	c.ID = e.cfg.NodeID
+	c.Version = e.cfg.Version
+	c.Ephemeral = e.cfg.Ephemeral
 	if !e.cfg.Ephemeral {
 		c.Dir = filepath.Join(e.cfg.DataDir, "raft")
 	}
 	c.Timings = e.cfg.timings()
-	c.APIAddr, c.SessionTTL, c.Logger = e.cluster.API(), e.cfg.SessionTTL, e.log
+	c.APIAddr = e.cluster.API()
+	c.SessionTTL = e.cfg.SessionTTL
+	c.Logger = e.log
 	if e.cluster.Joinable() {
-		c.Network, c.Address, c.Peers = e.server.port.Raft(), e.cluster.Address(), e.cluster.Peers()
-		c.PeerAddrs, c.Expect = e.cfg.Peers, e.cfg.ClusterExpect
+		c.Network = e.server.port.Raft()
+		c.Address = e.cluster.Address()
+		c.Peers = e.cluster.Peers()
+		c.PeerAddrs = e.cfg.Peers
+		c.Expect = e.cfg.ClusterExpect
 	} else {
-		c.Timings.Heartbeat, c.Timings.LeaderLease = soleVoterTimeout, soleVoterTimeout
+		c.Timings.Heartbeat = soleVoterTimeout
+		c.Timings.LeaderLease = soleVoterTimeout
 	}
-	c.Features, c.MayLead = e.cfg.features, e.cluster.Abilities().MayLead
+	c.Features = e.cfg.features
+	c.MayLead = e.cluster.Abilities().MayLead
 	c.TimeoutOf = func(opts []byte) time.Duration { return retry.Decode(opts).Timeout }
-	c.Untimed = tables.FlagFlow // their timeouts apply to each step
+	c.Untimed = tables.FlagFlow // the timeout of a flow applies to each of its steps, not to a round
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }
 	c.DeadProcess = e.isDeadProcess
 	c.Lead = func(ctx context.Context, epoch uint64) {
@@ -40,7 +50,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	}
 	c.Fatal = func(err error) {
 		e.log.Error("engine stopped itself", "error", err)
-		e.fatal <- err // called once
+		e.fatal <- err // does not block, because Fatal is called only once
 		if e.cfg.Fatal != nil {
 			e.cfg.Fatal(err)
 		}
@@ -51,9 +61,8 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	return c
 }
 
-// isDeadProcess reports whether a worker's process has certainly ended. Whoever holds
-// the directory's lock knows that the engine before it has ended, and with it the
-// workers in its process.
+// isDeadProcess reports whether a worker has run inside an earlier process of this node. That process has
+// certainly ended, because this one holds the lock on the data directory.
 func (e *Engine) isDeadProcess(processID string) bool {
 	ownPrefix := inProcessPrefix + e.cfg.NodeID + ":"
 	return strings.HasPrefix(processID, ownPrefix) && !strings.HasPrefix(processID, ownPrefix+process.ID())

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// ProblemJob is a job that tells somebody of a problem. See "Being told" in OPERATIONS.md.
+// ProblemJob is a job that tells somebody of a problem. See "Being told" in docs/operations/monitoring.md.
 type ProblemJob struct {
 	// Kind is required: "http" or "smtp" for the ready-made worker, or a kind of your own.
 	Kind string `json:"kind"`
@@ -37,16 +37,19 @@ func (c Config) validateOnProblem(fault func(format string, args ...any)) {
 	}
 }
 
-// newProblemNotifier returns what tells of problems, or nil if the configuration names no job.
-func (e *Engine) newProblemNotifier() (teller *problems.Teller, err error) {
-	if e.cfg.OnProblem != nil {
-		teller = &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: func(ctx context.Context) (*model.Problems, error) {
-			return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})
-		}}
-		teller.Job, err = e.cfg.problemJob()
-		if err == nil {
-			teller.Job.Page = cmp.Or(e.cfg.PublicURL, e.URL()+e.cfg.Prefix)
-		}
+// newProblemNotifier returns the part that submits Config.OnProblem when a problem begins or ends. It returns nil
+// if OnProblem is not set.
+func (e *Engine) newProblemNotifier() (*problems.Teller, error) {
+	if e.cfg.OnProblem == nil {
+		return nil, nil
 	}
-	return teller, err
+	job, err := e.cfg.problemJob()
+	if err != nil {
+		return nil, err
+	}
+	job.Page = cmp.Or(e.cfg.PublicURL, e.URL()+e.cfg.Prefix)
+	find := func(ctx context.Context) (*model.Problems, error) {
+		return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})
+	}
+	return &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: find, Job: job}, nil
 }

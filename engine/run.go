@@ -10,13 +10,13 @@ import (
 	"github.com/heddle-io/heddle/internal/stoptime"
 )
 
-// defaultRunTimeouts are what Run leaves the functions beside the engine, and then the
-// engine: together less than the 30 seconds that Kubernetes waits.
+// defaultRunTimeouts add up to less than the 30 seconds that Kubernetes waits for a stop.
 var defaultRunTimeouts = runTimeouts{
 	functions: stoptime.Limits{Handlers: 15 * time.Second, Grace: 3 * time.Second, Reports: 4 * time.Second, Close: time.Second},
 	engine:    5 * time.Second,
 }
 
+// runTimeouts say how long Run waits for its functions to stop, and then for the engine.
 type runTimeouts struct {
 	functions stoptime.Limits
 	engine    time.Duration
@@ -80,17 +80,19 @@ func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) err
 			running = 0
 		}
 	}
-	// What the functions have not used is the engine's.
+	// The engine also gets the time that the functions have not used.
 	remaining := e.runTimeouts.functions.Total() + e.runTimeouts.engine - time.Since(stopBegan)
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), remaining)
 	defer cancel()
 	return errors.Join(append(errs, e.Stop(stopCtx))...)
 }
 
-// unexpectedErrors is what a function returned, if that is more than that it was told to
-// stop.
+// unexpectedErrors returns the error of one of Run's functions as a slice. The slice is empty if there is no
+// error, or if the error only says that the function has stopped because ctx has ended.
 func unexpectedErrors(ctx context.Context, err error) []error {
-	if stopped := ctx.Err(); err == nil || stopped != nil && (errors.Is(err, stopped) || errors.Is(err, http.ErrServerClosed)) {
+	ctxErr := ctx.Err()
+	stoppedAsAsked := ctxErr != nil && (errors.Is(err, ctxErr) || errors.Is(err, http.ErrServerClosed))
+	if err == nil || stoppedAsAsked {
 		return nil
 	}
 	return []error{err}

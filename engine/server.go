@@ -25,33 +25,32 @@ import (
 )
 
 const (
-	// drainTimeout bounds how long a stop waits for calls under way.
+	// drainTimeout is how long a stop waits for the calls in progress.
 	drainTimeout = 5 * time.Second
-	// newConnDrainTimeout bounds how long a stop waits for connections that have just been
-	// made.
+	// newConnDrainTimeout is how long a stop waits for the first request on connections that have just been made.
 	newConnDrainTimeout = 250 * time.Millisecond
 	// maxCallsPerConn is how many calls one HTTP/2 connection may have open.
 	maxCallsPerConn = 4096
-	// maxHeaderBytes bounds the head of a request, which is read before anybody is refused.
+	// maxHeaderBytes limits the headers of a request. They are read before the caller is checked.
 	maxHeaderBytes = 64 << 10
 )
 
-// server is where calls come in: the engine's handler, and its own servers if
-// it has any. It counts the calls under way, so that a stop can end the long
-// ones and wait for the others, whoever's server they came through.
+// server is the http.Handler through which all calls enter the engine, and owns the engine's listeners. It counts
+// the calls in progress, also those that come through a server of the user. So a stop can end the long ones and
+// wait for the others.
 type server struct {
 	engine        *Engine
-	api           atomic.Pointer[http.Handler]
+	api           atomic.Pointer[http.Handler] // nil until openAPI
 	errorWriter   *connect.ErrorWriter
-	port          *port.Port // nil: none of its own
+	port          *port.Port // nil without Config.Listen
 	pprofListener net.Listener
 	httpServers   []*http.Server
-	wg            sync.WaitGroup
+	wg            sync.WaitGroup // waits for the goroutines of httpServers
 
-	longCallsCtx context.Context // of polls and watches; ends when the engine drains
+	longCallsCtx context.Context // drain ends it, and with it all polls and watches
 	endLongCalls context.CancelCauseFunc
 
-	lastWorkerCall atomic.Int64 // when a worker has called here last, in Unix nanoseconds
+	lastWorkerCall atomic.Int64 // in Unix nanoseconds; see noteWorkerCall
 
 	mu          sync.Mutex
 	activeCalls int
@@ -60,11 +59,13 @@ type server struct {
 }
 
 func (s *server) init(e *Engine) {
-	s.engine, s.errorWriter, s.idle = e, connect.NewErrorWriter(), make(chan struct{})
+	s.engine = e
+	s.errorWriter = connect.NewErrorWriter()
+	s.idle = make(chan struct{})
 	s.longCallsCtx, s.endLongCalls = context.WithCancelCause(context.Background())
 }
 
-// listen takes the addresses and serves them; calls are refused until open.
+// listen opens all listeners. Until openAPI, calls are told that the engine is unavailable.
 func (s *server) listen() error {
 	var err error
 	if a := s.engine.cfg.Listen; a != "" {
@@ -94,23 +95,52 @@ func (s *server) listen() error {
 	return nil
 }
 
-// openAPI lets calls in.
+// openAPI builds the API from the engine's parts, and begins to pass calls to it.
 func (s *server) openAPI() error {
 	e := s.engine
 	config := api.DefaultConfig()
-	config.Limits, config.SessionTTL, config.Logger = e.cfg.sizeLimits(), e.cfg.SessionTTL, e.log
+	config.Limits = e.cfg.sizeLimits()
+	config.SessionTTL = e.cfg.SessionTTL
+	config.Logger = e.log
 	config.MaxRequest = max(config.MaxRequest, 2*e.cfg.MaxBody+64<<10)
 	config.AllowOrigins = e.cfg.lowerCaseOrigins()
 	config.Interceptors = []connect.Interceptor{stopInterceptor{}, e.cluster.Guard()}
-	config.PublicURL, config.Prefix, config.Gate, config.Page, config.Dev = e.cfg.PublicURL, e.cfg.Prefix, e.gate, e.newAdminPage, e.cfg.Demo != nil
+	config.PublicURL = e.cfg.PublicURL
+	config.Prefix = e.cfg.Prefix
+	config.Gate = e.gate
+	config.Page = e.newAdminPage
+	config.Dev = e.cfg.Demo != nil
 	handler, err := api.New(config, api.Deps{
-		Reader: viewReader{e.views, e.store, e.pg.Read, e.leader}, IDs: ids.New(e.pg), Submitter: e.leader.Submitter(), Scheduler: e.scheduler(), Completer: e.completer, Steps: e.steps, Logs: e.logs, News: e.newsWatchers,
-		Commander: e.leader.Commander(), Watcher: e.watchers, Views: e.views, Live: e.pages, Sessions: statusAdapter{e}, Operations: e.leader.Operations(), Schedules: e.leader.Schedules(), Limits: e.pages.Limits(e.leader.Limits()), Ping: e.cluster.Ping, Cluster: e.cluster, Metrics: e.metrics.handler(), Parts: e.store,
-		Ends:     e.leader.Ends(),
-		Backlogs: backlogReader{e.views, e.pages, e.node},
-		Flows:    flowReader{flows.New(e.pg.Main), e.store, e.leader},
-		Owners:   owners.New(e.node, e.views),
-		Routing:  api.Routing{Node: e.cfg.NodeID, OnlyLeaderKnowsLeases: e.cfg.Discover, Leadership: e.cluster.Leadership(), Transport: e.cluster.Peers().Transport()},
+		Reader:     viewReader{e.views, e.store, e.pg.Read, e.leader},
+		IDs:        ids.New(e.pg),
+		Submitter:  e.leader.Submitter(),
+		Scheduler:  e.scheduler(),
+		Completer:  e.completer,
+		Steps:      e.steps,
+		Logs:       e.logs,
+		News:       e.newsWatchers,
+		Commander:  e.leader.Commander(),
+		Watcher:    e.watchers,
+		Views:      e.views,
+		Live:       e.pages,
+		Sessions:   statusAdapter{e},
+		Operations: e.leader.Operations(),
+		Schedules:  e.leader.Schedules(),
+		Limits:     e.pages.Limits(e.leader.Limits()),
+		Ping:       e.cluster.Ping,
+		Cluster:    e.cluster,
+		Metrics:    e.metrics.handler(),
+		Parts:      e.store,
+		Ends:       e.leader.Ends(),
+		Backlogs:   backlogReader{e.views, e.pages, e.node},
+		Flows:      flowReader{flows.New(e.pg.Main), e.store, e.leader},
+		Owners:     owners.New(e.node, e.views),
+		Routing: api.Routing{
+			Node:                  e.cfg.NodeID,
+			OnlyLeaderKnowsLeases: e.cfg.Discover,
+			Leadership:            e.cluster.Leadership(),
+			Transport:             e.cluster.Peers().Transport(),
+		},
 	})
 	if err != nil {
 		return fmt.Errorf("api: %w", err)
@@ -119,7 +149,7 @@ func (s *server) openAPI() error {
 	return nil
 }
 
-// serveAPI serves the API on a listener of the engine's own.
+// serveAPI is like serve, but also answers the API's paths without Config.Prefix.
 func (s *server) serveAPI(l net.Listener, h http.Handler, connContext func(context.Context, net.Conn) context.Context) {
 	s.serve(l, alsoAtRoot(s.engine.cfg.Prefix, h), connContext)
 }
@@ -139,12 +169,15 @@ func alsoAtRoot(prefix string, next http.Handler) http.Handler {
 		case path == "/healthz", path == "/readyz", path == "/metrics",
 			strings.HasPrefix(path, "/heddle.v1."), strings.HasPrefix(path, "/grpc.reflection."):
 			r = r.Clone(r.Context())
-			r.URL.Path, r.URL.RawPath = prefix+path, ""
+			r.URL.Path = prefix + path
+			r.URL.RawPath = ""
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
+// serve starts an HTTP server on l, which runs until close. connContext tells the gate where each connection comes
+// from.
 func (s *server) serve(l net.Listener, h http.Handler, connContext func(context.Context, net.Conn) context.Context) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
@@ -190,8 +223,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	(*h).ServeHTTP(w, r)
 }
 
-// respondUnavailable answers calls before the start and after the stop. The process
-// is healthy all the same.
+// respondUnavailable serves the calls before the start and after the stop. Only /healthz succeeds, since the
+// process itself is healthy.
 func (s *server) respondUnavailable(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/healthz") {
 		_, _ = fmt.Fprintln(w, "ok")
@@ -207,6 +240,7 @@ func (s *server) respondUnavailable(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, err.Message(), http.StatusServiceUnavailable)
 }
 
+// beginCall counts a call as active. It returns false if the server is draining.
 func (s *server) beginCall() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -226,8 +260,8 @@ func (s *server) endCall() {
 	}
 }
 
-// drain takes no more calls, ends the long ones, and waits for the others a
-// bounded time. It tells how many are left.
+// drain refuses further calls, ends the long ones, and waits up to drainTimeout for the others. It returns how
+// many are still active.
 func (s *server) drain(ctx context.Context) (unfinished int) {
 	s.mu.Lock()
 	s.draining = true
@@ -253,7 +287,7 @@ func (s *server) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	if s.port != nil {
-		// A call that has just been sent is told that the engine stops.
+		// A caller that has just connected should hear that the engine stops, and not find its connection reset.
 		drainCtx, cancel := context.WithTimeout(ctx, newConnDrainTimeout)
 		s.port.Drain(drainCtx)
 		cancel()
@@ -265,7 +299,8 @@ func (s *server) close(ctx context.Context) {
 	}
 	s.wg.Wait()
 	s.engine.inProcess.cancelCalls()
-	s.engine.inProcess.Close() // closed already, as all of these, if it was served
+	// Shutdown has closed the listeners that were served. After a failed start, some were not.
+	s.engine.inProcess.Close()
 	if s.engine.replicaListener != nil {
 		s.engine.replicaListener.Close()
 	}
@@ -277,8 +312,8 @@ func (s *server) close(ctx context.Context) {
 	}
 }
 
-// stopInterceptor tells callers whose call was ended by the stop that the engine is
-// away, rather than that they hung up.
+// stopInterceptor gives the code Unavailable to calls that drain has ended, so that their callers try again. They
+// would otherwise get Canceled, as if they had hung up themselves.
 type stopInterceptor struct{}
 
 var _ connect.Interceptor = stopInterceptor{}
@@ -314,17 +349,19 @@ func (stopInterceptor) WrapStreamingHandler(next connect.StreamingHandlerFunc) c
 	}
 }
 
-// workerCallWindow is how long a worker counts as one of this engine after a call. It tries
-// to open a session more often than that.
+// workerCallWindow is how long a worker's call counts as recent. A worker without a session tries to open one more
+// often than that.
 const workerCallWindow = 10 * time.Second
 
-// noteWorkerCall notes a call of a worker that comes here first, and not from another engine.
+// noteWorkerCall records the time if the request comes straight from a worker, and not through another engine.
 func (s *server) noteWorkerCall(r *http.Request) {
 	if strings.Contains(r.URL.Path, "/"+heddlev1connect.WorkerServiceName+"/") && r.Header.Get(header.Forwarded) == "" {
 		s.lastWorkerCall.Store(time.Now().UnixNano())
 	}
 }
 
+// hasRecentWorkerCalls reports whether a worker has called this engine within workerCallWindow. The seat uses it
+// to notice a leader that workers cannot reach.
 func (s *server) hasRecentWorkerCalls() bool {
 	return time.Since(time.Unix(0, s.lastWorkerCall.Load())) < workerCallWindow
 }

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// stopTimeout bounds a stop whose context has no end of its own.
+	// stopTimeout is the longest that Stop waits, even if its context lasts longer.
 	stopTimeout = 30 * time.Second
 	// handOverTimeout bounds how long a stop waits for another leader.
 	handOverTimeout = 5 * time.Second
@@ -30,7 +30,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if e.pg != nil {
-		// Not even a COMMIT is waited for any longer.
+		// When the time is over, the connections to Postgres are cut, even during a COMMIT.
 		defer context.AfterFunc(ctx, e.pg.Cut)()
 	}
 	var errs []error
@@ -77,8 +77,8 @@ func (e *Engine) Stop(ctx context.Context) error {
 	return nil
 }
 
-// handOver lets another node lead before this one stops, so that the others wait
-// for nothing that it still has to do.
+// handOver gives the leadership to another node, if this one leads and there is another. It is the first step of a
+// stop, so that the cluster does not pause during the others.
 func (e *Engine) handOver(ctx context.Context) {
 	if e.seat != nil {
 		e.leaveSeat(ctx)

@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Closed reads what is closed, by name.
+// Closed reads the resources that are closed now, ordered by name.
 func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 	rows, err := r.queries.ListClosings(ctx)
 	if err != nil {
@@ -28,11 +28,12 @@ func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 	return all, nil
 }
 
-// Close writes that a resource is closed until an instant. What a person closes is in the
-// audit, what jobs close is not.
+// Close stores that a resource is closed until the given time. The audit log only gets a line if a person has
+// closed it, and not if a job has.
 func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, byPerson bool) error {
 	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
-		if err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)}); err != nil || !byPerson {
+		err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)})
+		if err != nil || !byPerson {
 			return err
 		}
 		return addAudit(ctx, tx, "close resource", fmt.Sprintf("%s until %s", resource, until.UTC().Format(time.RFC3339)))
@@ -43,7 +44,7 @@ func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, u
 	return nil
 }
 
-// Open writes that a resource is open again.
+// Open stores that a resource is open again. It returns model.ErrNotFound if the resource is not closed.
 func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) error {
 	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		n, err := db.New(tx).OpenResource(ctx, resource)
@@ -61,13 +62,14 @@ func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) er
 	return nil
 }
 
-// Refusals says how often a job was throttled since its last attempt that counted, and since
-// when.
+// Refusals returns how often a resource has turned a job away since its last counted attempt or retry by hand, and
+// when that first happened.
 func (r *Rules) Refusals(ctx context.Context, job uid.Job) (times int, since time.Time, err error) {
 	row, err := r.queries.Refusals(ctx, db.RefusalsParams{ID: job.Workflow, Node: job.Node})
 	return int(row.Times), row.Since.Time, err
 }
 
+// addAudit adds a line to the audit log, in the name of the caller in ctx.
 func addAudit(ctx context.Context, tx pgx.Tx, action, note string) error {
 	_, err := tx.Exec(ctx, db.AddAuditSQL, uid.Workflow{}, nil, action, note, access.From(ctx).Name)
 	return err

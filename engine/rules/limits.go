@@ -1,6 +1,8 @@
-// Package rules (internal to the engine, not API) keeps the limits that people set. Only
-// the leader writes them, and tells its dispatcher of all of them after each change; a new
-// leader reads them when it takes over. The package starts no goroutine.
+// Package rules (internal to the engine, not API) stores the limits that people set, which resources are
+// closed, and the starts that long rates count. It has nothing to do with the rules of graphs in package dag.
+//
+// Only the leader writes them. It passes all limits to its dispatcher after each change, and a new leader
+// reads them when it takes over. The package starts no goroutine.
 package rules
 
 import (
@@ -18,24 +20,24 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// maxLimits is the most that there may be: each change makes the dispatcher look at all.
+// maxLimits is how many limits may exist. Each change makes the dispatcher go through all of them.
 const maxLimits = 10_000
 
-// Rules reads and writes them.
+// Rules reads and writes the tables limits, closings and starts. It is safe for concurrent use.
 type Rules struct {
 	store        *store.Store
 	queries      *db.Queries
-	inDispatcher atomic.Pointer[[]dispatch.Limit]
+	inDispatcher atomic.Pointer[[]dispatch.Limit] // the limits as of the last Load or change
 }
 
-// New gives the rules of a database.
+// New returns the Rules for a database.
 func New(s *store.Store, server *pg.Server) *Rules {
 	r := &Rules{store: s, queries: db.New(server.Flush)}
 	r.inDispatcher.Store(new([]dispatch.Limit))
 	return r
 }
 
-// Load reads the rules for a new leader, which knows them from then on.
+// Load reads all limits for a new leader, and caches them for Known.
 func (r *Rules) Load(ctx context.Context) ([]dispatch.Limit, error) {
 	all, err := r.All(ctx)
 	if err == nil {
@@ -44,10 +46,10 @@ func (r *Rules) Load(ctx context.Context) ([]dispatch.Limit, error) {
 	return all, err
 }
 
-// Known are the rules of which the leader's dispatcher has been told.
+// Known returns the limits that the leader's dispatcher has been given. It does not read the database.
 func (r *Rules) Known() []dispatch.Limit { return *r.inDispatcher.Load() }
 
-// All reads the rules, by match.
+// All reads all limits, ordered by Match.
 func (r *Rules) All(ctx context.Context) ([]dispatch.Limit, error) {
 	all, err := listLimits(ctx, r.queries)
 	if err != nil {
@@ -65,21 +67,15 @@ func listLimits(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 	return all, err
 }
 
-// Put writes a rule in the place of that of the same match. Unless overwrite is set, it
-// is a program's: if that is what somebody has overwritten, their rule stays. Put returns the
-// rule that counts, and all rules; nil if nothing has changed.
+// Put stores a limit, and replaces the one with the same Match.
+//
+// overwrite is set if a person sets the limit. Otherwise it comes from a program, which sets the same limit at
+// each start. That must not undo a person's change, so a program's limit is ignored if it equals the one that the
+// person has overwritten.
+//
+// inForce is the limit that applies afterwards. all has all limits, or is nil if nothing has changed.
 func (r *Rules) Put(ctx context.Context, reign model.Reign, limit dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
-	note := limit.Match
-	if limit.Running != 0 {
-		note += fmt.Sprintf(", running %d", limit.Running)
-	}
-	if limit.Rate != 0 {
-		note += fmt.Sprintf(", rate %d in %v", limit.Rate, time.Duration(limit.Per)*time.Microsecond)
-	}
-	if limit.Weight != 0 {
-		note += fmt.Sprintf(", weight %v", limit.Weight)
-	}
-	all, err = r.changeLimits(ctx, reign, "set limit", note, func(q *db.Queries) (int64, error) {
+	all, err = r.changeLimits(ctx, reign, "set limit", auditNote(limit), func(q *db.Queries) (int64, error) {
 		stored, fromProgram, err := lockLimit(ctx, q, limit.Match)
 		if err != nil {
 			return 0, err
@@ -104,8 +100,23 @@ func (r *Rules) Put(ctx context.Context, reign model.Reign, limit dispatch.Limit
 	return inForce, all, err
 }
 
-// lockLimit locks a rule. It returns the rule, and the settings that a program put last; they
-// are empty if none has.
+// auditNote describes a limit for the audit log.
+func auditNote(limit dispatch.Limit) string {
+	note := limit.Match
+	if limit.Running != 0 {
+		note += fmt.Sprintf(", running %d", limit.Running)
+	}
+	if limit.Rate != 0 {
+		note += fmt.Sprintf(", rate %d in %v", limit.Rate, time.Duration(limit.Per)*time.Microsecond)
+	}
+	if limit.Weight != 0 {
+		note += fmt.Sprintf(", weight %v", limit.Weight)
+	}
+	return note
+}
+
+// lockLimit locks the row of a limit, and returns the limit. fromProgram has the encoded settings that a program
+// has set last, even if a person has overwritten them since. It is empty if no program has set any.
 func lockLimit(ctx context.Context, q *db.Queries, match string) (l dispatch.Limit, fromProgram string, err error) {
 	rows, err := q.LockLimit(ctx, match)
 	if err != nil || len(rows) == 0 {
@@ -119,12 +130,13 @@ func lockLimit(ctx context.Context, q *db.Queries, match string) (l dispatch.Lim
 	return l, encodeSettings(l), nil
 }
 
-// encodeSettings is the form in which a rule is remembered. It is stored, and must not change.
+// encodeSettings returns the settings of a limit as the column overwritten stores them. The format must not
+// change, because stored values are compared with new ones.
 func encodeSettings(l dispatch.Limit) string {
 	return fmt.Sprintf("running=%d rate=%d per_us=%d smooth=%t weight=%v", l.Running, l.Rate, l.Per, l.Smooth, l.Weight)
 }
 
-// Delete removes a rule, and returns the others.
+// Delete removes a limit, and returns the remaining ones.
 func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]dispatch.Limit, error) {
 	return r.changeLimits(ctx, reign, "delete limit", match, func(q *db.Queries) (int64, error) {
 		n, err := q.DeleteLimit(ctx, match)
@@ -135,6 +147,8 @@ func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]
 	})
 }
 
+// changeLimits calls write in a transaction of the leader. write returns how many rows it has changed. If there
+// are any, changeLimits adds a line to the audit log and returns all limits. Otherwise it returns nil.
 func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
 	err = r.store.Within(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)

@@ -17,10 +17,11 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// startsBatchSize is how many windows are written in one statement.
+// startsBatchSize is for how many resources one statement writes the starts.
 const startsBatchSize = 10_000
 
-// KeepStarts writes the windows of rates, in case the log is lost.
+// KeepStarts saves the recent starts of resources in the database. If the Raft log is lost, the next leader reads
+// them with Lost, so that a long rate does not begin again at zero.
 func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
 	for chunk := range slices.Chunk(all, startsBatchSize) {
 		params := db.KeepStartsParams{}
@@ -28,7 +29,7 @@ func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatc
 			params.Resources = append(params.Resources, starts.Resource)
 			params.OverAts = append(params.OverAts, tables.TimeParam(time.UnixMicro(starts.Last+starts.Per)))
 			params.PersUs = append(params.PersUs, starts.Per)
-			params.Runs = append(params.Runs, "{"+strings.Trim(strings.ReplaceAll(fmt.Sprint(starts.Runs), " ", ","), "[]")+"}")
+			params.Runs = append(params.Runs, arrayLiteral(starts.Runs))
 		}
 		if err := r.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, params) }); err != nil {
 			return fmt.Errorf("keep the starts that rates count: %w", err)
@@ -37,11 +38,19 @@ func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatc
 	return nil
 }
 
-// ForgetStarts removes what no rate counts any more.
+// arrayLiteral returns numbers as the text of a Postgres array, such as {1,2}. Arrays of different lengths
+// cannot be sent as one array of arrays.
+func arrayLiteral(numbers []int64) string {
+	withCommas := strings.ReplaceAll(fmt.Sprint(numbers), " ", ",")
+	return "{" + strings.Trim(withCommas, "[]") + "}"
+}
+
+// ForgetStarts deletes the saved starts that are too old for their rates to count.
 func (r *Rules) ForgetStarts(ctx context.Context) error { return r.queries.ForgetStarts(ctx) }
 
-// Lost reads what is left of the starts that a lost log knew. What was written since then is
-// in the log of today.
+// Lost reads the saved starts from before this cluster adopted the database, whose log is lost. Later starts are
+// left out, since the current log has them. The result is empty if there was no adoption, or if it is too long ago
+// for any rate.
 func (r *Rules) Lost(ctx context.Context) (lost dispatch.Lost, err error) {
 	adopted, err := r.queries.AdoptedAt(ctx)
 	if err != nil || !adopted.Valid || time.Since(adopted.Time) > 2*resource.MaxPer {
@@ -54,6 +63,7 @@ func (r *Rules) Lost(ctx context.Context) (lost dispatch.Lost, err error) {
 	lost = dispatch.Lost{At: adopted.Time.UnixMicro(), Windows: make(map[string]fsm.Window, len(rows))}
 	for _, row := range rows {
 		runs := row.Runs
+		// runs has pairs of a time and a count, the oldest first.
 		for len(runs) > 1 && runs[len(runs)-2] > lost.At {
 			runs = runs[:len(runs)-2]
 		}

@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/finish"
+	"github.com/heddle-io/heddle/engine/lead"
+	"github.com/heddle-io/heddle/engine/live"
+	"github.com/heddle-io/heddle/engine/logs"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/rules"
+	"github.com/heddle-io/heddle/engine/schedule"
+	"github.com/heddle-io/heddle/engine/steps"
+	"github.com/heddle-io/heddle/engine/waits"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// buildServices creates the parts of the engine that work on the database, and connects them. It returns the
+// first node of the scheduler, which is not started yet.
+//
+// The parts depend on each other in circles. Where one needs another that is created later, it gets a closure
+// that reads the field of the Engine when it is called. A method value would capture nil.
+func (e *Engine) buildServices() (firstNode *raftsched.Node, err error) {
+	e.startLiveViews()
+	e.limits = rules.New(e.store, e.pg)
+	e.completer = e.newCompleter()
+
+	if e.cfg.features != nil {
+		e.store.Abilities = e.cfg.features[fsm.Abilities]
+	}
+	schedulerStore := e.cluster.Open(e.pg, e.store, e.limits)
+	e.newNode = func(c raftsched.Config) (*raftsched.Node, error) {
+		return raftsched.New(c, schedulerStore, e.completer)
+	}
+	firstNode, err = e.newNode(e.nodeConfig())
+	if err != nil {
+		return nil, err
+	}
+	e.node = raftsched.NewCurrent(firstNode, e.otherReplicas())
+
+	e.steps = e.newSteps(e.node)
+	e.newsWatchers = live.NewWatchers(e.log, e.isDispatching, nil) // only the logs notify them, so they need no Run
+	e.logs = e.newLogs(e.node)
+	e.background.Go(func() { e.logs.Run(e.backgroundCtx) })
+	e.leader, err = e.newLeader()
+	return firstNode, err
+}
+
+// startLiveViews starts the parts that keep waiting callers, open pages and metrics up to date.
+func (e *Engine) startLiveViews() {
+	e.watchers = live.NewWatchers(e.log, e.isDispatching, e.views.Ended)
+	e.background.Go(func() { e.watchers.Run(e.backgroundCtx) })
+	e.pages = live.NewPages(e.backgroundCtx, e.views, statusAdapter{e})
+	e.metrics.work.start()
+	e.metrics.flows.start()
+	e.background.Go(func() { e.tally.Run(e.backgroundCtx, e.store.AddMinutes, e.log) })
+}
+
+func (e *Engine) newCompleter() *finish.Completer {
+	return finish.New(finish.Config{
+		Store:    measuredStore{e.store, e.metrics},
+		Reign:    e.cluster.Reign,
+		Now:      e.clock.now,
+		Wait:     e.cfg.ReportWait,
+		Logger:   e.log,
+		Refusals: e.limits.Refusals,
+
+		Worker:       func(session uint64) string { return e.scheduler().Name(session) },
+		KeptBack:     func(lane dispatch.LanePriority) string { return e.scheduler().explainKeptBack(lane) },
+		Done:         func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
+		BlocksOthers: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().blocksOthers(ctx, job) },
+		Written: func(finishes []model.Finish, flushed []model.Flushed) {
+			e.tally.Ended(e.clock.now(), finishes, flushed)
+		},
+		WakeFlows:   func(ctx context.Context, jobs []uid.Job) error { return e.leader.WakeFlows(ctx, jobs) },
+		StopOverdue: func(ctx context.Context, job uid.Job) error { return e.leader.StopOverdue(ctx, job) },
+		Effects:     func(eff *model.Effects) { e.leader.Effects(eff) },
+		Throttled: func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (bool, error) {
+			return e.leader.Throttled(ctx, job, lane, resource, wait)
+		},
+	})
+}
+
+func (e *Engine) newSteps(node *raftsched.Current) *steps.Steps {
+	return steps.New(steps.Config{
+		Handlers: e.pg.Main,
+		Ends:     e.pg.Flush,
+		Pipeline: e.store.Pipeline,
+		Reign:    e.cluster.Reign,
+		Admit:    node.Admit,
+		Wait:     e.cfg.ReportWait,
+		Logger:   e.log,
+		May:      func(ctx context.Context) error { return e.leader.MaySteps(ctx) },
+		Renewed:  e.completer.Renewed,
+		IsNew:    e.completer.IsNew,
+	})
+}
+
+func (e *Engine) newLogs(node *raftsched.Current) *logs.Logs {
+	return logs.New(logs.Config{
+		Write:  e.pg.Main,
+		Read:   e.pg.Read,
+		Reign:  e.cluster.Reign,
+		Now:    e.clock.now,
+		Logger: e.log,
+		Told:   func(ids []uid.Workflow) { e.newsWatchers.Notify(ids, nil) },
+		Leased: node.Leased,
+		LeaseOf: func(job uid.Job) (uint64, bool) {
+			lease, _, leased := node.LeaseOf(job)
+			return lease.ID, leased
+		},
+	})
+}
+
+func (e *Engine) newLeader() (*lead.Leader, error) {
+	problemNotifier, err := e.newProblemNotifier()
+	if err != nil {
+		return nil, err
+	}
+	return lead.New(lead.Config{
+		Store:      e.store,
+		Views:      e.views,
+		Schedules:  schedule.New(e.store, e.cfg.sizeLimits(), e.pg),
+		Fired:      e.metrics.countScheduleTimes,
+		Rules:      e.limits,
+		Waits:      waits.New(e.store, e.pg),
+		Node:       e.node,
+		Completer:  e.completer,
+		Watchers:   e.watchers,
+		Workers:    e.scheduler(),
+		Reign:      e.cluster.Reign,
+		Now:        e.clock.now,
+		Limits:     e.cfg.sizeLimits(),
+		Retention:  e.cfg.Retention,
+		Problems:   problemNotifier,
+		Leadership: e.cluster.Leadership(),
+		Tell:       e.cluster.Peers().Hint,
+		Replace:    e.cluster.Peers().Replace,
+		Abilities:  e.cluster.Abilities(),
+		Logger:     e.log,
+	}), nil
+}
