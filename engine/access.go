@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/admin"
+	"github.com/heddle-io/heddle/internal/loopback"
 	"github.com/heddle-io/heddle/internal/port"
 )
 
@@ -65,7 +66,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	}
 	if peersCannotAuthenticate && c.Anonymous != access.Admin {
 		for _, addr := range append([]string{c.Listen, c.Advertise}, c.Peers...) {
-			if host, _, err := splitAddr(addr); err == nil && !loopback(host) {
+			if host, _, err := splitAddr(addr); err == nil && !loopback.IsHost(host) {
 				fault("ClusterSecret: empty, and there are no certificates, so anybody who can reach %q could pass for a node; give all nodes the same secret, or set TLSCert, TLSKey and TLSCA", addr)
 				break
 			}

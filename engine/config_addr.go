@@ -63,8 +63,3 @@ func isWildcardHost(host string) bool {
 
 // hasZone reports whether host has an IPv6 zone, as in fe80::1%eth0. A zone means nothing on other machines.
 func hasZone(host string) bool { return strings.Contains(host, "%") }
-
-func loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}

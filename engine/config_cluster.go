@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/heddle-io/heddle/internal/loopback"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -109,7 +110,7 @@ func (c Config) validateListen(fault func(format string, args ...any)) {
 		fault("Listen: %w", err)
 		return
 	}
-	if !loopback(host) && c.TLSCert == "" && !c.AllowPlaintext {
+	if !loopback.IsHost(host) && c.TLSCert == "" && !c.AllowPlaintext {
 		fault("Listen: %q can be reached from other machines, so anybody there could read and change everything; "+
 			"set TLSCert and TLSKey, or AllowPlaintext if you trust the network", c.Listen)
 	}

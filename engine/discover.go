@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/link"
 	"github.com/heddle-io/heddle/engine/seat"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/loopback"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -95,7 +96,7 @@ func (e *Engine) openSeat(ctx context.Context) error {
 	}
 	// Other replicas pass this URL on to their callers, so it is left out if only this machine can reach it.
 	apiURL := e.cluster.API()
-	if host, _, err := splitAddr(e.cluster.Address()); err != nil || loopback(host) {
+	if host, _, err := splitAddr(e.cluster.Address()); err != nil || loopback.IsHost(host) {
 		apiURL = ""
 	}
 	var err error

@@ -24,6 +24,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/mailcatch"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/loopback"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -54,7 +55,7 @@ func (m *devMail) serverFile() string { return filepath.Join(m.root, realDir, "s
 // prepare checks the flags, and returns the directory for the data.
 func (m *devMail) prepare(root string) (string, error) {
 	m.root = root
-	if host, _, err := net.SplitHostPort(m.listen); m.listen != "" && (err != nil || !mailcatch.IsLoopback(host)) {
+	if host, _, err := net.SplitHostPort(m.listen); m.listen != "" && (err != nil || !loopback.IsHost(host)) {
 		return "", fmt.Errorf("--mail-listen: %q is not a loopback address such as 127.0.0.1:7401; the page has no login", m.listen)
 	}
 	text, err := os.ReadFile(m.serverFile())

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/loopback"
 )
 
 // greet prints where the API is, and what to do next. The commands work as they
@@ -79,8 +80,7 @@ func needsToken(c engine.Config, at string) bool {
 	if c.Tokens != "" || err != nil {
 		return true
 	}
-	ip := net.ParseIP(u.Hostname())
-	return u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback())
+	return !loopback.IsHost(u.Hostname())
 }
 
 // command is how one of Heddle's programs can be run here: as the neighbour of

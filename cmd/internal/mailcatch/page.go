@@ -7,7 +7,6 @@ import (
 	"html/template"
 	"io"
 	"mime"
-	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -15,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/loopback"
 )
 
 const mailsPerPage = 50
@@ -44,7 +44,7 @@ func (s *Store) Page() http.Handler {
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Another site could point its own name at this machine, and then read the page.
-		if !IsLoopback((&url.URL{Host: r.Host}).Hostname()) {
+		if !loopback.IsHost((&url.URL{Host: r.Host}).Hostname()) {
 			http.Error(w, "open this page as 127.0.0.1 or localhost", http.StatusForbidden)
 			return
 		}
@@ -57,9 +57,6 @@ func (s *Store) Page() http.Handler {
 		mux.ServeHTTP(w, r)
 	})
 }
-
-// IsLoopback reports whether only this machine can reach a host.
-func IsLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // listing is one page of the list, newest first.
 type listing struct {

@@ -16,6 +16,7 @@ import (
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/loopback"
 )
 
 // mailer is the mail server a worker sends through.
@@ -64,7 +65,7 @@ func (m mailer) check() (faults []error) {
 	if strings.ContainsFunc(m.helo, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		faults = append(faults, fmt.Errorf("--smtp-helo: %q is not a host name such as worker.example.com", m.helo))
 	}
-	if m.user != "" && m.security == "none" && !m.allowPlaintext && !loopback(host) {
+	if m.user != "" && m.security == "none" && !m.allowPlaintext && !loopback.IsHost(host) {
 		faults = append(faults, errors.New("--smtp-security=none would send the password unencrypted; use starttls or tls, or set --smtp-allow-plaintext if nobody else can read along"))
 	}
 	if m.tokenFile != "" && m.user == "" {
@@ -83,11 +84,6 @@ func (m mailer) check() (faults []error) {
 		faults = append(faults, errors.New("--smtp-ca has no effect with --smtp-security=none; use starttls or tls"))
 	}
 	return faults
-}
-
-func loopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
 // openWait is how long it may take to connect and log in.
