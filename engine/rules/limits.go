@@ -27,7 +27,7 @@ const maxLimits = 10_000
 type Rules struct {
 	store        *store.Store
 	queries      *db.Queries
-	inDispatcher atomic.Pointer[[]dispatch.Limit] // the limits as of the last Load or change
+	inDispatcher atomic.Pointer[[]dispatch.Limit] // the limits as of the takeover, or of the last change since
 }
 
 // New returns the Rules for a database.
@@ -37,7 +37,7 @@ func New(s *store.Store, server *pg.Server) *Rules {
 	return r
 }
 
-// Load reads all limits for a new leader, and caches them for Known.
+// Load reads all limits for a new leader, and caches them.
 func (r *Rules) Load(ctx context.Context) ([]dispatch.Limit, error) {
 	all, err := r.All(ctx)
 	if err == nil {

@@ -21,7 +21,7 @@ import (
 const startsBatchSize = 10_000
 
 // KeepStarts saves the recent starts of resources in the database. If the Raft log is lost, the next leader reads
-// them with Lost, so that a long rate does not begin again at zero.
+// them from there, so that a long rate does not begin again at zero.
 func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
 	for chunk := range slices.Chunk(all, startsBatchSize) {
 		params := db.KeepStartsParams{}
