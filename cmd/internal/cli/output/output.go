@@ -45,7 +45,9 @@ func NewScreen(w io.Writer, env func(string) string) Screen {
 	s.Color = env("NO_COLOR") == "" && env("TERM") != "dumb" && useEscapes(f)
 	if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 		s.Width = width
-	} else if s.Width, err = strconv.Atoi(env("COLUMNS")); err != nil || s.Width <= 0 {
+	} else if columns, err := strconv.Atoi(env("COLUMNS")); err == nil && columns > 0 {
+		s.Width = columns
+	} else {
 		s.Width = 80
 	}
 	return s
