@@ -53,7 +53,7 @@ func findReplacingRefusal[T any](ctx context.Context, r viewReader, id uid.Workf
 	if err != nil || !isRefusal(v) {
 		return v, err
 	}
-	inInbox, err := r.store.Submitted(ctx, id)
+	inInbox, err := r.store.IsInInbox(ctx, id)
 	if err == nil && inInbox {
 		err = r.leader.ImportFor(ctx, id)
 	}

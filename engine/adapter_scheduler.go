@@ -60,7 +60,7 @@ const stepSettleTimeout = 500 * time.Millisecond
 // of the session's jobs find them.
 func (s schedulerAdapter) CloseSession(ctx context.Context, session, pollsClosed uint64) error {
 	settleCtx, cancel := context.WithTimeout(ctx, stepSettleTimeout)
-	s.engine.steps.Settle(settleCtx)
+	s.engine.steps.WaitForPending(settleCtx)
 	cancel()
 	err := s.Current.CloseSession(ctx, session, pollsClosed)
 	if err == nil && s.lostSeat(ctx) {
@@ -94,7 +94,7 @@ func (s schedulerAdapter) Heartbeat(ctx context.Context, hb raftsched.Heartbeat)
 // rows when the reports arrive.
 func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) ([]raftsched.Grant, uint64, error) {
 	grants, epoch, err := s.Current.Poll(ctx, req)
-	s.engine.completer.Granted(grants)
+	s.engine.completer.CacheGrants(grants)
 	grants = s.engine.completer.WithoutStopped(ctx, grants)
 	s.engine.metrics.grants.Add(float64(len(grants)))
 	workflows := make([]uid.Workflow, len(grants))

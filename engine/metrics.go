@@ -94,12 +94,12 @@ func fateLabel(f heddlev1.Fate) string {
 
 // countScheduleTimes counts the fates of the schedules' times that the leader has just decided, and how late their
 // runs have started.
-func (m *engineMetrics) countScheduleTimes(done *schedule.Turned) {
+func (m *engineMetrics) countScheduleTimes(done *schedule.TickResult) {
 	for fate, times := range done.Fates {
 		m.scheduleTimes.WithLabelValues(fateLabel(fate)).Add(float64(times))
 	}
 	m.work.countSkipped(done.Skipped)
-	for _, late := range done.Late {
+	for _, late := range done.StartDelays {
 		m.scheduleLateSeconds.Observe(late.Seconds())
 	}
 }

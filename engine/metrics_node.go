@@ -84,7 +84,7 @@ func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	gauge(leasesDesc, float64(st.Leases))
 	gauge(sessionsDesc, float64(st.Sessions))
-	counter(endedDesc, float64(c.engine.completer.Finished()))
+	counter(endedDesc, float64(c.engine.completer.EndedAttempts()))
 	gauge(troubleDesc, oneIf(c.engine.cluster.Trouble(st) != ""))
 	for _, p := range c.engine.pg.Pools() {
 		gauge(poolDesc, float64(p.Busy), p.Name, "busy")

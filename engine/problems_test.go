@@ -47,7 +47,7 @@ func TestSomebodyIsTold(t *testing.T) {
 		var looks sync.WaitGroup
 		for range 3 {
 			looks.Go(func() {
-				if err := e.leader.TellProblems(t.Context(), &problems.Watch{}); err != nil {
+				if err := e.leader.ReportProblems(t.Context(), &problems.Watch{}); err != nil {
 					t.Error(err)
 				}
 			})

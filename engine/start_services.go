@@ -62,53 +62,55 @@ func (e *Engine) startLiveViews() {
 
 func (e *Engine) newCompleter() *finish.Completer {
 	return finish.New(finish.Config{
-		Store:    measuredStore{e.store, e.metrics},
-		Reign:    e.cluster.Reign,
-		Now:      e.clock.now,
-		Wait:     e.cfg.ReportWait,
-		Logger:   e.log,
-		Refusals: e.limits.Refusals,
+		Store:         measuredStore{e.store, e.metrics},
+		Reign:         e.cluster.Reign,
+		Now:           e.clock.now,
+		ReportTimeout: e.cfg.ReportWait,
+		Logger:        e.log,
+		Refusals:      e.limits.Refusals,
 
-		Worker:       func(session uint64) string { return e.scheduler().Name(session) },
-		KeptBack:     func(lane dispatch.LanePriority) string { return e.scheduler().explainKeptBack(lane) },
-		Done:         func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) { return e.steps.Done(ctx, jobs) },
+		WorkerName:           func(session uint64) string { return e.scheduler().Name(session) },
+		ExplainFullResources: func(lane dispatch.LanePriority) string { return e.scheduler().explainKeptBack(lane) },
+		FindDoneInTx: func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
+			return e.steps.FindDoneInTx(ctx, jobs)
+		},
 		BlocksOthers: func(ctx context.Context, job uid.Job) (bool, error) { return e.scheduler().blocksOthers(ctx, job) },
-		Written: func(finishes []model.Finish, flushed []model.Flushed) {
+		OnFlushed: func(finishes []model.Finish, flushed []model.Flushed) {
 			e.tally.Ended(e.clock.now(), finishes, flushed)
 		},
 		WakeFlows:   func(ctx context.Context, jobs []uid.Job) error { return e.leader.WakeFlows(ctx, jobs) },
 		StopOverdue: func(ctx context.Context, job uid.Job) error { return e.leader.StopOverdue(ctx, job) },
-		Effects:     func(eff *model.Effects) { e.leader.Effects(eff) },
-		Throttled: func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (bool, error) {
-			return e.leader.Throttled(ctx, job, lane, resource, wait)
+		OnEffects:   func(eff *model.Effects) { e.leader.ApplyEffects(eff) },
+		CloseResource: func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (bool, error) {
+			return e.leader.CloseThrottlingResource(ctx, job, lane, resource, wait)
 		},
 	})
 }
 
 func (e *Engine) newSteps(node *raftsched.Current) *steps.Steps {
 	return steps.New(steps.Config{
-		Handlers: e.pg.Main,
-		Ends:     e.pg.Flush,
-		Pipeline: e.store.Pipeline,
-		Reign:    e.cluster.Reign,
-		Admit:    node.Admit,
-		Wait:     e.cfg.ReportWait,
-		Logger:   e.log,
-		May:      func(ctx context.Context) error { return e.leader.MaySteps(ctx) },
-		Renewed:  e.completer.Renewed,
-		IsNew:    e.completer.IsNew,
+		HandlerPool:      e.pg.Main,
+		FlushPool:        e.pg.Flush,
+		Pipeline:         e.store.Pipeline,
+		Reign:            e.cluster.Reign,
+		Admit:            node.Admit,
+		StoreTimeout:     e.cfg.ReportWait,
+		Logger:           e.log,
+		RequireSteps:     func(ctx context.Context) error { return e.leader.RequireSteps(ctx) },
+		RaiseMaxAttempts: e.completer.RaiseMaxAttempts,
+		IsNew:            e.completer.IsNew,
 	})
 }
 
 func (e *Engine) newLogs(node *raftsched.Current) *logs.Logs {
 	return logs.New(logs.Config{
-		Write:  e.pg.Main,
-		Read:   e.pg.Read,
-		Reign:  e.cluster.Reign,
-		Now:    e.clock.now,
-		Logger: e.log,
-		Told:   func(ids []uid.Workflow) { e.newsWatchers.Notify(ids, nil) },
-		Leased: node.Leased,
+		WritePool: e.pg.Main,
+		ReadPool:  e.pg.Read,
+		Reign:     e.cluster.Reign,
+		Now:       e.clock.now,
+		Logger:    e.log,
+		OnNews:    func(ids []uid.Workflow) { e.newsWatchers.Notify(ids, nil) },
+		Leased:    node.Leased,
 		LeaseOf: func(job uid.Job) (uint64, bool) {
 			lease, _, leased := node.LeaseOf(job)
 			return lease.ID, leased
@@ -122,25 +124,25 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 		return nil, err
 	}
 	return lead.New(lead.Config{
-		Store:      e.store,
-		Views:      e.views,
-		Schedules:  schedule.New(e.store, e.cfg.sizeLimits(), e.pg),
-		Fired:      e.metrics.countScheduleTimes,
-		Rules:      e.limits,
-		Waits:      waits.New(e.store, e.pg),
-		Node:       e.node,
-		Completer:  e.completer,
-		Watchers:   e.watchers,
-		Workers:    e.scheduler(),
-		Reign:      e.cluster.Reign,
-		Now:        e.clock.now,
-		Limits:     e.cfg.sizeLimits(),
-		Retention:  e.cfg.Retention,
-		Problems:   problemNotifier,
-		Leadership: e.cluster.Leadership(),
-		Tell:       e.cluster.Peers().Hint,
-		Replace:    e.cluster.Peers().Replace,
-		Abilities:  e.cluster.Abilities(),
-		Logger:     e.log,
+		Store:              e.store,
+		Views:              e.views,
+		Schedules:          schedule.New(e.store, e.cfg.sizeLimits(), e.pg),
+		CountScheduleTimes: e.metrics.countScheduleTimes,
+		Rules:              e.limits,
+		Waits:              waits.New(e.store, e.pg),
+		Node:               e.node,
+		Completer:          e.completer,
+		Watchers:           e.watchers,
+		Workers:            e.scheduler(),
+		Reign:              e.cluster.Reign,
+		Now:                e.clock.now,
+		Limits:             e.cfg.sizeLimits(),
+		Retention:          e.cfg.Retention,
+		Problems:           problemNotifier,
+		Leadership:         e.cluster.Leadership(),
+		SendHint:           e.cluster.Peers().Hint,
+		Replace:            e.cluster.Peers().Replace,
+		Abilities:          e.cluster.Abilities(),
+		Logger:             e.log,
 	}), nil
 }

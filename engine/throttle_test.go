@@ -185,7 +185,7 @@ func TestRateOutlivesTheLog(t *testing.T) {
 	c.Put(mailTo("a"))
 	<-begun
 	for range 2 { // the second loss finds what the first one left
-		if err := e.leader.KeepStarts(t.Context()); err != nil {
+		if err := e.leader.SaveStarts(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		config := e.cfg

@@ -38,12 +38,12 @@ func TestUnservedJobsAreLogged(t *testing.T) {
 	e, c := newEngine(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c.Put(enginetest.Lone("forgotten", "1", nil), enginetest.Lone("forgotten", "2", nil))
 	const line = `level=WARN msg="jobs are waiting, but no connected worker serves their queue" queue=default kind=forgotten`
-	looks := e.leader.LookUnserved(t.Context(), nil)
+	looks := e.leader.CheckUnserved(t.Context(), nil)
 	if n := log.count(line); n != 0 {
 		t.Errorf("logged at the first look: %d", n)
 	}
 	for range 3 {
-		looks = e.leader.LookUnserved(t.Context(), looks)
+		looks = e.leader.CheckUnserved(t.Context(), looks)
 	}
 	if n := log.count(line); n != 1 {
 		t.Errorf("logged %d times, want once", n)
@@ -51,7 +51,7 @@ func TestUnservedJobsAreLogged(t *testing.T) {
 	if _, err := c.Queues.Pause(t.Context(), connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: "default"})); err != nil {
 		t.Fatal(err)
 	}
-	looks = e.leader.LookUnserved(t.Context(), nil)
+	looks = e.leader.CheckUnserved(t.Context(), nil)
 	if len(looks) != 0 {
 		t.Errorf("in a paused queue: %v", looks)
 	}

@@ -32,10 +32,10 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err)})
 		case err != nil:
 			return nil, fmt.Errorf("commands[%d]: %w", i, err)
-		case plan.Futile != "":
-			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: plan.Futile})
+		case plan.WhyNoEffect != "":
+			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: plan.WhyNoEffect})
 		default:
-			res.Plans = append(res.Plans, &heddlev1.Plan{Jobs: plan.Jobs, More: plan.More, Repeats: plan.Repeats(), Notes: plan.Notes()})
+			res.Plans = append(res.Plans, &heddlev1.Plan{Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), Notes: plan.Notes()})
 		}
 	}
 	return connect.NewResponse(res), nil

@@ -39,7 +39,7 @@ func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev
 	res.Posted = posted.Stored
 	res.Started = posted.Started
 	isUnread := res.GetState() <= heddlev1.MessageState_MESSAGE_STATE_WAITING
-	if posted.Unheard && isUnread {
+	if posted.MayBeForChild && isUnread {
 		s.addAwaitingChild(ctx, uid.Job{Workflow: posted.Run, Node: max(post.To.Node, 1)}, post.Signal, res)
 	}
 	return connect.NewResponse(res), nil

@@ -28,7 +28,7 @@ type bearings struct {
 
 	mu    sync.Mutex
 	found takeover.Bearings // at the last takeover
-	clock takeover.Noted
+	clock takeover.ClockTracker
 	apart string // says that the clocks of the database and of this machine are too far apart for new ids
 
 	noting sync.Mutex // held while the clock is stored
@@ -56,7 +56,7 @@ func (b *bearings) take(ctx context.Context, reign model.Reign) error {
 	return b.pause(ctx, false)
 }
 
-func (b *bearings) noted() takeover.Noted {
+func (b *bearings) noted() takeover.ClockTracker {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.clock
@@ -66,7 +66,7 @@ func (b *bearings) noted() takeover.Noted {
 func (b *bearings) observe(micros int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if micros > 0 && b.clock.See(time.UnixMicro(micros)) {
+	if micros > 0 && b.clock.Observe(time.UnixMicro(micros)) {
 		pace.Wake(b.doubt)
 	}
 }
@@ -99,7 +99,7 @@ func (b *bearings) note(ctx context.Context, reign model.Reign) error {
 
 // store takes a reading that has just been stored. The caller holds mu.
 func (b *bearings) store(now time.Time) {
-	b.clock.Store(now)
+	b.clock.RecordStored(now)
 	was := b.apart
 	b.apart = ""
 	if off := time.Until(now).Abs(); off > bounds.IDWindow {

@@ -27,16 +27,16 @@ type Plan struct {
 	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
 	// EmptyBatchEvents has an event for each batch that is released without members. The rules must end those after the insert.
 	EmptyBatchEvents []dag.Event
-	// Edition is the version of the dictionary of routes that the plan was made with. If the database has lost routes since, the
+	// RoutesEdition is the version of the dictionary of routes that the plan was made with. If the database has lost routes since, the
 	// numbers of the routes in the rows may be wrong.
-	Edition uint64
+	RoutesEdition uint64
 
 	// Ready has the first model.ReadyLimit jobs that can start at once, and Lanes has the streams of the others.
 	Ready []dispatch.Row
 	Lanes Lanes
 
 	HadDoubtfulCommit bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
-	Out               model.Submitted // the result for the submitter
+	Result            model.Submitted // the result for the submitter
 	OnResult          func()          // the committer calls it when the result is set
 }
 
@@ -53,10 +53,10 @@ func (p *Plan) AddReady(row *JobRow) {
 
 // MarkCreated sets the result of a plan whose rows have been committed.
 func (p *Plan) MarkCreated() {
-	p.Out = model.Submitted{ID: p.ID, Created: true, Open: len(p.EmptyBatchEvents) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
+	p.Result = model.Submitted{ID: p.ID, Created: true, Open: len(p.EmptyBatchEvents) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
-		p.Out.How = model.HowCreated
-		p.Out.Run = p.ID
+		p.Result.How = model.HowCreated
+		p.Result.Run = p.ID
 	}
 }
 

@@ -61,32 +61,32 @@ type Config struct {
 	Reign func() (reign model.Reign, leading bool)
 	// Now returns the time of the database, in microseconds since the Unix epoch.
 	Now func() int64
-	// Worker returns the name of a session's worker.
-	Worker func(session uint64) string
-	// Throttled closes a resource that has turned a job away, for as long as wait. It does nothing and returns false if
+	// WorkerName returns the name of a session's worker.
+	WorkerName func(session uint64) string
+	// CloseResource closes a resource that has turned a job away, for as long as wait. It does nothing and returns false if
 	// the job does not use that resource.
-	Throttled func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (used bool, err error)
+	CloseResource func(ctx context.Context, job uid.Job, lane dispatch.Lane, resource string, wait time.Duration) (used bool, err error)
 	// Refusals returns how often a job was throttled since its last attempt that counted, and when that began.
 	Refusals func(ctx context.Context, job uid.Job) (times int, since time.Time, err error)
-	// KeptBack returns a text that names the full resources which keep the jobs of a stream from starting, or "" if
+	// ExplainFullResources returns a text that names the full resources which keep the jobs of a stream from starting, or "" if
 	// there are none.
-	KeptBack func(dispatch.LanePriority) string
-	// Done returns the results of those jobs that a handler has finished in a transaction
+	ExplainFullResources func(dispatch.LanePriority) string
+	// FindDoneInTx returns the results of those jobs that a handler has finished in a transaction
 	// of its own.
-	Done func(context.Context, []uid.Job) (map[uid.Job][]byte, error)
+	FindDoneInTx func(context.Context, []uid.Job) (map[uid.Job][]byte, error)
 	// BlocksOthers reports whether a running job keeps others from starting: by a limit, a unique
 	// key or the overlap of a schedule.
 	BlocksOthers func(context.Context, uid.Job) (bool, error)
 	// WakeFlows makes parked flows due, and StopOverdue cancels a flow whose deadline is over.
 	WakeFlows   func(context.Context, []uid.Job) error
 	StopOverdue func(context.Context, uid.Job) error
-	// Wait is how long Report waits for the flush. After that, the worker has to send the report again.
-	Wait time.Duration
-	// Written is called after each flush, before the workers get their responses.
-	Written func(finishes []model.Finish, flushed []model.Flushed)
-	// Effects is called with the effects of each flush, after the workers have got their responses.
-	Effects func(*model.Effects)
-	Logger  *slog.Logger
+	// ReportTimeout is how long Report waits for the flush. After that, the worker has to send the report again.
+	ReportTimeout time.Duration
+	// OnFlushed is called after each flush, before the workers get their responses.
+	OnFlushed func(finishes []model.Finish, flushed []model.Flushed)
+	// OnEffects is called with the effects of each flush, after the workers have got their responses.
+	OnEffects func(*model.Effects)
+	Logger    *slog.Logger
 }
 
 // Completer makes the ends of attempts durable. It divides them among a few flushers by their workflows, so that two
@@ -172,23 +172,23 @@ func (c *Completer) Stop(ctx context.Context) (unwritten int) {
 	return unwritten
 }
 
-// Granted caches the rows of newly leased jobs, so that their reports need no read. Call it before the worker gets
+// CacheGrants caches the rows of newly leased jobs, so that their reports need no read. Call it before the worker gets
 // the jobs.
-func (c *Completer) Granted(grants []raftsched.Grant) { c.leased.addGrants(grants) }
+func (c *Completer) CacheGrants(grants []raftsched.Grant) { c.leased.addGrants(grants) }
 
-// Told notes that the workers of these jobs were asked to cancel them. Their attempts are then not retried.
-func (c *Completer) Told(jobs []uid.Job) { c.leased.markCancelRequested(jobs) }
+// NoteCancelRequests notes that the workers of these jobs were asked to cancel them. Their attempts are then not retried.
+func (c *Completer) NoteCancelRequests(jobs []uid.Job) { c.leased.markCancelRequested(jobs) }
 
-// Sweep drops the cached rows of leases that have ended without a report.
-func (c *Completer) Sweep() {
+// SweepLeaseCache drops the cached rows of leases that have ended without a report.
+func (c *Completer) SweepLeaseCache() {
 	c.leased.sweep(func(job uid.Job) (uint64, bool) {
 		lease, _, ok := c.sched.LeaseOf(job)
 		return lease.ID, ok
 	})
 }
 
-// Finished returns how many attempts have ended on this engine since it started.
-func (c *Completer) Finished() int64 { return c.finished.Load() }
+// EndedAttempts returns how many attempts have ended on this engine since it started.
+func (c *Completer) EndedAttempts() int64 { return c.finished.Load() }
 
 // Report implements api.Completer.
 func (c *Completer) Report(ctx context.Context, session uint64, reports []model.Report) []model.Reported {
@@ -196,7 +196,7 @@ func (c *Completer) Report(ctx context.Context, session uint64, reports []model.
 	if len(reports) == 0 {
 		return call.results
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Wait)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.ReportTimeout)
 	defer cancel()
 	if err := c.enqueue(ctx, session, reports, call); err != nil {
 		return call.abandon(err.Error())
@@ -221,7 +221,7 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 	all := make([]item, len(reports)) // in one allocation
 	items := make([]*item, 0, len(reports))
 	admitted := make([]fsm.Lease, 0, len(reports))
-	worker := c.cfg.Worker(session)
+	worker := c.cfg.WorkerName(session)
 	for i := range reports {
 		r := &reports[i]
 		switch {
@@ -231,13 +231,13 @@ func (c *Completer) enqueue(ctx context.Context, session uint64, reports []model
 		case admissions[i] != raftsched.Admitted:
 			call.respond(i, resend("this node is not the leader"))
 			continue
-		case r.Fault != nil:
-			call.respond(i, invalid(r.Fault.Error()))
+		case r.ThenErr != nil:
+			call.respond(i, invalid(r.ThenErr.Error()))
 			continue
 		}
 		it := &all[i]
 		*it = item{
-			finish: model.Finish{Job: leases[i].Job, Turn: leases[i].Turn, Worker: worker, Steps: r.Steps},
+			finish: model.Finish{Job: leases[i].Job, Turn: leases[i].Turn, Worker: worker, UsesSteps: r.UsesSteps},
 			lease:  leases[i],
 			end:    attemptEnd{Report: *r},
 			call:   call,

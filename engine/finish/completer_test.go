@@ -117,11 +117,11 @@ func TestReportIsAnsweredInBoundedTime(t *testing.T) {
 				if s := statuses(c.Report(t.Context(), 1, []model.Report{report(1, 1, succeeded)})); s != "R" {
 					t.Errorf("answer %s, want R", s)
 				}
-				if d := time.Since(begin); d != c.cfg.Wait {
-					t.Errorf("answered after %s, want %s", d, c.cfg.Wait)
+				if d := time.Since(begin); d != c.cfg.ReportTimeout {
+					t.Errorf("answered after %s, want %s", d, c.cfg.ReportTimeout)
 				}
 				if n := len(facts.calls()); n > 12 {
-					t.Errorf("%d tries in %s are a storm", n, c.cfg.Wait)
+					t.Errorf("%d tries in %s are a storm", n, c.cfg.ReportTimeout)
 				}
 				if keeper.ended() != 0 {
 					t.Error("a lease was ended without its fact")
@@ -249,7 +249,7 @@ func TestSinkWritesLostJobs(t *testing.T) {
 func TestReportOfAGrantedJobReadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, facts, _ := testCompleter(t, nil)
-		c.Granted([]raftsched.Grant{{
+		c.CacheGrants([]raftsched.Grant{{
 			Lease: fsm.Lease{Job: jobID(1), ID: 4}, Row: dispatch.Row{Job: jobID(1), Attempt: 4, MaxAttempts: 5},
 		}})
 		c.Report(t.Context(), 1, []model.Report{report(1, 4, failed)})
@@ -316,7 +316,7 @@ func BenchmarkReports(b *testing.B) {
 			grants[i] = raftsched.Grant{Lease: fsm.Lease{Job: jobID(i), ID: 1}, Row: dispatch.Row{Job: jobID(i), MaxAttempts: 1}}
 		}
 		for pb.Next() {
-			c.Granted(grants)
+			c.CacheGrants(grants)
 			if s := c.Report(context.Background(), 1, reports); s[0].Verdict != model.Written {
 				b.Error(s[0])
 			}
@@ -342,7 +342,7 @@ func TestDoubtLooksForCascades(t *testing.T) {
 		return make([]model.Flushed, len(group)), model.Effects{}, nil
 	})
 	told := make(chan bool, 1)
-	c.cfg.Effects = func(eff *model.Effects) { told <- eff.Cascades }
+	c.cfg.OnEffects = func(eff *model.Effects) { told <- eff.Cascades }
 	results := c.Report(t.Context(), 1, []model.Report{report(1, 1, succeeded)})
 	if results[0].Verdict != model.Written {
 		t.Fatalf("answered %v", results[0])

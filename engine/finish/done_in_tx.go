@@ -23,14 +23,14 @@ func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 	for i := range finishes {
 		e := &finishes[i]
 		endsWithoutSuccess := !e.WillRetry && e.Ending != model.EndSucceeded
-		if e.Round == nil && (group[i].end.Done || e.Ending == model.EndLost || endsWithoutSuccess) {
+		if e.Round == nil && (group[i].end.MayBeDoneInTx || e.Ending == model.EndLost || endsWithoutSuccess) {
 			jobs = append(jobs, e.Job)
 		}
 	}
 	if len(jobs) == 0 {
 		return nil
 	}
-	done, err := f.c.cfg.Done(f.c.ctx, jobs)
+	done, err := f.c.cfg.FindDoneInTx(f.c.ctx, jobs)
 	if err != nil || len(done) == 0 {
 		return err
 	}
@@ -42,7 +42,7 @@ func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 			e.Error = ""
 			e.WillRetry = false
 			e.Delay = 0
-			e.Wait = 0
+			e.WaitTimeout = 0
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func TestDoneJobsHaveSucceeded(t *testing.T) {
 		c, facts, _ := testCompleter(t, nil)
 		var asked []uid.Job
 		away := true
-		c.cfg.Done = func(_ context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
+		c.cfg.FindDoneInTx = func(_ context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
 			if away {
 				away = false
 				return nil, &pgconn.PgError{Code: "57P03"}
@@ -30,7 +30,7 @@ func TestDoneJobsHaveSucceeded(t *testing.T) {
 			return map[uid.Job][]byte{jobID(3): []byte("3"), jobID(4): []byte("4"), jobID(6): nil}, nil
 		}
 		told := report(3, 3, succeeded)
-		told.Result, told.Done = []byte("another"), true
+		told.Result, told.MayBeDoneInTx = []byte("another"), true
 		final := report(4, 4, failed)
 		final.Error, final.Final = "the mail server is away", true
 		if s := statuses(c.Report(t.Context(), 1, []model.Report{report(1, 1, succeeded), report(2, 2, failed), told, final})); s != "DDDD" {

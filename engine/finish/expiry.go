@@ -94,7 +94,7 @@ func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJ
 		default:
 			why, isKnown := whyBlocked[job.Lane]
 			if !isKnown {
-				why = c.cfg.KeptBack(job.Lane)
+				why = c.cfg.ExplainFullResources(job.Lane)
 				whyBlocked[job.Lane] = why
 			}
 			if why != "" {

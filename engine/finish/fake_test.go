@@ -158,12 +158,12 @@ func newTestCompleter(facts Store) *Completer {
 	return New(Config{
 		Store: facts, Logger: slog.New(slog.DiscardHandler),
 		Reign: func() (model.Reign, bool) { return model.Reign{Epoch: 7}, true },
-		Now:   func() int64 { return 0 }, Worker: func(uint64) string { return "w" },
-		KeptBack:     func(dispatch.LanePriority) string { return "" },
-		Done:         func(context.Context, []uid.Job) (map[uid.Job][]byte, error) { return nil, nil },
-		BlocksOthers: func(context.Context, uid.Job) (bool, error) { return false, nil },
-		Wait:         10 * time.Second,
-		Written:      func([]model.Finish, []model.Flushed) {}, Effects: func(*model.Effects) {},
+		Now:   func() int64 { return 0 }, WorkerName: func(uint64) string { return "w" },
+		ExplainFullResources: func(dispatch.LanePriority) string { return "" },
+		FindDoneInTx:         func(context.Context, []uid.Job) (map[uid.Job][]byte, error) { return nil, nil },
+		BlocksOthers:         func(context.Context, uid.Job) (bool, error) { return false, nil },
+		ReportTimeout:        10 * time.Second,
+		OnFlushed:            func([]model.Finish, []model.Flushed) {}, OnEffects: func(*model.Effects) {},
 	})
 }
 

@@ -29,8 +29,8 @@ func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitt
 		finish.WillRetry = false
 	case end.Ending == model.EndStored, end.Ending == model.EndParked, end.Ending == model.EndReleased:
 		// Nothing has failed, so there is no delay.
-	case end.After != nil && (end.Ending != model.EndLost || job.attempt == 0):
-		finish.Delay = max(*end.After-end.Ago, 0)
+	case end.RetryDelay != nil && (end.Ending != model.EndLost || job.attempt == 0):
+		finish.Delay = max(*end.RetryDelay-end.Ago, 0)
 	default:
 		if end.Ending == model.EndCancelled {
 			finish.Ending = model.EndFailed

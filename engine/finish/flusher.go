@@ -231,7 +231,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 	c.sched.Done(raftsched.Done{Ended: ended, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
 	c.leased.remove(ended)
 	c.finished.Add(int64(len(ended) + len(gone)))
-	c.cfg.Written(finishes, flushed)
+	c.cfg.OnFlushed(finishes, flushed)
 	for i, it := range group {
 		switch {
 		case flushed[i].Err != nil:
@@ -242,7 +242,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 			it.call.respond(it.index, model.Reported{Verdict: model.Written, Round: flushed[i].Round})
 		}
 	}
-	c.cfg.Effects(effects)
+	c.cfg.OnEffects(effects)
 }
 
 // refuse responds that a report is invalid. If the item has no caller, it logs the error instead.

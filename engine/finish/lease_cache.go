@@ -143,9 +143,9 @@ func (c *leaseCache) sweep(currentLease func(uid.Job) (lease uint64, ok bool)) {
 	}
 }
 
-// Renewed raises the limit of attempts in the cached row of a lease. A job that stores a step gets all its attempts
+// RaiseMaxAttempts raises the limit of attempts in the cached row of a lease. A job that stores a step gets all its attempts
 // again (T2).
-func (c *Completer) Renewed(lease fsm.Lease, maxAttempts int16) {
+func (c *Completer) RaiseMaxAttempts(lease fsm.Lease, maxAttempts int16) {
 	c.leased.mu.Lock()
 	defer c.leased.mu.Unlock()
 	if j := c.leased.jobs.Find(lease.Job); j != nil && j.leaseID == lease.ID {

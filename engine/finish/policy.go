@@ -38,7 +38,7 @@ func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 	if found.Worker != "" {
 		end.Error = fmt.Sprintf("the worker %q was lost", found.Worker)
 	}
-	end.After = new(time.Duration) // the job is not to blame, so it is retried without a delay
+	end.RetryDelay = new(time.Duration) // the job is not to blame, so it is retried without a delay
 	return end
 }
 
@@ -60,7 +60,7 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	// If a flush has failed, this is the second call for finish, and the first may have decided on a retry.
 	finish.WillRetry = false
 	finish.Delay = 0
-	finish.Wait = 0
+	finish.WaitTimeout = 0
 	finish.CutOff = end.CutOff || end.Ending == model.EndLost || end.Ending == model.EndTimeout
 	if end.foundAt != 0 {
 		finish.Ago = time.Duration(max(now-end.foundAt, 0)) * time.Microsecond
@@ -82,17 +82,17 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	}
 	options := retry.Decode(job.opts)
 	if end.Ending == model.EndReleased {
-		finish.WillRetry, finish.Wait = true, options.Wait
+		finish.WillRetry, finish.WaitTimeout = true, options.Wait
 		return
 	}
 	next := retry.Follow(retry.Unfinished{
-		Counts: !end.Ending.Uncounted(), After: end.After, Error: end.Error, Before: int(job.attempt), Most: int(job.maxAttempts), Retry: options.Retry,
+		Counts: !end.Ending.Uncounted(), After: end.RetryDelay, Error: end.Error, Before: int(job.attempt), Most: int(job.maxAttempts), Retry: options.Retry,
 		Left: time.Duration(job.deadlineAt-now) * time.Microsecond, HasDeadline: job.deadlineAt != 0,
 	}, jitter)
 	finish.WillRetry = next.Again
 	finish.Delay = next.Delay
 	finish.Error = next.Error
 	if next.Again {
-		finish.Wait = options.Wait
+		finish.WaitTimeout = options.Wait
 	}
 }

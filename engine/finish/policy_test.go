@@ -54,16 +54,16 @@ func TestDecide(t *testing.T) {
 		{name: "failure with attempts left", end: told(model.Report{Ending: model.EndFailed}), job: job(nil), want: model.EndFailed, again: true, delay: minute},
 		{name: "failure, last attempt", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndFailed},
 		{name: "failure after a cancel request", end: told(model.Report{Ending: model.EndFailed}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
-		{name: "failure says when", end: told(model.Report{Ending: model.EndFailed, After: &hour}), job: job(nil), want: model.EndFailed, again: true, delay: hour},
+		{name: "failure says when", end: told(model.Report{Ending: model.EndFailed, RetryDelay: &hour}), job: job(nil), want: model.EndFailed, again: true, delay: hour},
 		{name: "not retryable", end: told(model.Report{Ending: model.EndFailed, Final: true}), job: job(nil), want: model.EndFailed},
 		{name: "not retryable after a cancel request", end: told(model.Report{Ending: model.EndFailed, Final: true}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
 		{name: "timeout", end: told(model.Report{Ending: model.EndTimeout}), job: job(nil), want: model.EndTimeout, again: true, delay: minute},
 		{name: "lost", end: unreportedEnd(raftsched.End{Reason: raftsched.EndLost, Worker: "w"}, now), job: job(nil), want: model.EndLost, again: true, delay: 0, text: `"w"`},
 		{name: "lost, last attempt", end: unreportedEnd(raftsched.End{Reason: raftsched.EndLost}, now), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndLost},
 		{name: "silent", end: unreportedEnd(raftsched.End{Reason: raftsched.EndTimeout}, now), job: job(nil), want: model.EndTimeout, again: true, delay: minute},
-		{name: "snoozed", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndSnoozed, again: true, delay: hour},
-		{name: "snoozed after a cancel request", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
-		{name: "snoozed past the deadline", end: told(model.Report{Ending: model.EndSnoozed, After: &hour}), job: job(func(j *leasedJob) { j.deadlineAt = late }), want: model.EndSnoozed, text: "deadline"},
+		{name: "snoozed", end: told(model.Report{Ending: model.EndSnoozed, RetryDelay: &hour}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndSnoozed, again: true, delay: hour},
+		{name: "snoozed after a cancel request", end: told(model.Report{Ending: model.EndSnoozed, RetryDelay: &hour}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
+		{name: "snoozed past the deadline", end: told(model.Report{Ending: model.EndSnoozed, RetryDelay: &hour}), job: job(func(j *leasedJob) { j.deadlineAt = late }), want: model.EndSnoozed, text: "deadline"},
 		{name: "given back", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *leasedJob) { j.attempt = 2 }), want: model.EndReleased, again: true},
 		{name: "given back after a cancel request", end: told(model.Report{Ending: model.EndReleased}), job: job(func(j *leasedJob) { j.cancelRequested = true }), want: model.EndCancelled},
 		{name: "cancelled itself", end: told(model.Report{Ending: model.EndCancelled}), job: job(nil), want: model.EndCancelled},
@@ -121,8 +121,8 @@ func TestWaitBeginsAnew(t *testing.T) {
 	} {
 		var f model.Finish
 		applyPolicy(&f, attemptEnd{Report: c.end}, leasedJob{maxAttempts: 3, opts: opts}, 0, 0)
-		if f.Wait != c.want {
-			t.Errorf("%+v: waits %s, want %s", c.end, f.Wait, c.want)
+		if f.WaitTimeout != c.want {
+			t.Errorf("%+v: waits %s, want %s", c.end, f.WaitTimeout, c.want)
 		}
 	}
 }

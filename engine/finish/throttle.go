@@ -14,16 +14,16 @@ import (
 // instead.
 func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
 	end := &it.end
-	if end.Throttled == "" || end.After == nil {
+	if end.ThrottledBy == "" || end.RetryDelay == nil {
 		return nil
 	}
-	used, err := c.cfg.Throttled(ctx, it.lease.Job, it.job.lane, end.Throttled, *end.After-end.Ago)
+	used, err := c.cfg.CloseResource(ctx, it.lease.Job, it.job.lane, end.ThrottledBy, *end.RetryDelay-end.Ago)
 	if err != nil {
-		return fmt.Errorf("cannot close %s yet: %w", end.Throttled, err)
+		return fmt.Errorf("cannot close %s yet: %w", end.ThrottledBy, err)
 	}
 	end.Ending = model.EndThrottled
 	if used {
-		end.After = new(time.Duration) // the closed resource holds the job back, so it needs no delay of its own
+		end.RetryDelay = new(time.Duration) // the closed resource holds the job back, so it needs no delay of its own
 	}
 	// Each refusal raises the turn. While the turn is low, the job cannot be at its limit, and the read is saved.
 	if it.lease.Turn < retry.ThrottledTimes-1 {
@@ -33,7 +33,7 @@ func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
 	if err != nil {
 		return fmt.Errorf("cannot tell how often %s was throttled: %w", it.lease.Job, err)
 	}
-	if failure, fails := retry.Throttled(end.Throttled, times+1, since, time.UnixMicro(c.cfg.Now()), end.Error); fails {
+	if failure, fails := retry.Throttled(end.ThrottledBy, times+1, since, time.UnixMicro(c.cfg.Now()), end.Error); fails {
 		end.Ending, end.Final, end.Error = model.EndFailed, true, failure
 	}
 	return nil

@@ -271,7 +271,7 @@ func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
 	defer cancel()
 	_, err := Find(ctx, c.leader, id, func() (none struct{}, err error) { return none, c.leader.store.Delete(ctx, id) })
 	if err == nil {
-		c.leader.Effects(&model.Effects{Touched: []uid.Workflow{id}})
+		c.leader.ApplyEffects(&model.Effects{Touched: []uid.Workflow{id}})
 	}
 	return err
 }
@@ -292,7 +292,7 @@ func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, e
 			return runs, err
 		}
 		runs += len(removed)
-		c.leader.Effects(&model.Effects{Touched: removed})
+		c.leader.ApplyEffects(&model.Effects{Touched: removed})
 	}
 	return runs, nil
 }

@@ -14,17 +14,17 @@ func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
 		return
 	}
 	l.node.Done(raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone})
-	l.Effects(eff)
+	l.ApplyEffects(eff)
 }
 
-// Effects passes the effects of a committed transaction to the workers, the watchers and the background work. The
+// ApplyEffects passes the effects of a committed transaction to the workers, the watchers and the background work. The
 // caller has already given eff.Ready and eff.Gone to the scheduler.
-func (l *Leader) Effects(eff *model.Effects) {
+func (l *Leader) ApplyEffects(eff *model.Effects) {
 	if len(eff.Lanes) > 0 {
 		l.node.Hint(eff.Lanes)
 	}
 	if len(eff.CancelRequests) > 0 {
-		l.cfg.Completer.Told(eff.CancelRequests)
+		l.cfg.Completer.NoteCancelRequests(eff.CancelRequests)
 		l.node.Tell(eff.CancelRequests)
 	}
 	for _, id := range eff.Resumed {
@@ -39,6 +39,6 @@ func (l *Leader) Effects(eff *model.Effects) {
 		pace.Wake(l.wakes.cascades)
 	}
 	l.wakes.noteExpiryOf(eff.Ready)
-	l.wakes.noteExpiry(eff.Expires)
+	l.wakes.noteExpiry(eff.FirstTimerAt)
 	l.newWaits.add(eff)
 }

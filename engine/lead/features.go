@@ -94,8 +94,10 @@ func (l *Leader) requireFeaturesOfNodes(ctx context.Context, nodes []model.NewNo
 	return nil
 }
 
-// MaySteps returns an error unless the cluster uses steps.
-func (l *Leader) MaySteps(ctx context.Context) error { return l.requireFeature(ctx, &l.features.steps) }
+// RequireSteps returns an error unless the cluster uses steps.
+func (l *Leader) RequireSteps(ctx context.Context) error {
+	return l.requireFeature(ctx, &l.features.steps)
+}
 
 // nodesNeedCheck reports whether nodes need a feature that is not yet known to be in use.
 func (f *features) nodesNeedCheck(nodes []model.NewNode) bool {

@@ -115,7 +115,7 @@ func (l *Leader) listenInbox(ctx context.Context) {
 func (l *Leader) ImportFor(ctx context.Context, id uid.Workflow) error {
 	for {
 		n, importErr := l.Import(ctx)
-		isInInbox, err := l.store.Submitted(ctx, id)
+		isInInbox, err := l.store.IsInInbox(ctx, id)
 		if err != nil || !isInInbox {
 			return err
 		}
@@ -134,7 +134,7 @@ func (l *Leader) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (chang
 		return false, nil //nolint:nilerr // the filter names no workflow, or whoever reads it reports the invalid id
 	}
 	for {
-		isInInbox, err := l.store.Submitted(ctx, id)
+		isInInbox, err := l.store.IsInInbox(ctx, id)
 		if isInInbox {
 			changed = true
 			err = l.ImportFor(ctx, id)
@@ -143,7 +143,7 @@ func (l *Leader) FollowFilter(ctx context.Context, f *heddlev1.JobFilter) (chang
 			return false, err
 		}
 		var joined *model.JoinedError
-		if !errors.As(l.store.Keys.RunOf(ctx, id), &joined) {
+		if !errors.As(l.store.Keys.ExplainMissingRun(ctx, id), &joined) {
 			return changed, nil
 		}
 		id = joined.Run
@@ -179,7 +179,7 @@ func Find[T any](ctx context.Context, l *Leader, id uid.Workflow, read func() (T
 	if !errors.Is(err, model.ErrNotFound) {
 		return v, err
 	}
-	switch keyErr := l.store.Keys.RunOf(ctx, id); {
+	switch keyErr := l.store.Keys.ExplainMissingRun(ctx, id); {
 	case keyErr == nil:
 		return v, err
 	case !errors.Is(keyErr, unique.ErrMoved):

@@ -35,7 +35,7 @@ func (l *Leader) dropLateRuns(ctx context.Context, reign model.Reign, now time.T
 	}
 	l.pauseMu.Lock()
 	defer l.pauseMu.Unlock()
-	unpaused, stepErr := l.schedules.Looked(ctx, reign, checked)
+	unpaused, stepErr := l.schedules.ForgetOverdue(ctx, reign, checked)
 	if stepErr != nil {
 		return next, l.commandError(reign, stepErr)
 	}
@@ -55,7 +55,7 @@ func (l *Leader) dropLateRun(ctx context.Context, o schedule.Overdue) error {
 	return l.runCommandOnce(ctx, o.Run, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
 		dropped, eff, err := l.store.DropLateRun(ctx, reign, o.Run, leased)
 		if dropped {
-			l.cfg.Fired(&schedule.Turned{Fates: map[heddlev1.Fate]int64{heddlev1.Fate_FATE_MISSED: 1}})
+			l.cfg.CountScheduleTimes(&schedule.TickResult{Fates: map[heddlev1.Fate]int64{heddlev1.Fate_FATE_MISSED: 1}})
 		}
 		return eff, err
 	})

@@ -69,8 +69,8 @@ type Config struct {
 	Store     *store.Store
 	Views     *views.Views
 	Schedules *schedule.Keeper
-	// Fired is called with the fates of schedules' times, for the metrics.
-	Fired func(*schedule.Turned)
+	// CountScheduleTimes is called with the fates of schedules' times, for the metrics.
+	CountScheduleTimes func(*schedule.TickResult)
 	// Problems submits a job when a problem begins or ends. If nil, no such jobs are submitted.
 	Problems  *problems.Teller
 	Rules     *rules.Rules
@@ -90,8 +90,8 @@ type Config struct {
 	Retention time.Duration
 	// Leadership knows where the leader is.
 	Leadership api.Leadership
-	// Tell sends a hint to the leader at an address.
-	Tell func(ctx context.Context, leader string, hint api.Hint) error
+	// SendHint sends a hint to the leader at an address.
+	SendHint func(ctx context.Context, leader string, hint api.Hint) error
 	// Replace asks the leader at an address to replace holder, the run that has a unique key, by a submission.
 	Replace func(ctx context.Context, leader string, holder uid.Workflow, submission []byte, author string) (run uid.Workflow, err error)
 	Logger  *slog.Logger
@@ -149,7 +149,7 @@ func New(cfg Config) *Leader {
 	}
 	l.store.Keys.Replace = l.replaceHolder
 	l.features.init()
-	l.hints = &hintSender{leadership: cfg.Leadership, sendHint: cfg.Tell, applyLocally: l.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
+	l.hints = &hintSender{leadership: cfg.Leadership, sendHint: cfg.SendHint, applyLocally: l.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
 	return l
 }
 
@@ -177,7 +177,7 @@ func (l *Leader) Limits() api.Limits { return limits{l} }
 // Lead runs the background work of one reign. It returns when ctx has ended and all of that work has stopped.
 func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	l.log.Info("leading", "epoch", epoch)
-	l.cfg.Watchers.TellAll() // the watchers have not heard of the commits of other leaders
+	l.cfg.Watchers.NotifyAll() // the watchers have not heard of the commits of other leaders
 	l.ends.Forget()
 	defer l.ends.Forget()
 	l.limitsMu.Lock()

@@ -115,9 +115,9 @@ func (s limits) command(ctx context.Context, do func(ctx context.Context, reign 
 	return s.leader.commandError(reign, do(ctx, reign))
 }
 
-// Throttled closes a resource that turned a job away, for as long as wait. It returns false if
+// CloseThrottlingResource closes a resource that turned a job away, for as long as wait. It returns false if
 // the job, whose lane is given, does not use the resource.
-func (l *Leader) Throttled(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
+func (l *Leader) CloseThrottlingResource(ctx context.Context, job uid.Job, lane dispatch.Lane, name string, wait time.Duration) (bool, error) {
 	route, err := l.store.Route(ctx, lane.Route)
 	if err != nil {
 		return false, err

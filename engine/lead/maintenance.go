@@ -30,7 +30,7 @@ func (l *Leader) runRetention(ctx context.Context) {
 // removeOldData removes old statistics, unique keys and saved starts. Unless Config.Retention is 0, it also removes
 // the workflows and the times of schedules that are older than that, and merges the partitions of old days.
 func (l *Leader) removeOldData(ctx context.Context) error {
-	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeOld(ctx), l.cfg.Rules.ForgetStarts(ctx))
+	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.ForgetStarts(ctx))
 	if err != nil || l.cfg.Retention == 0 {
 		return err
 	}
@@ -64,10 +64,10 @@ func allRunSameVersion(members []raftsched.MemberStatus) bool {
 // that table small.
 func (l *Leader) vacuum(ctx context.Context) {
 	loop := l.newLoop("vacuum of jobs").asChore()
-	endedAtLastVacuum := l.cfg.Completer.Finished()
+	endedAtLastVacuum := l.cfg.Completer.EndedAttempts()
 	lastVacuum := time.Now()
 	for pace.Wait(ctx, nil, vacuumCheckInterval) {
-		ended := l.cfg.Completer.Finished() - endedAtLastVacuum
+		ended := l.cfg.Completer.EndedAttempts() - endedAtLastVacuum
 		if ended < vacuumAfterAttempts && (ended == 0 || time.Since(lastVacuum) < maxVacuumInterval) {
 			continue
 		}
@@ -87,7 +87,7 @@ func (l *Leader) vacuum(ctx context.Context) {
 // names of sessions that are gone.
 func (l *Leader) sweepCaches(ctx context.Context) {
 	for pace.Wait(ctx, nil, cacheSweepInterval) {
-		l.cfg.Completer.Sweep()
+		l.cfg.Completer.SweepLeaseCache()
 		l.cfg.Workers.Forget()
 	}
 }

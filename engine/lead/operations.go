@@ -144,7 +144,7 @@ func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
 // runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
 // stopped it, or if the jobs that it has tried first have failed.
 func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
-	if op.Stop {
+	if op.StopRequested {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
 	why, err := l.views.FailedTrial(ctx, op)

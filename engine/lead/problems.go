@@ -18,12 +18,12 @@ func (l *Leader) watchProblems(ctx context.Context) {
 		return
 	}
 	var watch problems.Watch
-	repeatEvery(ctx, l.newLoop("messages about problems").asChore(), problemsInterval, func(ctx context.Context) error { return l.TellProblems(ctx, &watch) })
+	repeatEvery(ctx, l.newLoop("messages about problems").asChore(), problemsInterval, func(ctx context.Context) error { return l.ReportProblems(ctx, &watch) })
 }
 
-// TellProblems checks once which problems have begun or ended, and submits the jobs that report them. watch carries
+// ReportProblems checks once which problems have begun or ended, and submits the jobs that report them. watch carries
 // the state from one call to the next.
-func (l *Leader) TellProblems(ctx context.Context, watch *problems.Watch) error {
+func (l *Leader) ReportProblems(ctx context.Context, watch *problems.Watch) error {
 	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader

@@ -25,13 +25,13 @@ func (l *Leader) saveStartsPeriodically(ctx context.Context) {
 	l.unsavedStarts.mu.Lock()
 	clear(l.unsavedStarts.windows) // another leader may have saved newer ones
 	l.unsavedStarts.mu.Unlock()
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "writing the starts that rates count"), saveStartsInterval, l.KeepStarts)
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "writing the starts that rates count"), saveStartsInterval, l.SaveStarts)
 }
 
-// KeepStarts writes the starts of jobs that count towards rates over more than a minute to the database, for the
+// SaveStarts writes the starts of jobs that count towards rates over more than a minute to the database, for the
 // resources that have new ones. They are in the Raft log too. The copy keeps such a rate from beginning at zero if
 // that log is lost.
-func (l *Leader) KeepStarts(ctx context.Context) error {
+func (l *Leader) SaveStarts(ctx context.Context) error {
 	unsaved := &l.unsavedStarts
 	unsaved.mu.Lock()
 	defer unsaved.mu.Unlock()

@@ -100,10 +100,10 @@ func (p *schedulePoller) poll(ctx context.Context, now time.Time) error {
 	}
 	var lockErr error
 	if len(toCheck) > 0 || !nextDue.After(now) {
-		result, err := l.runScheduleTx(reign, func() (*schedule.Turned, error) { return l.schedules.Turn(ctx, reign, now, toCheck) })
+		result, err := l.runScheduleTx(reign, func() (*schedule.TickResult, error) { return l.schedules.Tick(ctx, reign, now, toCheck) })
 		if result != nil {
-			l.cancelReplacedRuns(ctx, result.Cancel)
-			p.hasWaitingTimes = p.hasWaitingTimes || result.Waits
+			l.cancelReplacedRuns(ctx, result.RunsToCancel)
+			p.hasWaitingTimes = p.hasWaitingTimes || result.HasWaitingTime
 		}
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (p *schedulePoller) poll(ctx context.Context, now time.Time) error {
 			nextLate = p.dropLateRuns(ctx, reign, now)
 		}
 		nextDue = now
-		if !result.More {
+		if !result.MoreIsDue {
 			nextDue, err = l.schedules.NextDue(ctx)
 			if err != nil {
 				return err

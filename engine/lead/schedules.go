@@ -22,17 +22,17 @@ func (l *Leader) now() time.Time { return time.UnixMicro(l.cfg.Now()).UTC() }
 
 // runScheduleTx calls run, which changes schedules or starts their times, and passes the new runs to the dispatcher.
 // run may return a result together with an error, if only some schedules have failed.
-func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, error)) (*schedule.Turned, error) {
+func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.TickResult, error)) (*schedule.TickResult, error) {
 	mark := l.node.Begin()
 	result, err := run()
 	if result == nil {
 		l.node.End(mark)
 		return nil, l.commandError(reign, err)
 	}
-	l.awaitedRuns.add(result.Awaited) // before afterSubmit, after which the runs can end
-	l.cfg.Fired(result)
+	l.awaitedRuns.add(result.AwaitedRuns) // before afterSubmit, after which the runs can end
+	l.cfg.CountScheduleTimes(result)
 	l.afterSubmit(mark, result.Submitted)
-	for name, why := range result.Aside {
+	for name, why := range result.SetAside {
 		l.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
 	}
 	for name, why := range result.Blocked {
@@ -45,7 +45,7 @@ func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.Turned, 
 
 // change runs a change of schedules on the leader, and then wakes the poller, since the next due time may be earlier
 // now.
-func (s schedules) change(ctx context.Context, run func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error)) error {
+func (s schedules) change(ctx context.Context, run func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.TickResult, error)) error {
 	reign, leading := s.leader.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
@@ -55,14 +55,14 @@ func (s schedules) change(ctx context.Context, run func(ctx context.Context, rei
 	if err := s.leader.requireFeature(ctx, &s.leader.features.schedules); err != nil {
 		return err
 	}
-	_, err := s.leader.runScheduleTx(reign, func() (*schedule.Turned, error) { return run(ctx, reign, s.leader.now()) })
+	_, err := s.leader.runScheduleTx(reign, func() (*schedule.TickResult, error) { return run(ctx, reign, s.leader.now()) })
 	pace.Wake(s.leader.awaitedRuns.wake)
 	return err
 }
 
 // Put implements api.Schedules.
 func (s schedules) Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequest) (changed bool, view *heddlev1.ScheduleView, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.TickResult, err error) {
 		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedule()); err != nil {
 			return nil, err
 		}
@@ -78,7 +78,7 @@ func (s schedules) Put(ctx context.Context, req *heddlev1.ScheduleServicePutRequ
 
 // Apply implements api.Schedules.
 func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApplyRequest) (out *heddlev1.ScheduleServiceApplyResponse, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.TickResult, error) {
 		if err := s.leader.requireFeaturesOfSchedules(ctx, req.GetSchedules()...); err != nil {
 			return nil, err
 		}
@@ -93,7 +93,7 @@ func (s schedules) Apply(ctx context.Context, req *heddlev1.ScheduleServiceApply
 
 // Trigger implements api.Schedules.
 func (s schedules) Trigger(ctx context.Context, name string, id uid.Workflow) (run uid.Workflow, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.TickResult, err error) {
 		run, result, err = s.leader.schedules.Trigger(ctx, reign, now, name, id)
 		return result, err
 	})
@@ -102,28 +102,28 @@ func (s schedules) Trigger(ctx context.Context, name string, id uid.Workflow) (r
 
 // Pause implements api.Schedules.
 func (s schedules) Pause(ctx context.Context, name, note string) error {
-	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
+	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.TickResult, error) {
 		return s.leader.schedules.Pause(ctx, reign, now, name, note)
 	})
 }
 
 // Resume implements api.Schedules.
 func (s schedules) Resume(ctx context.Context, name string, catchUp bool) error {
-	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
+	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.TickResult, error) {
 		return s.leader.schedules.Resume(ctx, reign, now, name, catchUp)
 	})
 }
 
 // Delete implements api.Schedules.
 func (s schedules) Delete(ctx context.Context, name string) error {
-	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.Turned, error) {
+	return s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (*schedule.TickResult, error) {
 		return s.leader.schedules.Delete(ctx, reign, now, name)
 	})
 }
 
 // Backfill implements api.Schedules.
 func (s schedules) Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBackfillRequest) (times int, err error) {
-	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.Turned, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.TickResult, err error) {
 		times, result, err = s.leader.schedules.Backfill(ctx, reign, now, req)
 		return result, err
 	})

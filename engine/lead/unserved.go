@@ -16,13 +16,13 @@ const unservedInterval = 10 * time.Second
 func (l *Leader) watchUnserved(ctx context.Context) {
 	var checksInARow map[int32]int
 	for pace.Wait(ctx, nil, unservedInterval) {
-		checksInARow = l.LookUnserved(ctx, checksInARow)
+		checksInARow = l.CheckUnserved(ctx, checksInARow)
 	}
 }
 
-// LookUnserved makes one check of watchUnserved. It returns, by route, how many checks in a row have found due jobs
+// CheckUnserved makes one check of watchUnserved. It returns, by route, how many checks in a row have found due jobs
 // without a worker. before is the result of the previous call.
-func (l *Leader) LookUnserved(ctx context.Context, before map[int32]int) map[int32]int {
+func (l *Leader) CheckUnserved(ctx context.Context, before map[int32]int) map[int32]int {
 	due, err := l.views.DueRoutes(ctx)
 	if err != nil {
 		return before // a failed check does not count

@@ -88,8 +88,8 @@ func (w *Watchers) Notify(touched, ended []uid.Workflow) {
 	}
 }
 
-// TellAll tells all subscribers that their workflow may have changed. Call it when a change may have been missed.
-func (w *Watchers) TellAll() {
+// NotifyAll tells all subscribers that their workflow may have changed. Call it when a change may have been missed.
+func (w *Watchers) NotifyAll() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, subs := range w.subs {

@@ -39,7 +39,7 @@ const (
 // Config configures Logs. All fields but Leased must be set.
 type Config struct {
 	// The first pool is for writes, and the second for the reads that people ask for.
-	Write, Read *pgxpool.Pool
+	WritePool, ReadPool *pgxpool.Pool
 	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
 	// Now returns the time of the database, in microseconds since the Unix epoch.
@@ -48,8 +48,8 @@ type Config struct {
 	LeaseOf func(uid.Job) (lease uint64, leased bool)
 	// Leased returns the leases of a workflow's jobs. It may be nil.
 	Leased func(uid.Workflow) []fsm.Lease
-	// Told is called at the end of Tell, with the workflows that the news were about.
-	Told   func([]uid.Workflow)
+	// OnNews is called at the end of Tell, with the workflows that the news were about.
+	OnNews func([]uid.Workflow)
 	Logger *slog.Logger
 }
 
@@ -98,7 +98,7 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 		}
 	}
 	l.board.update(news, l.cfg.Now())
-	defer l.cfg.Told(ids)
+	defer l.cfg.OnNews(ids)
 	c.pieces = splitIntoPieces(toWrite)
 	if len(c.pieces) == 0 {
 		return nil
@@ -165,7 +165,7 @@ func (l *Logs) write(ctx context.Context, pieces []piece) error {
 		return api.ErrNotLeader
 	}
 	err := writeSkippingRefused(ctx, l, pieces, func(p piece) uid.Job { return p[0].Job }, func(pieces []piece) error {
-		return l.cfg.Write.SendBatch(ctx, &l.buildPipe(ctx, reign, pieces).Batch).Close()
+		return l.cfg.WritePool.SendBatch(ctx, &l.buildPipe(ctx, reign, pieces).Batch).Close()
 	})
 	if err != nil {
 		return err

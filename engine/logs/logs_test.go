@@ -69,7 +69,7 @@ func open(t *testing.T) *place {
 	}
 	p.Logs = New(Config{
 		Reign: func() (model.Reign, bool) { return p.reign, true }, LeaseOf: func(uid.Job) (uint64, bool) { return 0, false },
-		Write: server.Main, Read: server.Read, Logger: slog.New(slog.DiscardHandler), Told: func([]uid.Workflow) {},
+		WritePool: server.Main, ReadPool: server.Read, Logger: slog.New(slog.DiscardHandler), OnNews: func([]uid.Workflow) {},
 		Now: func() int64 { return time.Now().UnixMicro() + p.now.Load() },
 	})
 	t.Cleanup(p.Wait)
@@ -160,7 +160,7 @@ func TestManyJobs(t *testing.T) {
 	p.tells(news()...)
 	p.tells(news()...)
 	var rows int
-	if err := p.cfg.Read.QueryRow(t.Context(), "SELECT count(*) FROM job_logs").Scan(&rows); err != nil || rows > jobs/100 {
+	if err := p.cfg.ReadPool.QueryRow(t.Context(), "SELECT count(*) FROM job_logs").Scan(&rows); err != nil || rows > jobs/100 {
 		t.Errorf("%d rows: %v", rows, err)
 	}
 	if all, _ := p.lines(0, 0); len(all) != 4*jobs {
@@ -180,7 +180,7 @@ func TestManyJobs(t *testing.T) {
 // Whoever follows gets all lines, also those of a transaction that takes long.
 func TestSlowTransaction(t *testing.T) {
 	p := open(t)
-	tx, err := p.cfg.Write.Begin(t.Context())
+	tx, err := p.cfg.WritePool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestSlowTransaction(t *testing.T) {
 	second := make(chan error, 1)
 	go func() { second <- p.Tell(t.Context(), []model.News{p.news(2, chunk(1, 1))}) }()
 	for waits := false; !waits && len(second) == 0; {
-		if err := p.cfg.Read.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database())").Scan(&waits); err != nil {
+		if err := p.cfg.ReadPool.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database())").Scan(&waits); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -294,10 +294,10 @@ func TestJobsFromBeforeTheUpgrade(t *testing.T) {
 	oldDay := func(ago int) uid.Workflow {
 		day := today.AddDate(0, 0, -ago)
 		name := day.Format("20060102")
-		if _, err := p.cfg.Write.Exec(t.Context(), "SELECT heddle_ensure_partitions($1, $1)", day); err != nil {
+		if _, err := p.cfg.WritePool.Exec(t.Context(), "SELECT heddle_ensure_partitions($1, $1)", day); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := p.cfg.Write.Exec(t.Context(), "DROP TABLE job_logs_"+name+", job_progress_"+name); err != nil {
+		if _, err := p.cfg.WritePool.Exec(t.Context(), "DROP TABLE job_logs_"+name+", job_progress_"+name); err != nil {
 			t.Fatal(err)
 		}
 		return uid.First(day)

@@ -166,7 +166,7 @@ func (l *Logs) writeQuietProgress(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	err := writeSkippingRefused(ctx, l, rows, func(r jobProgress) uid.Job { return r.job }, func(rows []jobProgress) error {
-		return db.New(l.cfg.Write).StoreProgress(ctx, progressParams(rows))
+		return db.New(l.cfg.WritePool).StoreProgress(ctx, progressParams(rows))
 	})
 	if err != nil {
 		if ctx.Err() == nil && l.logThrottle.News("progress") {

@@ -51,7 +51,7 @@ func (l *Logs) isBatch(ctx context.Context, node uid.Job) (bool, error) {
 	if node.Node == 0 {
 		return true, nil
 	}
-	batch, err := db.New(l.cfg.Read).IsBatch(ctx, db.IsBatchParams{WorkflowID: node.Workflow, Node: node.Node})
+	batch, err := db.New(l.cfg.ReadPool).IsBatch(ctx, db.IsBatchParams{WorkflowID: node.Workflow, Node: node.Node})
 	if err != nil {
 		return false, fmt.Errorf("node %s: %w", node, err)
 	}
@@ -75,7 +75,7 @@ func (l *Logs) sumProgress(ctx context.Context, p db.SumProgressParams, onBoard 
 			p.Running, p.RunningLeases = append(p.Running, lease.Job.Node), append(p.RunningLeases, int64(lease.ID))
 		}
 	}
-	q := db.New(l.cfg.Read)
+	q := db.New(l.cfg.ReadPool)
 	if !p.Whole && p.Hi > p.Lo {
 		var err error
 		p.Callers, err = q.CallersInside(ctx, db.CallersInsideParams{WorkflowID: p.WorkflowID, Node: p.Node, Batches: p.Batches})
@@ -126,7 +126,7 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 
 // readRows reads the next page of the rows that may have lines of a job or batch.
 func (l *Logs) readRows(ctx context.Context, id uid.Workflow, node int32, batch bool, after int64) (rows []db.ReadLogsRow, err error) {
-	q := db.New(l.cfg.Read)
+	q := db.New(l.cfg.ReadPool)
 	switch {
 	case !batch:
 		var found []db.ReadJobLogsRow

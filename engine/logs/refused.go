@@ -20,7 +20,7 @@ func writeSkippingRefused[T any](ctx context.Context, l *Logs, items []T, jobOf 
 		// try once more.
 		job := jobOf(item)
 		day := pgtype.Date{Time: uid.Time(job.Workflow).UTC(), Valid: true}
-		err := db.New(l.cfg.Write).CompletePartitions(ctx, day)
+		err := db.New(l.cfg.WritePool).CompletePartitions(ctx, day)
 		if err == nil {
 			err = write([]T{item})
 		}

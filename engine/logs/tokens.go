@@ -22,7 +22,7 @@ func (l *Logs) CreateToken(ctx context.Context, id uid.Workflow, until time.Time
 	if !until.IsZero() {
 		expires = tables.TimeParam(until)
 	}
-	if err := db.New(l.cfg.Write).StoreReadToken(ctx, db.StoreReadTokenParams{Hash: hash, WorkflowID: id, ExpiresAt: expires}); err != nil {
+	if err := db.New(l.cfg.WritePool).StoreReadToken(ctx, db.StoreReadTokenParams{Hash: hash, WorkflowID: id, ExpiresAt: expires}); err != nil {
 		return "", fmt.Errorf("read token for workflow %s: %w", id, err)
 	}
 	return token, nil
@@ -31,7 +31,7 @@ func (l *Logs) CreateToken(ctx context.Context, id uid.Workflow, until time.Time
 // FindToken returns the workflow that a read token may read. hasOwnExpiry is false if it was created with a zero
 // time.
 func (l *Logs) FindToken(ctx context.Context, token string) (id uid.Workflow, hasOwnExpiry, found bool, err error) {
-	rows, err := db.New(l.cfg.Read).FindReadToken(ctx, access.Hash(token))
+	rows, err := db.New(l.cfg.ReadPool).FindReadToken(ctx, access.Hash(token))
 	switch {
 	case err != nil:
 		return id, false, false, fmt.Errorf("read token: %w", err)

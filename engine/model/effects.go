@@ -20,9 +20,9 @@ type Effects struct {
 	Touched        []uid.Workflow          // workflows in which anything has changed
 	Resumed        []uid.Workflow          // workflows whose pause was lifted by a cancel
 	Cascades       bool                    // the transaction has started cascades
-	// Expires is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.
+	// FirstTimerAt is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.
 	// It is 0 if they have no timers.
-	Expires int64
+	FirstTimerAt int64
 }
 
 // Success is the end of a run that has succeeded.
@@ -33,9 +33,9 @@ type Success struct {
 	Result    []byte
 }
 
-// Expect notes the time of a parked flow's timer, if it is the earliest so far. It ignores 0.
-func (e *Effects) Expect(at int64) {
-	if at != 0 && (e.Expires == 0 || at < e.Expires) {
-		e.Expires = at
+// NoteTimer notes the time of a parked flow's timer, if it is the earliest so far. It ignores 0.
+func (e *Effects) NoteTimer(at int64) {
+	if at != 0 && (e.FirstTimerAt == 0 || at < e.FirstTimerAt) {
+		e.FirstTimerAt = at
 	}
 }

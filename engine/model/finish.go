@@ -21,18 +21,18 @@ type Finish struct {
 	Result []byte
 	Error  string
 	Delay  time.Duration
-	// Wait is the job's limit on its time in the queue, which starts over with a retry. 0 means no limit.
-	Wait time.Duration
-	Ran  time.Duration // how long the attempt ran; negative if that is not known
-	Ago  time.Duration // how long ago it ended
+	// WaitTimeout is the job's limit on its time in the queue, which starts over with a retry. 0 means no limit.
+	WaitTimeout time.Duration
+	Ran         time.Duration // how long the attempt ran; negative if that is not known
+	Ago         time.Duration // how long ago it ended
 	// Batch and Flags are those of the job's row at the grant. They tell the flush what it has to load.
 	Batch int32
 	Flags int32
 	// Route and Waited are for the statistics. Waited is how long the job was due before it was granted.
 	Route  int32
 	Waited time.Duration
-	// Steps is true if the job may have stored steps.
-	Steps bool
+	// UsesSteps is true if the job may have stored steps.
+	UsesSteps bool
 	// Then has the nodes that a successful handler adds to the graph. Its edges number the new nodes -1, -2 and so
 	// on. Numbers from 0 are existing nodes.
 	Then *Chunk

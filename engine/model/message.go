@@ -31,10 +31,10 @@ type Posted struct {
 	Scope   string
 	Stored  bool // this post has stored the message, and not an earlier one with the same id
 	Started bool // this post has started the run
-	// Unheard is true if the flow is not waiting for the signal, but has open calls. The sender may have meant one of
+	// MayBeForChild is true if the flow is not waiting for the signal, but has open calls. The sender may have meant one of
 	// those.
-	Unheard bool
-	Err     error
+	MayBeForChild bool
+	Err           error
 }
 
 // UnreadMove asks to drop or redirect unread messages of the flow From.

@@ -9,14 +9,14 @@ import (
 
 // Operation is an operation that has not ended, with what the leader needs to continue it.
 type Operation struct {
-	ID      uid.Workflow
-	Author  string
-	Stop    bool // somebody has asked to stop it
-	Request *heddlev1.OperationServiceStartRequest
-	// At is when the operation was started. It leaves alone the jobs that have only begun to match since.
-	At time.Time
-	// Seen is the snapshot of Postgres at that moment, as text. It says which transactions had committed.
-	Seen string
+	ID            uid.Workflow
+	Author        string
+	StopRequested bool // somebody has asked to stop it
+	Request       *heddlev1.OperationServiceStartRequest
+	// StartedAt is when the operation was started. It leaves alone the jobs that have only begun to match since.
+	StartedAt time.Time
+	// Snapshot is the snapshot of Postgres at that moment, as text. It says which transactions had committed.
+	Snapshot string
 	// Cursor says where its next page begins.
 	Cursor string
 }

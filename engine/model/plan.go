@@ -25,8 +25,8 @@ type Plan struct {
 	Jobs int64
 	// More is true if the work was too large to plan in full, so that more jobs may change.
 	More bool
-	// Futile says why the command would change nothing, although it is not refused.
-	Futile string
+	// WhyNoEffect says why the command would change nothing, although it is not refused.
+	WhyNoEffect string
 
 	// RepeatedJobs, RepeatedSteps and RepeatedCalls count work that has succeeded and would be done again.
 	// The steps are those of handlers; a step of a flow is a call.
@@ -34,27 +34,27 @@ type Plan struct {
 	callNames                                  []string // the distinct names of the repeated calls, up to one more than maxNamedCalls
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
-	// RepeatsUnseen is true if flows would forget more calls than the plan could read and count.
-	RepeatsUnseen bool
+	// HasUncountedRepeats is true if flows would forget more calls than the plan could read and count.
+	HasUncountedRepeats bool
 	// ForgottenUndos counts the flows that would forget work for which they have an undo function.
 	ForgottenUndos int64
 	// ReceivedAgain counts the messages that would return to their mailboxes.
 	ReceivedAgain int64
-	// Undone counts the retried flows that have already undone their work.
-	Undone int64
-	// Undoing counts the retried flows that would continue to undo their work.
-	Undoing int64
+	// UndoneFlows counts the retried flows that have already undone their work.
+	UndoneFlows int64
+	// UndoingFlows counts the retried flows that would continue to undo their work.
+	UndoingFlows int64
 
-	// Stopping counts the cancelled flows that would run their undo functions before they end.
-	Stopping int64
-	// CancelWaits says why one of those flows is stuck, and so would not end. It is empty if none is.
-	CancelWaits string
+	// StoppingFlows counts the cancelled flows that would run their undo functions before they end.
+	StoppingFlows int64
+	// WhyCancelIsStuck says why one of those flows is stuck, and so would not end. It is empty if none is.
+	WhyCancelIsStuck string
 	// SkippedUndos counts the flows whose undo functions force would skip.
 	SkippedUndos int64
 	// SkippedCleanup counts the cleanup jobs that force would cancel.
 	SkippedCleanup int64
-	// SkipsUnseen is true if there were too many jobs to count all that force would skip.
-	SkipsUnseen bool
+	// HasUncountedSkips is true if there were too many jobs to count all that force would skip.
+	HasUncountedSkips bool
 
 	// Runs counts the runs that a delete would remove.
 	Runs int64
@@ -101,8 +101,8 @@ func (p *Plan) RepeatCall(name string) {
 	}
 }
 
-// Repeats counts the work that has succeeded and would be done again.
-func (p *Plan) Repeats() int64 { return p.RepeatedJobs + p.RepeatedSteps + p.RepeatedCalls }
+// TotalRepeats counts the work that has succeeded and would be done again.
+func (p *Plan) TotalRepeats() int64 { return p.RepeatedJobs + p.RepeatedSteps + p.RepeatedCalls }
 
 // PassOver notes why an operation would leave a job alone. Reasons of one group share a sentence.
 func (p *Plan) PassOver(job uid.Job, group, why string) {
@@ -126,7 +126,7 @@ func (p *Plan) Notes() []string {
 		}
 	}
 	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
-	if p.RepeatsUnseen {
+	if p.HasUncountedRepeats {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
 	noteCount(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
@@ -134,16 +134,16 @@ func (p *Plan) Notes() []string {
 	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
-	noteCount(p.Undone, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
-	noteCount(p.Undoing, "flow", "%s would go on undoing the work, and then end without success.")
+	noteCount(p.UndoneFlows, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
+	noteCount(p.UndoingFlows, "flow", "%s would go on undoing the work, and then end without success.")
 	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
 	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")
-	if p.SkipsUnseen {
+	if p.HasUncountedSkips {
 		notes = append(notes, "Force skips all cleanup jobs and the undo functions of all flows; there are too many jobs to count those.")
 	}
-	noteCount(p.Stopping, "flow", "%s would end only after running the undo functions.")
-	if p.CancelWaits != "" {
-		notes = append(notes, "A stuck flow would not end: "+p.CancelWaits+".")
+	noteCount(p.StoppingFlows, "flow", "%s would end only after running the undo functions.")
+	if p.WhyCancelIsStuck != "" {
+		notes = append(notes, "A stuck flow would not end: "+p.WhyCancelIsStuck+".")
 	}
 	if p.Runs > 1 {
 		noteCount(p.Runs, "run", "This removes all %s of the flow.")

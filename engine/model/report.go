@@ -29,25 +29,25 @@ func (e Ending) Uncounted() bool { return e == EndSnoozed || e == EndReleased ||
 
 // Report is a worker's account of how an attempt has ended. The job's retry policy decides what follows from it.
 type Report struct {
-	Job    uid.Job
-	Lease  uint64
-	Ending Ending
-	Final  bool // the failure must not be retried
-	Result []byte
-	Error  string
-	After  *time.Duration // the delay before the next attempt; if nil, the retry policy decides
-	Ran    time.Duration  // how long the attempt ran; negative if that is not known
-	Ago    time.Duration  // how long ago it ended
-	// Throttled names the resource that has turned the job away, if any. The resource is closed for the delay above.
-	Throttled string
-	// Steps is true if the attempt has read or stored steps.
-	Steps bool
-	// Done is true if the handler may have finished the job in a database transaction of its own.
-	Done bool
+	Job        uid.Job
+	Lease      uint64
+	Ending     Ending
+	Final      bool // the failure must not be retried
+	Result     []byte
+	Error      string
+	RetryDelay *time.Duration // the delay before the next attempt; if nil, the retry policy decides
+	Ran        time.Duration  // how long the attempt ran; negative if that is not known
+	Ago        time.Duration  // how long ago it ended
+	// ThrottledBy names the resource that has turned the job away, if any. The resource is closed for the delay above.
+	ThrottledBy string
+	// UsesSteps is true if the attempt has read or stored steps.
+	UsesSteps bool
+	// MayBeDoneInTx is true if the handler may have finished the job in a database transaction of its own.
+	MayBeDoneInTx bool
 	// Then has the nodes that a successful handler adds to the graph. See Finish.Then.
 	Then *Chunk
-	// Fault says why those nodes are invalid. The worker gets this error only if its lease is still valid.
-	Fault error
+	// ThenErr says why those nodes are invalid. The worker gets this error only if its lease is still valid.
+	ThenErr error
 	// Round is what the round of a flow stores, or nil.
 	Round *Round
 	// CutOff is true if work was under way, and the worker does not know how it ended.

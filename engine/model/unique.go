@@ -14,15 +14,15 @@ type Unique struct {
 	// Work names what was submitted: "workflow" and its name, or "job" and its kind. Only a submission of the same
 	// work can join the holder.
 	Work string
-	// For is the shortest time for which the key is held. If it is 0, the key is held until the run's last job has
+	// HoldFor is the shortest time for which the key is held. If it is 0, the key is held until the run's last job has
 	// stopped.
-	For      time.Duration
+	HoldFor  time.Duration
 	Conflict heddlev1.OnConflict // what to do if another run holds the key
 	// FreeOnFailure frees the key before that time is over if the run fails or is cancelled.
 	FreeOnFailure bool
-	// From is the run whose job has made the submission, or zero. If that run holds the key, the submission is its
+	// SubmittingRun is the run whose job has made the submission, or zero. If that run holds the key, the submission is its
 	// successor.
-	From uid.Workflow
+	SubmittingRun uid.Workflow
 	// Body is the encoded submission, if Conflict asks to replace the holder or to run again.
 	Body []byte
 	// Message is the submission as it arrived. It is stored if the submission has to wait for the end of the holder

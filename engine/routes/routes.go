@@ -72,7 +72,7 @@ func (c *Dictionary) Current(plans []*create.Plan) error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	for _, p := range plans {
-		if p.Edition != c.edition {
+		if p.RoutesEdition != c.edition {
 			return model.ErrOutdated
 		}
 	}

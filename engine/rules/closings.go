@@ -31,7 +31,7 @@ func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 // Close stores that a resource is closed until the given time. The audit log only gets a line if a person has
 // closed it, and not if a job has.
 func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, byPerson bool) error {
-	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)})
 		if err != nil || !byPerson {
 			return err
@@ -46,7 +46,7 @@ func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, u
 
 // Open stores that a resource is open again. It returns model.ErrNotFound if the resource is not closed.
 func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) error {
-	err := r.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		n, err := db.New(tx).OpenResource(ctx, resource)
 		if err == nil && n == 0 {
 			return fmt.Errorf("%w: it is not closed", model.ErrNotFound)

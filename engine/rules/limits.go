@@ -150,7 +150,7 @@ func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]
 // changeLimits calls write in a transaction of the leader. write returns how many rows it has changed. If there
 // are any, changeLimits adds a line to the audit log and returns all limits. Otherwise it returns nil.
 func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
-	err = r.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err = r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		changed, err := write(q)
 		if err != nil || changed == 0 {

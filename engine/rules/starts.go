@@ -31,7 +31,7 @@ func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatc
 			params.PersUs = append(params.PersUs, starts.Per)
 			params.Runs = append(params.Runs, arrayLiteral(starts.Runs))
 		}
-		if err := r.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, params) }); err != nil {
+		if err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, params) }); err != nil {
 			return fmt.Errorf("keep the starts that rates count: %w", err)
 		}
 	}

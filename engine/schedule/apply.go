@@ -29,7 +29,7 @@ var errDryRun = errors.New("dry run")
 
 // Apply creates, changes and removes schedules, so that the owner has exactly the given ones. With dryRun, it only
 // reports what it would do.
-func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, owner string, schedules []*heddlev1.Schedule, dryRun bool) (*Applied, *Turned, error) {
+func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, owner string, schedules []*heddlev1.Schedule, dryRun bool) (*Applied, *TickResult, error) {
 	if err := wire.RequiredText("owner", owner); err != nil {
 		return nil, nil, err
 	}
@@ -61,7 +61,7 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 	})
 	if errors.Is(err, errDryRun) {
 		err = nil
-		done = &Turned{}
+		done = &TickResult{}
 	}
 	if err != nil {
 		return nil, nil, err

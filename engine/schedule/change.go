@@ -26,9 +26,9 @@ type change struct {
 }
 
 // runChange runs do in a transaction of the leader.
-func (k *Keeper) runChange(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*Turned, error) {
+func (k *Keeper) runChange(ctx context.Context, reign model.Reign, now time.Time, do func(c *change) error) (*TickResult, error) {
 	t := &tick{keeper: k, now: now}
-	err := k.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err := k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		return do(&change{tick: t, tx: tx, q: db.New(tx)})
 	})
 	if err != nil {
@@ -98,7 +98,7 @@ func (c *change) addWaitingTimes(ctx context.Context, scheduleID int64, asked re
 }
 
 // Delete removes a schedule and the fates of its times, so that it cannot be restored. Its open runs continue.
-func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*Turned, error) {
+func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, name string) (*TickResult, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if errors.Is(err, model.ErrNotFound) {
@@ -118,7 +118,7 @@ func (k *Keeper) Delete(ctx context.Context, reign model.Reign, now time.Time, n
 }
 
 // Pause stops a schedule from starting runs. The times that pass during the pause get no fate.
-func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, name, note string) (*Turned, error) {
+func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, name, note string) (*TickResult, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil || row.PausedAt.Valid {
@@ -138,7 +138,7 @@ func (k *Keeper) Pause(ctx context.Context, reign model.Reign, now time.Time, na
 }
 
 // Resume ends the pause of a schedule. With catchUp, it also starts the last time that passed during the pause.
-func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, name string, catchUp bool) (*Turned, error) {
+func (k *Keeper) Resume(ctx context.Context, reign model.Reign, now time.Time, name string, catchUp bool) (*TickResult, error) {
 	return k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil || !row.PausedAt.Valid {

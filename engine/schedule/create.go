@@ -76,11 +76,11 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 // that must begin in time. starts has the order of the submissions.
 func recordCreation(ctx context.Context, q *db.Queries, creation *store.Creation, starts []*runToStart) error {
 	var timely db.AddTimelyRunsParams
-	for i, created := range creation.Each() {
+	for i, created := range creation.Results() {
 		start := starts[i]
 		start.Run = created.Run
 		switch {
-		case created.Moving: // the key may be free in a moment
+		case created.KeyIsChangingHands: // the key may be free in a moment
 			markWaiting(start.Fire, "its unique key was just changing hands")
 		case errors.Is(created.Err, model.ErrKeyTaken) && start.Asked != recur.ByClock:
 			markWaiting(start.Fire, reasonKeyTaken)

@@ -31,7 +31,7 @@ const setAsideFor = time.Hour
 
 // decideOneByOne gives each due schedule a transaction of its own, after their shared one has failed. So one faulty
 // schedule does not hold up the others. It returns the first error for which it could not blame a schedule.
-func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
+func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*TickResult, error) {
 	due, err := k.queries.DueSchedules(ctx, db.DueSchedulesParams{
 		Now:     tables.TimeParam(now),
 		MaxRows: schedulesPerTick,
@@ -42,19 +42,19 @@ func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time
 	}
 	// In a fixed order, schedules that fail slowly could use up the time before the same others on every try.
 	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
-	total := &Turned{
-		More:    len(due) >= schedulesPerTick,
-		Awaited: map[uid.Workflow]int64{},
-		Fates:   map[heddlev1.Fate]int64{},
-		Skipped: map[string]int64{},
-		Aside:   map[string]error{},
-		Blocked: map[string]string{},
+	total := &TickResult{
+		MoreIsDue:   len(due) >= schedulesPerTick,
+		AwaitedRuns: map[uid.Workflow]int64{},
+		Fates:       map[heddlev1.Fate]int64{},
+		Skipped:     map[string]int64{},
+		SetAside:    map[string]error{},
+		Blocked:     map[string]string{},
 	}
 	var firstErr error
 	began := time.Now()
 	for _, s := range due {
 		if time.Since(began) > tickTimeout {
-			total.More = true
+			total.MoreIsDue = true
 			break
 		}
 		done, err := k.decideOne(ctx, reign, now, s.ID, s.Name)
@@ -74,7 +74,7 @@ func (k *Keeper) decideOneByOne(ctx context.Context, reign model.Reign, now time
 
 // decideOne decides one schedule. If that fails through the schedule's own fault, it records the due times as failed.
 // If even that fails, it sets the schedule aside.
-func (k *Keeper) decideOne(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*Turned, error) {
+func (k *Keeper) decideOne(ctx context.Context, reign model.Reign, now time.Time, id int64, name string) (*TickResult, error) {
 	isOwnFault := func(err error) bool { return err != nil && !stopsAllSchedules(ctx, err) && !store.Transient(err) }
 	const maxDue = 0 // no other schedule joins the transaction
 	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, []int64{id}, maxDue)
@@ -86,7 +86,7 @@ func (k *Keeper) decideOne(ctx context.Context, reign model.Reign, now time.Time
 	}
 	t := &tick{keeper: k, now: now}
 	faulty := &lockedSchedule{id: id, name: name, fault: err}
-	if err := k.store.Within(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, faulty) }); err != nil {
+	if err := k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error { return t.setAside(ctx, tx, faulty) }); err != nil {
 		return nil, err
 	}
 	return t.result(), nil
@@ -114,14 +114,14 @@ func (t *tick) setAside(ctx context.Context, tx pgx.Tx, l *lockedSchedule) error
 }
 
 // add merges the results of another transaction into d, whose maps must not be nil.
-func (d *Turned) add(more *Turned) {
+func (d *TickResult) add(more *TickResult) {
 	d.Submitted = append(d.Submitted, more.Submitted...)
-	d.Cancel = append(d.Cancel, more.Cancel...)
-	d.Late = append(d.Late, more.Late...)
-	d.Waits = d.Waits || more.Waits
-	d.More = d.More || more.More
-	maps.Copy(d.Awaited, more.Awaited)
-	maps.Copy(d.Aside, more.Aside)
+	d.RunsToCancel = append(d.RunsToCancel, more.RunsToCancel...)
+	d.StartDelays = append(d.StartDelays, more.StartDelays...)
+	d.HasWaitingTime = d.HasWaitingTime || more.HasWaitingTime
+	d.MoreIsDue = d.MoreIsDue || more.MoreIsDue
+	maps.Copy(d.AwaitedRuns, more.AwaitedRuns)
+	maps.Copy(d.SetAside, more.SetAside)
 	maps.Copy(d.Blocked, more.Blocked)
 	for name, n := range more.Skipped {
 		d.Skipped[name] += n

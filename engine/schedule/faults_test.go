@@ -67,12 +67,12 @@ func TestErrorOfOneStopsNoOther(t *testing.T) {
 			RAISE 'not this one' USING ERRCODE = CASE NEW.name WHEN 'refused' THEN '23514' ELSE '55P03' END; END $$;
 		CREATE TRIGGER refuse BEFORE UPDATE ON heddle.schedules FOR EACH ROW
 			WHEN (NEW.name <> 'good' AND NEW.decided_to <> OLD.decided_to) EXECUTE FUNCTION heddle.refuse()`)
-	done, err := l.Turn(l.ctx, l.reign, clock(1, 0), nil)
+	done, err := l.Tick(l.ctx, l.reign, clock(1, 0), nil)
 	if err == nil || !strings.Contains(err.Error(), `schedule "locked out"`) {
 		t.Fatalf("the error is %v", err)
 	}
-	if len(done.Submitted) != 1 || len(done.Aside) != 1 || done.Aside["refused"] == nil {
-		t.Errorf("%d runs started, and %v are set aside", len(done.Submitted), done.Aside)
+	if len(done.Submitted) != 1 || len(done.SetAside) != 1 || done.SetAside["refused"] == nil {
+		t.Errorf("%d runs started, and %v are set aside", len(done.Submitted), done.SetAside)
 	}
 	l.want("good", "01:00 started")
 	l.want("refused", "01:00 failed")
@@ -102,7 +102,7 @@ func TestBacklogStopsNoOther(t *testing.T) {
 	l.put(&heddlev1.Schedule{Name: "other", Cron: "* * * * *"})
 	l.exec("UPDATE heddle.schedules SET nodes = 3000")
 	for i := range 2 {
-		l.must(l.Turn(l.ctx, l.reign, clock(0, 1).Add(time.Duration(i)*time.Second), nil))
+		l.must(l.Tick(l.ctx, l.reign, clock(0, 1).Add(time.Duration(i)*time.Second), nil))
 	}
 	l.want("other", "00:01 started")
 }
@@ -114,7 +114,7 @@ func TestTimeOutlastsAFaultOfTheDatabase(t *testing.T) {
 			l := lead(t)
 			l.put(&heddlev1.Schedule{Name: "hourly", Cron: "0 * * * *"})
 			l.refuseJobs(code)
-			if _, err := l.Turn(l.ctx, l.reign, clock(1, 0), nil); pg.Code(err) != code {
+			if _, err := l.Tick(l.ctx, l.reign, clock(1, 0), nil); pg.Code(err) != code {
 				t.Errorf("the error is %v, want %s", err, code)
 			}
 			l.want("hourly", "")

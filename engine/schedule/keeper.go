@@ -32,37 +32,37 @@ func New(s *store.Store, limits wire.Limits, server *pg.Server) *Keeper {
 	return &Keeper{store: s, limits: limits, queries: db.New(server.Main)}
 }
 
-// Turned says what a transaction on schedules has done, and what the leader has to do after its commit.
-type Turned struct {
+// TickResult says what a transaction on schedules has done, and what the leader has to do after its commit.
+type TickResult struct {
 	// Submitted has the results of submitting the runs.
 	Submitted []model.Submitted
-	// Cancel lists the runs that the leader must cancel, so that a newer time can start. Each tick finds them in the
+	// RunsToCancel lists the runs that the leader must cancel, so that a newer time can start. Each tick finds them in the
 	// tables, so a crash before the cancel does no harm.
-	Cancel []uid.Workflow
-	// Awaited maps the runs whose end lets a waiting time start to the ids of their schedules.
-	Awaited map[uid.Workflow]int64
-	// Waits is true if one of the schedules has a time that is waiting to start.
-	Waits bool
-	// More is true if more may be due than the transaction could take. The leader then goes on at once.
-	More bool
+	RunsToCancel []uid.Workflow
+	// AwaitedRuns maps the runs whose end lets a waiting time start to the ids of their schedules.
+	AwaitedRuns map[uid.Workflow]int64
+	// HasWaitingTime is true if one of the schedules has a time that is waiting to start.
+	HasWaitingTime bool
+	// MoreIsDue is true if more may be due than the transaction could take. The leader then goes on at once.
+	MoreIsDue bool
 	// Fates counts the times that were decided, by their fate.
 	Fates map[heddlev1.Fate]int64
-	// Late says of each run that the clock started how long after its due time that was.
-	Late []time.Duration
+	// StartDelays says of each run that the clock started how long after its due time that was.
+	StartDelays []time.Duration
 	// Skipped counts the skipped times, by the name of the schedule.
 	Skipped map[string]int64
-	// Aside has the errors of the schedules that were set aside for a while because they are faulty, by name.
-	Aside map[string]error
+	// SetAside has the errors of the schedules that were set aside for a while because they are faulty, by name.
+	SetAside map[string]error
 	// Blocked has advice for the schedules that could not start a run because an earlier run is waiting for its next
 	// attempt, by name.
 	Blocked map[string]string
 }
 
-// Turn decides the times that are due by now, for as many schedules as fit into one transaction. It also decides the
+// Tick decides the times that are due by now, for as many schedules as fit into one transaction. It also decides the
 // schedules with the ids in woken, even if they are not due: a run that they wait for may have ended.
 //
 // If some schedules fail, the others are still decided. Then both a result and an error are returned.
-func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*Turned, error) {
+func (k *Keeper) Tick(ctx context.Context, reign model.Reign, now time.Time, woken []int64) (*TickResult, error) {
 	done, err := k.runTick(ctx, reign, &tick{keeper: k, now: now}, woken, schedulesPerTick)
 	if err == nil || stopsAllSchedules(ctx, err) {
 		return done, err
@@ -71,13 +71,13 @@ func (k *Keeper) Turn(ctx context.Context, reign model.Reign, now time.Time, wok
 }
 
 // runTick locks and decides the woken schedules and up to maxDue of the due ones, in one transaction.
-func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken []int64, maxDue int32) (*Turned, error) {
+func (k *Keeper) runTick(ctx context.Context, reign model.Reign, t *tick, woken []int64, maxDue int32) (*TickResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
 	defer cancel()
 	if woken == nil {
 		woken = []int64{}
 	}
-	err := k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
+	err := k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
 		defer recoverAsError(&err)
 		rows, err := db.New(tx).LockDueSchedules(ctx, db.LockDueSchedulesParams{
 			Now:     tables.TimeParam(t.now),

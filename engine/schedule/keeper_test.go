@@ -76,7 +76,7 @@ func (l *leader) succeed() {
 	}
 }
 
-func (l *leader) must(done *Turned, err error) *Turned {
+func (l *leader) must(done *TickResult, err error) *TickResult {
 	l.t.Helper()
 	if err != nil {
 		l.t.Fatal(err)
@@ -98,11 +98,11 @@ func (l *leader) at(now time.Time) {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		done := l.must(l.Turn(l.ctx, l.reign, now, waiting))
-		for _, id := range done.Cancel {
+		done := l.must(l.Tick(l.ctx, l.reign, now, waiting))
+		for _, id := range done.RunsToCancel {
 			l.end(id)
 		}
-		if !done.More && len(done.Cancel) == 0 {
+		if !done.MoreIsDue && len(done.RunsToCancel) == 0 {
 			return
 		}
 	}
@@ -197,7 +197,7 @@ func TestNewLeaderLosesNothing(t *testing.T) {
 	l.at(clock(0, 59))
 	old := l.reign
 	l.succeed()
-	if _, err := l.Turn(l.ctx, old, clock(1, 0), nil); !errors.Is(err, takeover.ErrFenced) {
+	if _, err := l.Tick(l.ctx, old, clock(1, 0), nil); !errors.Is(err, takeover.ErrFenced) {
 		t.Errorf("a deposed leader decides: %v", err)
 	}
 	if err := l.Refresh(l.ctx, l.reign, clock(1, 0)); err != nil {
@@ -326,7 +326,7 @@ func TestTwoAtOnce(t *testing.T) {
 		var wg sync.WaitGroup
 		for range 4 {
 			wg.Go(func() {
-				if _, err := l.Turn(l.ctx, l.reign, clock(0, minute), nil); err != nil {
+				if _, err := l.Tick(l.ctx, l.reign, clock(0, minute), nil); err != nil {
 					t.Error(err)
 				}
 			})
@@ -360,7 +360,7 @@ func TestManyAtOnce(t *testing.T) {
 	l.at(clock(1, 0)) // decides that nothing is due
 	begin, turns := time.Now(), 0
 	for started := 0; started < n; turns++ {
-		started += len(l.must(l.Turn(l.ctx, l.reign, clock(2, 0), nil)).Submitted)
+		started += len(l.must(l.Tick(l.ctx, l.reign, clock(2, 0), nil)).Submitted)
 	}
 	t.Logf("started in %d transactions, %v", turns, time.Since(begin))
 	if most := n/schedulesPerTick + 1; turns > most {

@@ -39,10 +39,10 @@ func (k *Keeper) Overdue(ctx context.Context, now time.Time) (runs []Overdue, ne
 	return runs, never, nil
 }
 
-// Looked removes runs from timely_runs, after they have begun or were cancelled for being late. It returns those of
+// ForgetOverdue removes runs from timely_runs, after they have begun or were cancelled for being late. It returns those of
 // them that are not paused.
-func (k *Keeper) Looked(ctx context.Context, reign model.Reign, runs []uid.Workflow) (unpaused []uid.Workflow, err error) {
-	err = k.store.Within(ctx, reign, func(tx pgx.Tx) (err error) {
+func (k *Keeper) ForgetOverdue(ctx context.Context, reign model.Reign, runs []uid.Workflow) (unpaused []uid.Workflow, err error) {
+	err = k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
 		unpaused, err = db.New(tx).ForgetTimelyRuns(ctx, runs)
 		return err
 	})

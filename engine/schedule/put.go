@@ -59,7 +59,7 @@ func (k *Keeper) checkSchedule(s *heddlev1.Schedule, now time.Time) (*checkedSch
 //
 // Unless the request says to overwrite, Put compares the schedule with what a program has last put, and not with the
 // row. So edits by hand survive a restart of the program. A repeated Put changes nothing, whatever version it names.
-func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServicePutRequest) (changed bool, done *Turned, err error) {
+func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServicePutRequest) (changed bool, done *TickResult, err error) {
 	overwrite := req.GetOverwrite()
 	checked, err := k.checkSchedule(req.GetSchedule(), now)
 	if err != nil {

@@ -34,7 +34,7 @@ func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) 
 
 // undoFutureDecisions resets the schedules that are decided beyond now. Times that have started a run keep their fate.
 func (k *Keeper) undoFutureDecisions(ctx context.Context, reign model.Reign, now time.Time) error {
-	return k.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	return k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		ids, err := q.TakeBackSchedules(ctx, db.TakeBackSchedulesParams{Now: tables.TimeParam(now), LimitAt: tables.TimeParam(now.Add(recur.Grace))})
 		if err != nil || len(ids) == 0 {
@@ -81,7 +81,7 @@ func (k *Keeper) updateDueTimes(ctx context.Context, reign model.Reign, now time
 	if len(params.Ids) == 0 {
 		return nil
 	}
-	return k.store.Within(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, params) })
+	return k.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).SetDue(ctx, params) })
 }
 
 // nextDue returns when the first undecided time is due, with its jitter. It returns zero if there is no further time.

@@ -79,17 +79,17 @@ type tick struct {
 }
 
 // result returns what the tick has done. Call it only after the commit.
-func (t *tick) result() *Turned {
-	d := &Turned{
-		Cancel:  t.runsToCancel,
-		Awaited: t.awaited,
-		Waits:   t.hasWaitingTime,
-		More:    t.moreIsDue,
-		Fates:   t.fates,
-		Skipped: t.skipped,
-		Late:    t.late,
-		Aside:   t.aside,
-		Blocked: t.blocked,
+func (t *tick) result() *TickResult {
+	d := &TickResult{
+		RunsToCancel:   t.runsToCancel,
+		AwaitedRuns:    t.awaited,
+		HasWaitingTime: t.hasWaitingTime,
+		MoreIsDue:      t.moreIsDue,
+		Fates:          t.fates,
+		Skipped:        t.skipped,
+		StartDelays:    t.late,
+		SetAside:       t.aside,
+		Blocked:        t.blocked,
 	}
 	if t.creation != nil {
 		d.Submitted = t.creation.Committed()

@@ -221,7 +221,7 @@ func TestRunThatIsTooLate(t *testing.T) {
 		t.Errorf("a run that has not begun: dropped %v, %v", dropped, err)
 	}
 	l.want("s", "01:00 missed")
-	if unpaused, err := l.Looked(l.ctx, l.reign, l.runs); !slices.Equal(unpaused, l.runs) {
+	if unpaused, err := l.ForgetOverdue(l.ctx, l.reign, l.runs); !slices.Equal(unpaused, l.runs) {
 		t.Errorf("no longer held back: %v, %v", unpaused, err)
 	}
 	if err := l.retry(run); err != nil {
@@ -241,7 +241,7 @@ func TestTimeThatWaitsForItsKey(t *testing.T) {
 	l.at(clock(1, 0))
 	_, done, err := l.Backfill(l.ctx, l.reign, l.now, &heddlev1.ScheduleServiceBackfillRequest{Name: "b", From: timestamppb.New(epoch)})
 	l.must(done, err)
-	if !l.must(l.Turn(l.ctx, l.reign, l.now, nil)).Waits {
+	if !l.must(l.Tick(l.ctx, l.reign, l.now, nil)).HasWaitingTime {
 		t.Error("the turn does not say that a time waits")
 	}
 	l.want("b", "00:00 waiting")
@@ -256,7 +256,7 @@ func TestBlockedByBackoff(t *testing.T) {
 		t.Errorf("blocked by a run that is due: %s", why)
 	}
 	l.exec("UPDATE jobs SET attempt = 3, run_at = '2100-01-01 12:00Z'")
-	done := l.must(l.Turn(l.ctx, l.reign, clock(2, 0), nil))
+	done := l.must(l.Tick(l.ctx, l.reign, clock(2, 0), nil))
 	v := l.get("s")
 	for _, text := range []string{done.Blocked["s"], v.GetBlocked(), v.GetFires()[0].GetReason()} {
 		if !strings.Contains(text, "attempt 4 of 10 of its job task is due at 2100-01-01 12:00:00 UTC") {

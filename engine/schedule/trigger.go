@@ -20,7 +20,7 @@ const maxBackfillTimes = 10_000
 // Trigger starts a run with the given id now, even if the schedule is paused or has open runs. If that id has been
 // triggered before, it starts nothing. The returned run is another one if the work has joined the holder of its unique
 // key.
-func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, name string, id uid.Workflow) (run uid.Workflow, done *Turned, err error) {
+func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, name string, id uid.Workflow) (run uid.Workflow, done *TickResult, err error) {
 	done, err = k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil {
@@ -48,8 +48,8 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		if err != nil {
 			return err
 		}
-		created := c.creation.Each()[0]
-		if created.Moving {
+		created := c.creation.Results()[0]
+		if created.KeyIsChangingHands {
 			return fmt.Errorf("%w: the run that holds the unique key of schedule %q is about to end; trigger it again when that run has ended", model.ErrRefused, name)
 		}
 		if created.Err != nil {
@@ -77,7 +77,7 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 }
 
 // Backfill lets the past times in a period start that did not run. It returns how many there are.
-func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (timeCount int, done *Turned, err error) {
+func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (timeCount int, done *TickResult, err error) {
 	asked := recur.InTurn
 	switch req.GetOverlap() {
 	case heddlev1.Overlap_OVERLAP_UNSPECIFIED, heddlev1.Overlap_OVERLAP_QUEUE:

@@ -23,7 +23,7 @@ const maxPageBytes = 2 << 20
 // begins behind the name after. The lease must be valid.
 func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uint64, after string) (model.EarlierSteps, error) {
 	var earlier model.EarlierSteps
-	if err := s.cfg.May(ctx); err != nil {
+	if err := s.cfg.RequireSteps(ctx); err != nil {
 		return earlier, err
 	}
 	if _, err := s.admit(session, raftsched.HeldLease{Job: job, ID: lease}); err != nil {
@@ -50,8 +50,8 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 	return earlier, nil
 }
 
-// Done returns the results of those jobs that a handler has finished in a database transaction of its own.
-func (s *Steps) Done(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
+// FindDoneInTx returns the results of those jobs that a handler has finished in a database transaction of its own.
+func (s *Steps) FindDoneInTx(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
 	var p db.FindDoneParams
 	for _, job := range jobs {
 		p.Ids, p.Nodes = append(p.Ids, job.Workflow), append(p.Nodes, job.Node)

@@ -30,22 +30,22 @@ import (
 type Config struct {
 	// The first pool is for the reads that handlers ask for. The second is for those of a flush, which must not queue up
 	// behind handlers.
-	Handlers, Ends *pgxpool.Pool
+	HandlerPool, FlushPool *pgxpool.Pool
 	// Pipeline runs statements in one transaction of the leader, behind the fence.
 	Pipeline func(ctx context.Context, reign model.Reign, queue func(b *pgx.Batch)) error
-	// May returns an error unless all engines of the cluster support steps.
-	May func(ctx context.Context) error
+	// RequireSteps returns an error unless all engines of the cluster support steps.
+	RequireSteps func(ctx context.Context) error
 	// Reign returns the reign under which this engine may write, if it leads.
 	Reign func() (reign model.Reign, leading bool)
 	// Admit checks which of a session's leases are valid.
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
-	// Renewed is called when a stored step has raised the limit of attempts of a leased job (T2). It may be nil.
-	Renewed func(lease fsm.Lease, maxAttempts int16)
+	// RaiseMaxAttempts is called when a stored step has raised the limit of attempts of a leased job (T2). It may be nil.
+	RaiseMaxAttempts func(lease fsm.Lease, maxAttempts int16)
 	// IsNew reports whether the job of a lease had stored nothing when it was granted. It may be nil.
 	IsNew func(lease fsm.Lease) bool
-	// Wait is how long Store waits for the commit. After that, the worker has to send the step again.
-	Wait   time.Duration
-	Logger *slog.Logger
+	// StoreTimeout is how long Store waits for the commit. After that, the worker has to send the step again.
+	StoreTimeout time.Duration
+	Logger       *slog.Logger
 }
 
 // Steps stores and reads the steps of jobs. Steps that arrive at the same time share a transaction.
@@ -65,7 +65,7 @@ type Steps struct {
 
 // New returns a Steps with nothing to write.
 func New(config Config) *Steps {
-	return &Steps{cfg: config, handlerQueries: db.New(config.Handlers), endQueries: db.New(config.Ends)}
+	return &Steps{cfg: config, handlerQueries: db.New(config.HandlerPool), endQueries: db.New(config.FlushPool)}
 }
 
 // Wait returns when all pending steps are written. Store must no longer be called.

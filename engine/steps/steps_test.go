@@ -81,8 +81,8 @@ func lead(t *testing.T) *leader {
 	l := &leader{Store: s, t: t, pool: server.Main, leases: make(map[uid.Job]fsm.Lease), before: func() {}}
 	l.reign = storetest.NewReign(t, l)
 	l.Steps = New(Config{
-		Handlers: server.Main, Ends: server.Flush, Reign: func() (model.Reign, bool) { return l.reign, true }, Admit: l.admitted, Wait: time.Minute,
-		May: func(context.Context) error { return nil }, Logger: slog.New(slog.DiscardHandler),
+		HandlerPool: server.Main, FlushPool: server.Flush, Reign: func() (model.Reign, bool) { return l.reign, true }, Admit: l.admitted, StoreTimeout: time.Minute,
+		RequireSteps: func(context.Context) error { return nil }, Logger: slog.New(slog.DiscardHandler),
 		Pipeline: func(ctx context.Context, reign model.Reign, queue func(*pgx.Batch)) error {
 			l.before()
 			return s.Pipeline(ctx, reign, queue)
@@ -204,7 +204,7 @@ func TestStepMeetsTheEndOfItsAttempt(t *testing.T) {
 // The end of a session waits for its steps: the next attempts find them.
 func TestSettle(t *testing.T) {
 	l := lead(t)
-	l.Settle(t.Context()) // nothing is there
+	l.WaitForPending(t.Context()) // nothing is there
 	job := l.job()
 	a := l.grant(job, 0)
 	reached, gate := make(chan struct{}), make(chan struct{})
@@ -214,10 +214,10 @@ func TestSettle(t *testing.T) {
 	<-reached
 	short, cancel := context.WithCancel(t.Context())
 	cancel()
-	l.Settle(short) // no longer than it may
+	l.WaitForPending(short) // no longer than it may
 	settled := make(chan map[string]string)
 	go func() {
-		l.Settle(context.Background())
+		l.WaitForPending(context.Background())
 		l.back(job)
 		settled <- l.finds(l.grant(job, 0))
 	}()
@@ -393,7 +393,7 @@ func TestStepsEndWithTheirJob(t *testing.T) {
 	f := ended(job, 0, model.EndFailed, false)
 	storetest.MustFlush(t, l, l.reign, f)
 	late := ended(job, 0, model.EndSucceeded, false) // a report that comes too late
-	late.Steps = true
+	late.UsesSteps = true
 	if _, _, err := l.Flush(t.Context(), l.reign, []model.Finish{late}); err != nil {
 		t.Fatal(err)
 	}
@@ -420,7 +420,7 @@ func TestStepsEndWithTheirJob(t *testing.T) {
 	l.stores(again, "charge", "B")
 	storetest.Exec(t, l, `INSERT INTO done_jobs (workflow_id, node, life) VALUES ($1, 1, 0)`, job.Workflow)
 	f = ended(job, turn, model.EndSucceeded, false)
-	f.Steps = true
+	f.UsesSteps = true
 	storetest.MustFlush(t, l, l.reign, f)
 	if count("*") != 1 || count("result") != 0 {
 		t.Errorf("a job that succeeded has %d steps, %d with results", count("*"), count("result"))

@@ -51,7 +51,7 @@ func (it *item) respond(v model.Verdict, why string) {
 // Store stores steps of a session's running attempts, and waits until they are durable, at most for the time that
 // Config allows. It returns a result for each step, in the same order.
 func (s *Steps) Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Wait)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.StoreTimeout)
 	defer cancel()
 	responses := make([]model.StoredStep, len(steps))
 	responseCh := make(chan response, len(steps))
@@ -86,7 +86,7 @@ func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step)
 	}
 	used, known := s.usage.get(step.Job, step.Lease)
 	if !known && s.cfg.IsNew != nil && s.cfg.IsNew(lease) {
-		if err := s.cfg.May(ctx); err != nil {
+		if err := s.cfg.RequireSteps(ctx); err != nil {
 			return lease, 0, err
 		}
 		used = jobUsage{leaseID: step.Lease}
@@ -112,9 +112,9 @@ func refusal(err error) model.Reported {
 	return model.Reported{Verdict: verdict, Reason: err.Error()}
 }
 
-// Settle waits until the steps that have arrived so far are written, or ctx ends. Call it before the leases of a
+// WaitForPending waits until the steps that have arrived so far are written, or ctx ends. Call it before the leases of a
 // session are given back, so that the next attempts find those steps.
-func (s *Steps) Settle(ctx context.Context) {
+func (s *Steps) WaitForPending(ctx context.Context) {
 	s.mu.Lock()
 	if !s.isWriting {
 		s.mu.Unlock()
@@ -218,7 +218,7 @@ func (s *Steps) writeTx(items []*item) error {
 		s.askToResend(items, "this node is not the leader")
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Wait)
+	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.StoreTimeout)
 	defer cancel()
 	stored := make(map[stepKey]bool, len(items))
 	p := storeParams(items)
@@ -269,8 +269,8 @@ func (s *Steps) respondAfterCommit(ctx context.Context, items []*item, stored ma
 			unstored = append(unstored, it)
 			continue
 		}
-		if it.renewedMaxAttempts > 0 && s.cfg.Renewed != nil {
-			s.cfg.Renewed(it.lease, it.renewedMaxAttempts)
+		if it.renewedMaxAttempts > 0 && s.cfg.RaiseMaxAttempts != nil {
+			s.cfg.RaiseMaxAttempts(it.lease, it.renewedMaxAttempts)
 		}
 		s.usage.addStep(it.Job, it.Lease, len(it.Result))
 		it.respond(model.Written, "")

@@ -78,7 +78,7 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	case len(result.changedIDs) == 0 && row.before.Parked:
 		return effects, errNothingFailing
 	case tx.plan != nil && len(result.changedIDs) == 0:
-		*tx.plan = model.Plan{Futile: "it is due already"}
+		*tx.plan = model.Plan{WhyNoEffect: "it is due already"}
 		return effects, nil
 	case tx.plan != nil:
 		*tx.plan = model.Plan{Jobs: 1}

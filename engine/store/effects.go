@@ -40,7 +40,7 @@ func (e *effectsBuilder) addAll(other model.Effects) {
 	e.Touched = append(e.Touched, other.Touched...)
 	e.Resumed = append(e.Resumed, other.Resumed...)
 	e.Cascades = e.Cascades || other.Cascades
-	e.Expect(other.Expires)
+	e.NoteTimer(other.FirstTimerAt)
 }
 
 // build returns the effects. Call it after the commit, because the statements return the ready jobs.

@@ -98,7 +98,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		isAwaited := g.flows[id].listensFor(post.Signal)
 		hasOpenCalls := node.Total > 0
 		result.Stored = true
-		result.Unheard = hasOpenCalls && !isAwaited
+		result.MayBeForChild = hasOpenCalls && !isAwaited
 		if isAwaited {
 			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		}

@@ -38,17 +38,17 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 	}
 
 	var creation *Creation
-	err := s.Within(ctx, reign, func(tx pgx.Tx) (err error) {
+	err := s.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
 		creation, err = s.CreateWithin(ctx, tx, submissions)
 		if err != nil {
 			return err
 		}
 		var messages messageParams
-		for k, submitted := range creation.Each() {
+		for k, submitted := range creation.Results() {
 			post := &posts[postIndexes[k]]
 			result := &results[postIndexes[k]]
 			switch {
-			case submitted.Joined || submitted.Moving:
+			case submitted.Joined || submitted.KeyIsChangingHands:
 				// Another run has taken the key since Post looked, so the result stays model.ErrKeyBusy.
 			case submitted.Err != nil:
 				result.Err = submitted.Err

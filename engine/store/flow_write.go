@@ -151,7 +151,7 @@ func (fw *flowWrites) queue(tx *pipelinedTx, effects *effectsBuilder) {
 		queueQuery(tx, db.SetFlowsQuery, p.Ids, p.Nodes, p.Flags, p.Lives, p.Awaits, p.Members, p.Writes, p.Turns, p.Advanced, p.Hows, p.Untils,
 			p.Listens, p.Stuck, p.Grown, p.StandCalls, p.StandFors, p.StandUndoing, p.StandSince).forEach(func(row db.ReadyView) {
 			if row.Flags()&tables.FlagParked != 0 {
-				effects.Expect(row.ExpiresAt()) // the leader has to wake it when its timer is due
+				effects.NoteTimer(row.ExpiresAt()) // the leader has to wake it when its timer is due
 			} else {
 				effects.addReadyView(row)
 			}

@@ -103,7 +103,7 @@ func (p *requeueParams) add(item *model.Finish) {
 	p.Counted = append(p.Counted, countedAttempts(item))
 	p.Hows = append(p.Hows, int16(item.Ending))
 	p.Delays = append(p.Delays, max(0, item.Delay.Microseconds()))
-	p.Waits = append(p.Waits, max(0, item.Wait.Microseconds()))
+	p.Waits = append(p.Waits, max(0, item.WaitTimeout.Microseconds()))
 	p.Agos = append(p.Agos, max(0, item.Ago.Microseconds()))
 	p.Rans = append(p.Rans, runTimeMicros(item))
 	p.Workers = append(p.Workers, item.Worker)

@@ -269,13 +269,13 @@ func TestReleaseStartsTheClocks(t *testing.T) {
 	}
 	// A snooze restarts the wait, not the deadline (T5).
 	f := again(r, model.EndSnoozed)
-	f.Delay, f.Wait = time.Minute, 2*time.Hour
+	f.Delay, f.WaitTimeout = time.Minute, 2*time.Hour
 	after := mustFlush(t, s, reign, f).Ready[0]
 	if after.DeadlineAt != r.DeadlineAt || after.ExpiresAt-after.RunAt != 2*hour {
 		t.Errorf("after a snooze: deadline %d, want %d; expires %d after run_at", after.DeadlineAt, r.DeadlineAt, after.ExpiresAt-after.RunAt)
 	}
 	f = again(after, model.EndSnoozed)
-	f.Wait = 24 * time.Hour
+	f.WaitTimeout = 24 * time.Hour
 	last := mustFlush(t, s, reign, f).Ready[0]
 	if last.ExpiresAt != r.DeadlineAt {
 		t.Errorf("the wait ends at %d, after the deadline %d", last.ExpiresAt, r.DeadlineAt)

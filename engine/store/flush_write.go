@@ -181,7 +181,7 @@ func (plan *flushPlan) addLocksAndCleanup(item *model.Finish) {
 	if isOfLoneJob(item) {
 		plan.loneJobs = append(plan.loneJobs, id)
 	}
-	if item.Steps && item.Ending == model.EndSucceeded {
+	if item.UsesSteps && item.Ending == model.EndSucceeded {
 		p := &plan.stepResultsToDrop
 		p.Ids = append(p.Ids, id)
 		p.Nodes = append(p.Nodes, item.Job.Node)

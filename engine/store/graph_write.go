@@ -115,7 +115,7 @@ func (w *decisionWriter) noteEndOrRevivalOfRun(g *graph, change *dag.Change, row
 	case isEnded && (change.Ended || !wasEnded):
 		w.uniqueKeys.Ended(g.id, row.flags)
 	case !isEnded && wasEnded:
-		w.uniqueKeys.Again(g.id, row.flags)
+		w.uniqueKeys.Revived(g.id, row.flags)
 	}
 }
 
@@ -360,8 +360,8 @@ func (w *decisionWriter) queue(tx *pipelinedTx) {
 	w.flows.queue(tx, &w.effects)
 	w.retryCleanup.queue(tx)
 	w.uniqueKeys.Queue(tx.batch)
-	if w.uniqueKeys.Uncertain() { // a run that goes on after its end may find that another one has taken its key
-		tx.commitChecks = append(tx.commitChecks, w.uniqueKeys.Lost)
+	if w.uniqueKeys.HasRevivedRuns() { // a run that goes on after its end may find that another one has taken its key
+		tx.commitChecks = append(tx.commitChecks, w.uniqueKeys.LostKeyError)
 	}
 }
 

@@ -142,8 +142,8 @@ func (s *Store) removeImported(ctx context.Context, q *db.Queries, results []mod
 	return q.RemoveSubmissions(ctx, finished)
 }
 
-// Submitted reports whether a submission is still in the inbox. If an import has locked it, it waits for that import.
-func (s *Store) Submitted(ctx context.Context, id uid.Workflow) (bool, error) {
+// IsInInbox reports whether a submission is still in the inbox. If an import has locked it, it waits for that import.
+func (s *Store) IsInInbox(ctx context.Context, id uid.Workflow) (bool, error) {
 	_, err := s.queries.AwaitSubmission(ctx, id)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil

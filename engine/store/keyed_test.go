@@ -193,11 +193,11 @@ func TestRunAgain(t *testing.T) {
 		t.Fatalf("%+v started beside the holder", done)
 	}
 	var waits *model.WaitsError
-	if err := s.Keys.RunOf(t.Context(), next); !errors.As(err, &waits) || waits.Holder != holder.ID {
+	if err := s.Keys.ExplainMissingRun(t.Context(), next); !errors.As(err, &waits) || waits.Holder != holder.ID {
 		t.Errorf("a: %v", err)
 	}
 	var joined *model.JoinedError
-	if err := s.Keys.RunOf(t.Context(), b.ID); !errors.As(err, &joined) || joined.Run != next {
+	if err := s.Keys.ExplainMissingRun(t.Context(), b.ID); !errors.As(err, &joined) || joined.Run != next {
 		t.Errorf("b: %v", err)
 	}
 	mustFlush(t, s, reign, finish(holder.Ready[0], model.EndFailed))
@@ -311,16 +311,16 @@ func TestCreateWithinTakesKeys(t *testing.T) {
 		keyedJob(t, "over", joins), keyedJob(t, "taken", joins), lone("mail"), keyedJob(t, "free", joins, graphWith("a")), keyedJob(t, "taken", refuses),
 	}
 	var c *Creation
-	err := s.Within(t.Context(), reign, func(tx pgx.Tx) (err error) {
+	err := s.InFencedTx(t.Context(), reign, func(tx pgx.Tx) (err error) {
 		c, err = s.CreateWithin(t.Context(), tx, subs)
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	became := c.Each()
+	became := c.Results()
 	for i, want := range []uid.Workflow{subs[0].ID, holder.ID, subs[2].ID, subs[3].ID} {
-		if b := became[i]; b.Run != want || b.Err != nil || b.Moving || b.Joined != (want == holder.ID) {
+		if b := became[i]; b.Run != want || b.Err != nil || b.KeyIsChangingHands || b.Joined != (want == holder.ID) {
 			t.Errorf("submission %d: %+v, want %s", i, b, want)
 		}
 	}

@@ -33,18 +33,18 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		case len(cmd.writer.effects.Resumed) > 0: // the flow was paused after an earlier cancel
 			plan.Jobs = 1
 		case cmd.graph.rows[cmd.node].before.State == dag.Ended:
-			plan.Futile = "it has already ended"
+			plan.WhyNoEffect = "it has already ended"
 		default:
-			plan.Futile = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
+			plan.WhyNoEffect = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
 		}
 	case nameRetry:
 		plan.Jobs = int64(cmd.writer.revivedJobs)
-		if plan.Undone > 0 && plan.Undone == plan.Jobs {
-			*plan = model.Plan{Futile: reasonAlreadyUndone}
+		if plan.UndoneFlows > 0 && plan.UndoneFlows == plan.Jobs {
+			*plan = model.Plan{WhyNoEffect: reasonAlreadyUndone}
 		}
 	case nameDismissMark:
 		if c.skipAudit { // DismissMark sets that if the mark is not open
-			plan.Futile = "the mark is no problem, or has been dismissed"
+			plan.WhyNoEffect = "the mark is no problem, or has been dismissed"
 		} else {
 			plan.Jobs = 1
 		}
@@ -58,7 +58,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 // were read, so the number is a lower bound.
 func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
-	*plan = model.Plan{More: true, SkipsUnseen: cmd.graph.isForcedCancel()}
+	*plan = model.Plan{More: true, HasUncountedSkips: cmd.graph.isForcedCancel()}
 	for _, row := range cmd.graph.rows {
 		wouldCancel := row.kind == kindOpenJob && !row.before.Cleanup
 		wouldRetry := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
@@ -171,7 +171,7 @@ func (d *planDescriber) addCascade(g *graph, batch *dag.Node) {
 	params.His = append(params.His, int32(batch.Hi))
 	params.Forces = append(params.Forces, batch.Cascade == dag.CascadeForceCancel)
 	if g.isForcedCancel() {
-		d.tx.plan.SkipsUnseen = true
+		d.tx.plan.HasUncountedSkips = true
 	}
 }
 
@@ -213,7 +213,7 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 		if d.forced[uid.Job{Workflow: f.WorkflowID, Node: f.Node}] {
 			plan.SkippedUndos++
 		} else {
-			plan.Stopping++
+			plan.StoppingFlows++
 		}
 	}
 	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
@@ -221,11 +221,11 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 		index := troubles[i].Ord - 1
 		job := uid.Job{Workflow: d.cancelledFlows.ids[index], Node: d.cancelledFlows.nodes[index]}
 		stuck := flows.StuckOf(&troubles[i])
-		if stuck == nil || d.forced[job] || plan.CancelWaits != "" {
+		if stuck == nil || d.forced[job] || plan.WhyCancelIsStuck != "" {
 			continue
 		}
 		stuck.Stopping = true
-		plan.CancelWaits = stuck.CancelWaits()
+		plan.WhyCancelIsStuck = stuck.CancelWaits()
 	}
 	return err
 }
@@ -241,9 +241,9 @@ func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
 		switch {
 		case forgets[job]: // it does its work again
 		case mark == heddlev1.Mark_MARK_UNDONE:
-			d.tx.plan.Undone++
+			d.tx.plan.UndoneFlows++
 		case mark == heddlev1.Mark_MARK_UNDO_FAILED:
-			d.tx.plan.Undoing++
+			d.tx.plan.UndoingFlows++
 		}
 	}
 	return err
@@ -277,7 +277,7 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	}
 	d.tx.plan.ForgottenUndos += owing
 	rows, err := d.tx.queries().CallsFrom(ctx, from)
-	d.tx.plan.RepeatsUnseen = d.tx.plan.RepeatsUnseen || len(rows) > maxPlanRows
+	d.tx.plan.HasUncountedRepeats = d.tx.plan.HasUncountedRepeats || len(rows) > maxPlanRows
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {

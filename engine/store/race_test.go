@@ -257,7 +257,7 @@ func TestTakeover(t *testing.T) {
 // A takeover waits for the transactions of the older reign (I6).
 func TestTakeoverWaitsForAFlush(t *testing.T) {
 	s := openStore(t)
-	s.FirstWait = time.Hour
+	s.FirstLockWait = time.Hour
 	reign := newReign(t, s)
 	row := submitOne(t, s, lone("a")).Ready[0]
 	g := closeGate(t, s, "finished_jobs")

@@ -81,7 +81,7 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 	select {
 	case <-finished:
 		for i, p := range plans {
-			results[indexes[i]] = p.Out
+			results[indexes[i]] = p.Result
 		}
 	case <-ctx.Done():
 		for _, i := range indexes {

@@ -98,7 +98,7 @@ func (s *Store) waitBeforeRetry(try int) bool {
 // failGroup makes err the result of every plan of a group.
 func (s *Store) failGroup(group []*create.Plan, err error) {
 	for _, p := range group {
-		p.Out = model.Submitted{ID: p.ID, Err: submitError(p.ID, err)}
+		p.Result = model.Submitted{ID: p.ID, Err: submitError(p.ID, err)}
 	}
 }
 

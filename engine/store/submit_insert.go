@@ -29,7 +29,7 @@ type settleEffects struct {
 // addSettleEffects adds the effects to the results of their plans. Call it after Plan.MarkCreated, which sets the results.
 func addSettleEffects(all []settleEffects) {
 	for _, e := range all {
-		out := &e.plan.Out
+		out := &e.plan.Result
 		spaceLeft := model.ReadyLimit - len(out.Ready)
 		for i, row := range e.effects.Ready {
 			if i < spaceLeft {

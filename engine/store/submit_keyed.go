@@ -41,15 +41,15 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 		switch {
 		case isNew[p.ID]:
 			createdOnRepeat = append(createdOnRepeat, p)
-		case p.Out.Err == nil: // the first submission with this id has created the run
-			p.Out.How = model.HowCreated
-			p.Out.Run = p.ID
+		case p.Result.Err == nil: // the first submission with this id has created the run
+			p.Result.How = model.HowCreated
+			p.Result.Run = p.ID
 		}
 	}
 	var conflicting []uid.Workflow // these ids belong to runs that were submitted without a key
 	for _, p := range won {
 		if !isNew[p.ID] {
-			p.Out = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
+			p.Result = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
 			conflicting = append(conflicting, p.ID)
 		}
 	}
@@ -58,7 +58,7 @@ func (s *Store) createKeyed(ctx context.Context, tx pgx.Tx, group []*create.Plan
 			return nil, nil, err
 		}
 	}
-	return created, effects, unique.Created(ctx, tx, createdOnRepeat)
+	return created, effects, unique.StartHoldTimes(ctx, tx, createdOnRepeat)
 }
 
 // takeKeyOfStream takes the unique key of a streamed submission. That is the last step of its transaction, so that nobody
@@ -79,7 +79,7 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 	if err != nil {
 		return result, err
 	}
-	results := []model.Submitted{plan.Out}
+	results := []model.Submitted{plan.Result}
 	// A stream cannot be submitted a second time from here. If the key has become free, the sender has to repeat it.
 	s.Keys.Settle(ctx, []model.Submission{*header}, results, func([]model.Submission) []model.Submitted {
 		return []model.Submitted{{ID: plan.ID, Err: model.ErrKeyBusy}}
@@ -88,7 +88,7 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 		return results[0], results[0].Err
 	}
 	var joinedEarlier *model.JoinedError
-	if errors.As(s.Keys.RunOf(ctx, plan.ID), &joinedEarlier) {
+	if errors.As(s.Keys.ExplainMissingRun(ctx, plan.ID), &joinedEarlier) {
 		return results[0], nil
 	}
 	result, err = s.Keys.Join(ctx, header, results[0].Run)
@@ -123,7 +123,7 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 			if started {
 				return errRunStarted
 			}
-			run, err = unique.Succeed(ctx, tx.conn, sub, holder)
+			run, err = unique.AttachSuccessor(ctx, tx.conn, sub, holder)
 			return err
 		},
 	}

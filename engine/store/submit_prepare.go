@@ -43,7 +43,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	if err != nil {
 		return nil, err
 	}
-	p.Edition = edition
+	p.RoutesEdition = edition
 	p.Unique = sub.Unique
 	return p, nil
 }

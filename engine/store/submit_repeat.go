@@ -39,17 +39,17 @@ func (s *Store) setResultsOfRepeats(ctx context.Context, q *db.Queries, repeats 
 		}
 	}
 	for _, p := range repeats {
-		p.Out = model.Submitted{ID: p.ID, Created: p.HadDoubtfulCommit, Nodes: p.Nodes}
+		p.Result = model.Submitted{ID: p.ID, Created: p.HadDoubtfulCommit, Nodes: p.Nodes}
 		if p.HadDoubtfulCommit {
 			// The doubtful COMMIT has probably created the run, and its jobs may have started since. So the dispatcher
 			// gets only their streams, and reads the rows from the table.
 			for i := range p.Ready {
 				p.Lanes.Add(&p.Ready[i])
 			}
-			p.Out.Lanes = p.Lanes.List()
+			p.Result.Lanes = p.Lanes.List()
 		}
 		if !same[p.ID] {
-			p.Out = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
+			p.Result = model.Submitted{ID: p.ID, Err: alreadyExists(p.ID)}
 		}
 	}
 	return nil

@@ -96,23 +96,23 @@ func (s *Store) createKeyedWithin(ctx context.Context, tx pgx.Tx, c *Creation, k
 // result of the plan is final.
 func keyTakenError(p *create.Plan) *unique.KeyTakenError {
 	var taken *unique.KeyTakenError
-	errors.As(p.Out.Err, &taken)
+	errors.As(p.Result.Err, &taken)
 	return taken
 }
 
-// Became says what becomes of a submission if the transaction of CreateWithin commits.
-type Became struct {
-	Run    uid.Workflow // the run that does its work
-	Joined bool         // Run is an earlier run, which holds the unique key
-	Moving bool         // the unique key is changing hands, so the submission may succeed in a moment
-	Err    error        // why there is no run
+// CreationResult says what becomes of a submission if the transaction of CreateWithin commits.
+type CreationResult struct {
+	Run                uid.Workflow // the run that does its work
+	Joined             bool         // Run is an earlier run, which holds the unique key
+	KeyIsChangingHands bool         // the unique key is changing hands, so the submission may succeed in a moment
+	Err                error        // why there is no run
 }
 
-// Each returns what becomes of each submission, in their order.
-func (c *Creation) Each() []Became {
-	all := make([]Became, len(c.results))
+// Results returns what becomes of each submission, in their order.
+func (c *Creation) Results() []CreationResult {
+	all := make([]CreationResult, len(c.results))
 	for i, result := range c.results {
-		all[i] = Became{Run: result.ID, Err: result.Err}
+		all[i] = CreationResult{Run: result.ID, Err: result.Err}
 	}
 	isCreated := make(map[*create.Plan]bool, len(c.created))
 	for _, p := range c.created {
@@ -120,7 +120,7 @@ func (c *Creation) Each() []Became {
 	}
 	for i, p := range c.plans {
 		if !isCreated[p] {
-			all[c.indexes[i]] = Became{Run: p.Out.Run, Joined: p.Out.Err == nil, Moving: keyTakenError(p) != nil, Err: p.Out.Err}
+			all[c.indexes[i]] = CreationResult{Run: p.Result.Run, Joined: p.Result.Err == nil, KeyIsChangingHands: keyTakenError(p) != nil, Err: p.Result.Err}
 		}
 	}
 	return all
@@ -135,7 +135,7 @@ func (c *Creation) Committed() []model.Submitted {
 	addSettleEffects(c.effects)
 	results := make([]model.Submitted, len(c.created))
 	for i, p := range c.created {
-		results[i] = p.Out
+		results[i] = p.Result
 	}
 	return results
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// Within calls do in a transaction that begins with the fence, and commits. After model.ErrDoubt, the transaction may be
+// InFencedTx calls do in a transaction that begins with the fence, and commits. After model.ErrDoubt, the transaction may be
 // durable or not. After any other error, nothing has been written.
-func (s *Store) Within(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
+func (s *Store) InFencedTx(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
 	tx, err := s.flushPool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
 	if err != nil {
 		return err

@@ -22,9 +22,9 @@ const (
 	clockSlack = 2 * time.Second
 )
 
-// Noted follows the database's clock, so that a process notices when somebody sets it. The zero value has no reading
+// ClockTracker follows the database's clock, so that a process notices when somebody sets it. The zero value has no reading
 // yet.
-type Noted struct {
+type ClockTracker struct {
 	// Stored is the reading that this process has last stored in the table bearings.
 	Stored time.Time
 
@@ -37,11 +37,11 @@ type Noted struct {
 }
 
 // expectedNow returns the least time that the database's clock shows now, unless it has been set back.
-func (n Noted) expectedNow() time.Time { return n.reading.Add(time.Since(n.readAt)) }
+func (n ClockTracker) expectedNow() time.Time { return n.reading.Add(time.Since(n.readAt)) }
 
-// See compares a fresh reading of the clock with what is expected, and remembers a jump forward. It reports whether
+// Observe compares a fresh reading of the clock with what is expected, and remembers a jump forward. It reports whether
 // the clock seems to have been set, in either direction.
-func (n *Noted) See(now time.Time) bool {
+func (n *ClockTracker) Observe(now time.Time) bool {
 	if n.readAt.IsZero() {
 		return false
 	}
@@ -54,8 +54,8 @@ func (n *Noted) See(now time.Time) bool {
 	return step.Abs() > clockSlack
 }
 
-// Store remembers a reading that has just been stored in the database.
-func (n *Noted) Store(now time.Time) {
+// RecordStored remembers a reading that has just been stored in the database.
+func (n *ClockTracker) RecordStored(now time.Time) {
 	if !n.readAt.IsZero() {
 		if step := now.Sub(n.expectedNow()); step.Abs() > clockSlack {
 			n.setForwardBy = max(n.setForwardBy+step, 0)
@@ -79,7 +79,7 @@ type Bearings struct {
 // TakeBearings compares the database with what the last leader has stored about it, and logs a warning if it was
 // copied or restored. If its clock has gone back, the jobs that were due by the old clock are made due by the new one.
 // noted is what this process knows of the clock. Call TakeBearings after Takeover, and before any job is read.
-func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Noted) (Bearings, error) {
+func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted ClockTracker) (Bearings, error) {
 	b, err := r.takeBearings(ctx, reign, noted)
 	if pg.Code(err) == CodeFenced {
 		err = ErrFenced
@@ -90,7 +90,7 @@ func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Note
 	return b, nil
 }
 
-func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Noted) (Bearings, error) {
+func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted ClockTracker) (Bearings, error) {
 	tx, err := r.pool.Begin(ctx)
 	if err != nil {
 		return Bearings{}, err
@@ -172,7 +172,7 @@ func describeMove(r db.BearingsRow, timeline int32) string {
 
 // NoteTime stores the database's time for the next leader, and returns it. It returns ErrFenced if a new takeover is
 // needed, because the clock has gone back since last or the reign is over.
-func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last Noted) (time.Time, error) {
+func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last ClockTracker) (time.Time, error) {
 	seen, err := r.queries.NoteTime(ctx, db.NoteTimeParams{
 		Earliest: tables.TimeParam(last.expectedNow().Add(-clockSlack)), Epoch: int64(reign.Epoch), Timeline: reign.Timeline,
 	})

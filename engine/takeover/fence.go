@@ -93,7 +93,7 @@ func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (wasOwner bool,
 // engine below the level of abilities in use gets an error with CodeTooOld.
 func (r *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint64) (floor uint64, err error) {
 	for try := 1; ; try++ {
-		floor, err = r.tryTakeover(ctx, cluster, epoch, r.FirstWait<<(try-1))
+		floor, err = r.tryTakeover(ctx, cluster, epoch, r.FirstLockWait<<(try-1))
 		if pg.Code(err) != pg.CodeLockTimeout || try == takeoverTries {
 			break
 		}

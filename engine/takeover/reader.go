@@ -15,9 +15,9 @@ import (
 
 // Reader performs takeovers, and reads the ready and leased jobs for the scheduler.
 type Reader struct {
-	// FirstWait is how long Takeover waits for the transactions of older reigns before it
+	// FirstLockWait is how long Takeover waits for the transactions of older reigns before it
 	// ends them. Only tests change it.
-	FirstWait time.Duration
+	FirstLockWait time.Duration
 	// Abilities is this engine's level of fsm.Abilities. Only tests change it.
 	Abilities uint64
 
@@ -31,11 +31,11 @@ type Reader struct {
 // behind those of users.
 func NewReader(server *pg.Server, log *slog.Logger) *Reader {
 	return &Reader{
-		FirstWait: firstLockWait,
-		Abilities: fsm.AbilitiesNow,
-		pool:      server.Flush,
-		queries:   db.New(server.Flush),
-		clock:     server.Clock,
-		log:       log,
+		FirstLockWait: firstLockWait,
+		Abilities:     fsm.AbilitiesNow,
+		pool:          server.Flush,
+		queries:       db.New(server.Flush),
+		clock:         server.Clock,
+		log:           log,
 	}
 }

@@ -33,22 +33,22 @@ func Wait(ctx context.Context, tx pgx.Tx, sub *model.Submission, holder uid.Work
 	u := sub.Unique
 	result, err := attach(ctx, db.New(tx), sub, holder, func(key *db.LockKeyRow) bool {
 		switch {
-		case u.From == holder:
+		case u.SubmittingRun == holder:
 			return true
 		case u.Conflict == heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN && !key.Kept:
 			return true
 		}
 		return key.Leaving
 	})
-	if err == nil && u.From == holder { // the holder may have ended already; then its successor gets the key now
+	if err == nil && u.SubmittingRun == holder { // the holder may have ended already; then its successor gets the key now
 		err = Free(ctx, tx, holder)
 	}
 	return result, err
 }
 
-// Succeed makes a submission run after the end of holder, and returns the id of that run. The caller has locked
+// AttachSuccessor makes a submission run after the end of holder, and returns the id of that run. The caller has locked
 // holder, and ends it in the same transaction.
-func Succeed(ctx context.Context, tx db.DBTX, sub *model.Submission, holder uid.Workflow) (run uid.Workflow, err error) {
+func AttachSuccessor(ctx context.Context, tx db.DBTX, sub *model.Submission, holder uid.Workflow) (run uid.Workflow, err error) {
 	result, err := attach(ctx, db.New(tx), sub, holder, func(*db.LockKeyRow) bool { return true })
 	return result.Run, err
 }
@@ -87,7 +87,7 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 		// A submission that only wants to join does not change the content of the waiting run.
 		// A successor changes it only if it comes from an earlier successor.
 		replacesContent := u.Body != nil
-		if u.From == holder {
+		if u.SubmittingRun == holder {
 			replacesContent = isSuccessor(locked[0].NextBody)
 		}
 		if err == nil && (next == nil || replacesContent) {
@@ -138,7 +138,7 @@ func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error)
 		}
 	case u.Message != nil:
 		s = proto.CloneOf(u.Message)
-	case u.From == holder:
+	case u.SubmittingRun == holder:
 		return nil, fmt.Errorf("%w: the successor of run %s has to wait for its end, which a stream cannot; send it with Submit", model.ErrRefused, holder)
 	default: // the content came in a stream and was not kept, so the client has to send it again
 		return nil, model.ErrKeyBusy
@@ -147,7 +147,7 @@ func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error)
 	s.Id = run.String()
 	s.OnConflict = heddlev1.OnConflict_ON_CONFLICT_JOIN
 	header.TakeOrigin(s)
-	if u.From == holder {
+	if u.SubmittingRun == holder {
 		header.PutOrigin(s, holder.String())
 	}
 	return proto.Marshal(s)

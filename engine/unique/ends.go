@@ -26,9 +26,9 @@ func (e *Ends) Ended(run uid.Workflow, flags int32) {
 	}
 }
 
-// Again notes that a run that had ended is open again, such as after a retry. It does nothing unless the flags say
+// Revived notes that a run that had ended is open again, such as after a retry. It does nothing unless the flags say
 // that the run has a unique key.
-func (e *Ends) Again(run uid.Workflow, flags int32) {
+func (e *Ends) Revived(run uid.Workflow, flags int32) {
 	if flags&tables.FlagUnique != 0 {
 		e.revived = append(e.revived, run)
 	}
@@ -57,12 +57,12 @@ func lostKeyError(r db.LostKeysView) error {
 	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder(), r.Key())
 }
 
-// Uncertain reports whether a run is revived. If so, the caller must send the batch before it commits, and check that
+// HasRevivedRuns reports whether a run is revived. If so, the caller must send the batch before it commits, and check that
 // the run has got its key back.
-func (e *Ends) Uncertain() bool { return len(e.revived) > 0 }
+func (e *Ends) HasRevivedRuns() bool { return len(e.revived) > 0 }
 
-// Lost returns an error if a revived run could not get its key back. Call it after the batch has been sent.
-func (e *Ends) Lost() error { return e.lostKeyErr }
+// LostKeyError returns an error if a revived run could not get its key back. Call it after the batch has been sent.
+func (e *Ends) LostKeyError() error { return e.lostKeyErr }
 
 // Free releases the keys of those runs that have ended, except keys that are held for a time that is not over. A run
 // that waits for such a key gets it.

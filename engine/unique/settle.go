@@ -65,14 +65,14 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []mo
 func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyTakenError) (model.Submitted, error) {
 	noRun := model.Submitted{ID: sub.ID}
 	switch {
-	case taken.Over:
+	case taken.Expired:
 		if err := k.Free(ctx, taken.Holder); err != nil && !pg.Passing(err) {
 			return noRun, err
 		}
 		return noRun, ErrMoved
 	case taken.Holder == (uid.Workflow{}):
 		return noRun, ErrMoved
-	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.From != taken.Holder:
+	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.SubmittingRun != taken.Holder:
 		if sub.Unique.Imported {
 			if replaced, err := k.replaceInInbox(ctx, sub, taken.Holder); replaced || err != nil {
 				return model.Submitted{ID: sub.ID, Run: taken.Holder, How: model.HowReplaced}, err

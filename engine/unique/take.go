@@ -18,8 +18,8 @@ import (
 type KeyTakenError struct {
 	// Holder is the run that holds the key. It is zero if the key has just changed hands.
 	Holder uid.Workflow
-	// Over is true if the holder has ended and the time for which it kept the key is over, so the key can be freed.
-	Over bool
+	// Expired is true if the holder has ended and the time for which it kept the key is over, so the key can be freed.
+	Expired bool
 }
 
 func (e *KeyTakenError) Error() string {
@@ -46,11 +46,11 @@ func Take(ctx context.Context, tx pgx.Tx, group []*create.Plan) (won, repeated [
 		case earlier == nil:
 			newPlans = append(newPlans, plan)
 		case earlier.Key != plan.Unique.Key:
-			plan.Out = model.Submitted{ID: plan.ID, Err: fmt.Errorf("workflow %s %w with another unique key, %q", plan.ID, model.ErrAlreadyExists, earlier.Key)}
+			plan.Result = model.Submitted{ID: plan.ID, Err: fmt.Errorf("workflow %s %w with another unique key, %q", plan.ID, model.ErrAlreadyExists, earlier.Key)}
 		case earlier.Waits:
-			plan.Out = submittedAs(plan, earlier.Run, model.HowWaits)
+			plan.Result = submittedAs(plan, earlier.Run, model.HowWaits)
 		case earlier.Run != plan.ID:
-			plan.Out = submittedAs(plan, earlier.Run, model.HowJoined)
+			plan.Result = submittedAs(plan, earlier.Run, model.HowJoined)
 		default:
 			repeated = append(repeated, plan)
 		}
@@ -73,7 +73,7 @@ func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (wo
 			params.Keys = append(params.Keys, u.Key)
 			params.Works = append(params.Works, u.Work)
 			params.Ids = append(params.Ids, plan.ID)
-			params.Fors = append(params.Fors, u.For.Microseconds())
+			params.Fors = append(params.Fors, u.HoldFor.Microseconds())
 		}
 	}
 	taken, err := q.TakeKeys(ctx, params)
@@ -120,7 +120,7 @@ func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (wo
 func markFreeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan) error {
 	var ids []uid.Workflow
 	for _, p := range plans {
-		if p.Unique.FreeOnFailure && p.Unique.For > 0 {
+		if p.Unique.FreeOnFailure && p.Unique.HoldFor > 0 {
 			ids = append(ids, p.ID)
 		}
 	}
@@ -135,17 +135,17 @@ func markFreeOnFailure(ctx context.Context, q *db.Queries, plans []*create.Plan)
 func resolveConflict(plan *create.Plan, holder *db.KeyHoldersRow) (joined uid.Workflow) {
 	switch {
 	case holder == nil, holder.WorkflowID == plan.ID:
-		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{}}
+		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{}}
 	case holder.Over:
-		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID, Over: true}}
-	case holder.WorkflowID == plan.Unique.From: // the plan is its successor
-		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
+		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID, Expired: true}}
+	case holder.WorkflowID == plan.Unique.SubmittingRun: // the plan is its successor
+		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	case holder.Work != plan.Unique.Work, plan.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
-		plan.Out = model.Submitted{ID: plan.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, holder.WorkflowID, holder.Work, plan.Unique.Key)}
+		plan.Result = model.Submitted{ID: plan.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, holder.WorkflowID, holder.Work, plan.Unique.Key)}
 	case plan.Unique.Body != nil, holder.Leaving: // the plan may have to replace the holder, or wait for its end
-		plan.Out = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
+		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	default:
-		plan.Out = submittedAs(plan, holder.WorkflowID, model.HowJoined)
+		plan.Result = submittedAs(plan, holder.WorkflowID, model.HowJoined)
 		return holder.WorkflowID
 	}
 	return joined
@@ -163,14 +163,14 @@ func idsOf(group []*create.Plan) []uid.Workflow {
 	return ids
 }
 
-// Created starts the time for which runs hold their keys. It is for the repeated plans of Take whose runs the
+// StartHoldTimes starts the time for which runs hold their keys. It is for the repeated plans of Take whose runs the
 // transaction has created: those have waited for their keys until now.
-func Created(ctx context.Context, tx pgx.Tx, plans []*create.Plan) error {
+func StartHoldTimes(ctx context.Context, tx pgx.Tx, plans []*create.Plan) error {
 	var params db.HoldKeysForParams
 	for _, plan := range plans {
-		if plan.Unique.For > 0 {
+		if plan.Unique.HoldFor > 0 {
 			params.Ids = append(params.Ids, plan.ID)
-			params.Fors = append(params.Fors, plan.Unique.For.Microseconds())
+			params.Fors = append(params.Fors, plan.Unique.HoldFor.Microseconds())
 		}
 	}
 	if len(params.Ids) == 0 {

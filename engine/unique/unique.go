@@ -68,11 +68,11 @@ func (k *Keys) Of(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]str
 	return keys, nil
 }
 
-// RunOf explains, as an error, why the caller has found no run with the id of a submission. It returns a
+// ExplainMissingRun explains, as an error, why the caller has found no run with the id of a submission. It returns a
 // *model.JoinedError if another run does its work, and a *model.WaitsError if it waits for the holder of its key. It
 // returns ErrMoved if the submission has got the key, so its run exists by now or is in the inbox. It returns nil if
 // no submission with a key had that id.
-func (k *Keys) RunOf(ctx context.Context, id uid.Workflow) error {
+func (k *Keys) ExplainMissingRun(ctx context.Context, id uid.Workflow) error {
 	rows, err := k.queries.RunOf(ctx, id)
 	switch {
 	case err != nil:
@@ -98,9 +98,9 @@ func Forget(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (held bool, err 
 	return n > 0, err
 }
 
-// FreeOld frees the keys of ended runs whose time has been over for an hour. Otherwise only the next submission with
+// FreeExpired frees the keys of ended runs whose time has been over for an hour. Otherwise only the next submission with
 // such a key would free it.
-func (k *Keys) FreeOld(ctx context.Context) error { return k.queries.FreeOldKeys(ctx) }
+func (k *Keys) FreeExpired(ctx context.Context) error { return k.queries.FreeOldKeys(ctx) }
 
 // Retain deletes the records of submissions with ids below before, if they joined runs that have been deleted.
 func (k *Keys) Retain(ctx context.Context, before uid.Workflow) error {

@@ -313,7 +313,7 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 	if err != nil {
 		return nil, err
 	}
-	if floor := (paging.Key{ID: uid.First(op.At.Add(-maxCommitDelay))}); floor.Compare(recent.floor) > 0 {
+	if floor := (paging.Key{ID: uid.First(op.StartedAt.Add(-maxCommitDelay))}); floor.Compare(recent.floor) > 0 {
 		recent.floor = floor
 	}
 	routes, err := v.flowRoutesNamed(ctx, "", "")
@@ -346,8 +346,8 @@ func (v *Views) newRunsAmong(ctx context.Context, op *RunningOperation, rows []j
 		cancelled |= tables.FlagStopping
 	}
 	params := db.BegunAnewSinceParams{
-		Seen:    op.Seen,
-		Before:  uid.First(op.At.Add(time.Millisecond)),
+		Seen:    op.Snapshot,
+		Before:  uid.First(op.StartedAt.Add(time.Millisecond)),
 		Signal:  op.Request.GetSignal(),
 		Message: op.ID.String(),
 	}

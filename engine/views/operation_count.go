@@ -54,7 +54,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		Spared:     counts.spared,
 		OpenMarks:  counts.openMarks,
 		PassedOver: counts.passedOver,
-		Repeats:    check.plan.Repeats(),
+		Repeats:    check.plan.TotalRepeats(),
 		Notes:      check.plan.Notes(),
 	}, nil
 }

@@ -41,13 +41,13 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			return nil, err
 		}
 		ops[i] = &RunningOperation{Operation: model.Operation{
-			ID:      r.ID,
-			Author:  r.Author,
-			Stop:    r.Stop,
-			Request: req,
-			At:      r.CreatedAt.Time,
-			Seen:    r.Seen,
-			Cursor:  r.Cursor,
+			ID:            r.ID,
+			Author:        r.Author,
+			StopRequested: r.Stop,
+			Request:       req,
+			StartedAt:     r.CreatedAt.Time,
+			Snapshot:      r.Seen,
+			Cursor:        r.Cursor,
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed
@@ -80,7 +80,7 @@ func (v *Views) pageOfSelection(ctx context.Context, op *RunningOperation) (*mod
 	if err != nil {
 		return nil, err
 	}
-	f.arrivedBy = &op.At
+	f.arrivedBy = &op.StartedAt
 	op.filter = f
 	found, err := v.findJobs(ctx, f, op.Cursor, op.pageSize())
 	if err != nil {

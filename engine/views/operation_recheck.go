@@ -52,8 +52,8 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 // started. The Postgres snapshot in op.Seen says which rows existed then, so that does not
 // depend on any clock or on the times in ids.
 func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, rows []jobRow) ([]jobRow, error) {
-	ended := db.EndedThenParams{Seen: op.Seen}
-	open := db.OpenThenParams{Seen: op.Seen, At: tables.TimeParam(op.At), WithError: op.filter.asksForError()}
+	ended := db.EndedThenParams{Seen: op.Snapshot}
+	open := db.OpenThenParams{Seen: op.Snapshot, At: tables.TimeParam(op.StartedAt), WithError: op.filter.asksForError()}
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {
@@ -103,15 +103,15 @@ func (v *Views) hadStateAtStart(op *RunningOperation, r *jobRow, was *db.OpenThe
 		return asked.Blocked // it was blocked then too, unless a retry of an earlier job has blocked it again
 	case was.Changed && was.Released:
 		return asked.Blocked // it has been released since
-	case was.Changed && was.Attempted.Valid && !was.Attempted.Time.After(op.At):
+	case was.Changed && was.Attempted.Valid && !was.Attempted.Time.After(op.StartedAt):
 		return asked.Running // its attempt had begun by then
 	case was.Changed && was.Attempted.Valid:
 		// The job was waiting, but its attempt has erased whether for its time or for a worker.
 		return asked.Scheduled && asked.Available && asked.Retryable
 	}
-	then := jobState(r, op.At)
+	then := jobState(r, op.StartedAt)
 	lease, _, leased := v.leases().LeaseOf(uid.Job{Workflow: r.WorkflowID, Node: r.Node})
-	if leased && canBeLeased(then) && lease.GrantedAt <= op.At.UnixMicro() {
+	if leased && canBeLeased(then) && lease.GrantedAt <= op.StartedAt.UnixMicro() {
 		then = heddlev1.State_STATE_RUNNING
 	}
 	return asked.Has(then)

@@ -38,7 +38,7 @@ func TestOperationsList(t *testing.T) {
 		t.Fatal(err)
 	}
 	ops, err := s.RunningOperations(ctx, 2)
-	if err != nil || len(ops) != 2 || !ops[0].Stop || ops[1].Stop {
+	if err != nil || len(ops) != 2 || !ops[0].StopRequested || ops[1].StopRequested {
 		t.Fatalf("%v, %v", ops, err)
 	}
 	if err := s.EndOperation(ctx, reign, &ops[0].Operation); err != nil {

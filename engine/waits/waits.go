@@ -34,7 +34,7 @@ func New(s *store.Store, server *pg.Server) *Waits {
 // Send ends the node that waits, or keeps the signal for it. A node takes the first signal
 // that is sent to it; a later one learns what became of the node, and whether it was another.
 func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s model.Signal) (a model.Signalled, eff model.Effects, err error) {
-	err = ws.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err = ws.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		node, err := waiting(ctx, q, job)
 		if err != nil {
@@ -97,7 +97,7 @@ func meant(node *db.WaitingNodeRow, s *model.Signal) error {
 
 // Link lets whoever has the secret with this hash decide about an approval, once.
 func (ws *Waits) Link(ctx context.Context, reign model.Reign, job uid.Job, hash []byte, madeFor string) error {
-	err := ws.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err := ws.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		node, err := waiting(ctx, q, job)
 		switch {
@@ -118,7 +118,7 @@ func (ws *Waits) Link(ctx context.Context, reign model.Reign, job uid.Job, hash 
 
 // Take ends a node by the signal that was kept for it, if it waits by now.
 func (ws *Waits) Take(ctx context.Context, reign model.Reign, job uid.Job) (eff model.Effects, err error) {
-	err = ws.store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err = ws.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		node, err := waiting(ctx, db.New(tx), job)
 		if err != nil || node.State != tables.StateReleased {
 			return err

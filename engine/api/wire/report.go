@@ -50,24 +50,24 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		return model.Report{}, err
 	}
 	report := model.Report{
-		Job:       job,
-		Lease:     m.GetLease(),
-		Steps:     m.GetSteps(),
-		Done:      m.GetDone(),
-		Ending:    ending,
-		Final:     m.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
-		Result:    m.GetResult(),
-		Ran:       time.Duration(m.GetRanUs()) * time.Microsecond,
-		Ago:       time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
-		Throttled: m.GetThrottled(),
-		CutOff:    m.GetCutOff(),
-		Undos:     m.Undos,
+		Job:           job,
+		Lease:         m.GetLease(),
+		UsesSteps:     m.GetSteps(),
+		MayBeDoneInTx: m.GetDone(),
+		Ending:        ending,
+		Final:         m.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
+		Result:        m.GetResult(),
+		Ran:           time.Duration(m.GetRanUs()) * time.Microsecond,
+		Ago:           time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
+		ThrottledBy:   m.GetThrottled(),
+		CutOff:        m.GetCutOff(),
+		Undos:         m.Undos,
 	}
 	if m.GetThrottled() != "" {
 		delay = min(delay, resource.MaxPer) // no resource is closed for longer
 	}
 	if m.GetAfter() != nil {
-		report.After = new(delay) // with &delay, every report would allocate, and most have no delay
+		report.RetryDelay = new(delay) // with &delay, every report would allocate, and most have no delay
 	}
 	if m.GetError() != "" {
 		report.Error = sanitizeText(m.GetError(), maxErrorBytes)
@@ -84,9 +84,9 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 	switch {
 	case m.GetThen() == nil:
 	case findExisting == nil:
-		report.Then, report.Fault = l.Then(m.GetThen())
+		report.Then, report.ThenErr = l.Then(m.GetThen())
 	default:
-		report.Then, report.Fault = l.Append(m.GetThen(), func(path string) (dag.ID, error) { return findExisting(job.Workflow, path) })
+		report.Then, report.ThenErr = l.Append(m.GetThen(), func(path string) (dag.ID, error) { return findExisting(job.Workflow, path) })
 	}
 	return report, nil
 }

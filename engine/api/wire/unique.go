@@ -33,9 +33,9 @@ func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 	if err != nil {
 		return nil, err
 	}
-	unique := &model.Unique{Key: s.GetUnique(), Work: describeWork(s), For: period, Conflict: onConflict, FreeOnFailure: s.GetFreeOnFailure()}
+	unique := &model.Unique{Key: s.GetUnique(), Work: describeWork(s), HoldFor: period, Conflict: onConflict, FreeOnFailure: s.GetFreeOnFailure()}
 	if originRun != "" {
-		unique.From, err = WorkflowID("headers["+header.Origin+"]", originRun)
+		unique.SubmittingRun, err = WorkflowID("headers["+header.Origin+"]", originRun)
 		if err != nil {
 			return nil, err
 		}

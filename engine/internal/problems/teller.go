@@ -49,7 +49,7 @@ func (t *Teller) Look(ctx context.Context, reign model.Reign, w *Watch) ([]model
 		return nil, nil
 	}
 	var made *store.Creation
-	err = t.Store.Within(ctx, reign, func(tx pgx.Tx) error {
+	err = t.Store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		if err := q.LockProblems(ctx); err != nil { // the commit of an earlier look may still be under way
 			return err
@@ -87,7 +87,7 @@ func (t *Teller) submit(ctx context.Context, tx pgx.Tx, messages []message) (*st
 	if err != nil {
 		return nil, err
 	}
-	for _, became := range made.Each() {
+	for _, became := range made.Results() {
 		if became.Err != nil {
 			return nil, became.Err
 		}
