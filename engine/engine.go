@@ -59,7 +59,7 @@ type Engine struct {
 	watchers     *live.Watchers // wake those who wait for changes of a workflow
 	newsWatchers *live.Watchers // wake those who wait for its progress and log lines
 	pages        *live.Pages
-	limits       *rules.Rules
+	limits       *rules.Limits
 	completer    *finish.Completer
 	node         *raftsched.Current
 	newNode      func(raftsched.Config) (*raftsched.Node, error) // a replica needs a new node for each term

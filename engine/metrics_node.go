@@ -105,7 +105,7 @@ func (c nodeCollector) collectLimits(gauge func(d *prometheus.Desc, v float64, l
 	for _, u := range c.engine.leader.Limits().Use() {
 		use[u.Match] = u
 	}
-	for _, l := range c.engine.limits.Known() {
+	for _, l := range c.engine.limits.CachedLimits() {
 		if l.Running > 0 {
 			gauge(limitDesc, float64(l.Running), l.Match)
 			gauge(limitRunningDesc, float64(use[l.Match].Running), l.Match)

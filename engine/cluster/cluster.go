@@ -119,7 +119,7 @@ func (c *Cluster) Listens(address string) {
 }
 
 // Open gives this node its database, and returns what the scheduler needs of it.
-func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Rules) raftsched.Store {
+func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Limits) raftsched.Store {
 	c.pg, c.store = server, s
 	c.foreign.init(c)
 	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities}

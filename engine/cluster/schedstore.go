@@ -23,7 +23,7 @@ import (
 type schedStore struct {
 	*store.Store
 	*pg.Server
-	rules     *rules.Rules
+	rules     *rules.Limits
 	observe   func(micros int64)
 	owner     func() uid.Workflow // nil: the cluster that the log names
 	reign     atomic.Pointer[model.Reign]
@@ -107,19 +107,19 @@ func (s *schedStore) Paused(ctx context.Context) ([]string, []uid.Workflow, erro
 
 // Limits implements raftsched.LimitStore.
 func (s *schedStore) Limits(ctx context.Context) ([]dispatch.Limit, error) {
-	limits, err := s.rules.Load(ctx)
+	limits, err := s.rules.LoadLimits(ctx)
 	return limits, s.foreign.met(err)
 }
 
 // Closed implements raftsched.LimitStore.
 func (s *schedStore) Closed(ctx context.Context) ([]dispatch.Closed, error) {
-	closed, err := s.rules.Closed(ctx)
+	closed, err := s.rules.ListClosed(ctx)
 	return closed, s.foreign.met(err)
 }
 
 // Lost implements raftsched.LimitStore.
 func (s *schedStore) Lost(ctx context.Context) (dispatch.Lost, error) {
-	lost, err := s.rules.Lost(ctx)
+	lost, err := s.rules.LostStarts(ctx)
 	return lost, s.foreign.met(err)
 }
 

@@ -73,7 +73,7 @@ type Config struct {
 	CountScheduleTimes func(*schedule.TickResult)
 	// Problems submits a job when a problem begins or ends. If nil, no such jobs are submitted.
 	Problems  *problems.Teller
-	Rules     *rules.Rules
+	Rules     *rules.Limits
 	Waits     *waits.Waits
 	Node      *raftsched.Current
 	Completer *finish.Completer

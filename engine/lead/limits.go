@@ -20,12 +20,12 @@ var _ api.Limits = limits{}
 
 // List implements api.Limits.
 func (s limits) List(ctx context.Context) ([]dispatch.Limit, error) {
-	return s.leader.cfg.Rules.All(ctx)
+	return s.leader.cfg.Rules.ListLimits(ctx)
 }
 
 // Closed implements api.Limits.
 func (s limits) Closed(ctx context.Context) ([]dispatch.Closed, error) {
-	return s.leader.cfg.Rules.Closed(ctx)
+	return s.leader.cfg.Rules.ListClosed(ctx)
 }
 
 // Close implements api.Limits.
@@ -33,7 +33,7 @@ func (s limits) Close(ctx context.Context, resource string, d time.Duration) err
 	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
 		const byPerson = true
 		until := time.UnixMicro(s.leader.cfg.Now()).Add(d)
-		if err := s.leader.cfg.Rules.Close(ctx, reign, resource, until, byPerson); err != nil {
+		if err := s.leader.cfg.Rules.CloseResource(ctx, reign, resource, until, byPerson); err != nil {
 			return err
 		}
 		_, err := s.leader.node.CloseResource(resource, d, uid.Job{})
@@ -44,7 +44,7 @@ func (s limits) Close(ctx context.Context, resource string, d time.Duration) err
 // Open implements api.Limits.
 func (s limits) Open(ctx context.Context, resource string) error {
 	return s.command(ctx, func(ctx context.Context, reign model.Reign) error {
-		err := s.leader.cfg.Rules.Open(ctx, reign, resource)
+		err := s.leader.cfg.Rules.OpenResource(ctx, reign, resource)
 		if err == nil {
 			delete(s.leader.closedUntil, resource)
 			s.leader.node.OpenResource(resource)
@@ -60,7 +60,7 @@ func (s limits) Resources(ctx context.Context, prefix string, limit int) ([]disp
 
 // Use implements api.Limits.
 func (s limits) Use() []dispatch.LimitUse {
-	if len(s.leader.cfg.Rules.Known()) == 0 {
+	if len(s.leader.cfg.Rules.CachedLimits()) == 0 {
 		return nil
 	}
 	all, err := s.leader.node.Limited()
@@ -73,7 +73,7 @@ func (s limits) Use() []dispatch.LimitUse {
 // Put implements api.Limits.
 func (s limits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (inEffect dispatch.Limit, err error) {
 	err = s.change(ctx, func(ctx context.Context, reign model.Reign) (all []dispatch.Limit, err error) {
-		inEffect, all, err = s.leader.cfg.Rules.Put(ctx, reign, limit, overwrite)
+		inEffect, all, err = s.leader.cfg.Rules.PutLimit(ctx, reign, limit, overwrite)
 		return all, err
 	})
 	return inEffect, err
@@ -82,7 +82,7 @@ func (s limits) Put(ctx context.Context, limit dispatch.Limit, overwrite bool) (
 // Delete implements api.Limits.
 func (s limits) Delete(ctx context.Context, match string) error {
 	return s.change(ctx, func(ctx context.Context, reign model.Reign) ([]dispatch.Limit, error) {
-		return s.leader.cfg.Rules.Delete(ctx, reign, match)
+		return s.leader.cfg.Rules.DeleteLimit(ctx, reign, match)
 	})
 }
 
@@ -142,7 +142,7 @@ func (l *Leader) CloseThrottlingResource(ctx context.Context, job uid.Job, lane 
 		return true, nil
 	}
 	const byPerson = false
-	if err := l.cfg.Rules.Close(ctx, reign, name, time.UnixMicro(until), byPerson); err != nil {
+	if err := l.cfg.Rules.CloseResource(ctx, reign, name, time.UnixMicro(until), byPerson); err != nil {
 		return true, err
 	}
 	maps.DeleteFunc(l.closedUntil, func(_ string, until int64) bool { return until < l.cfg.Now() })

@@ -30,7 +30,7 @@ func (l *Leader) runRetention(ctx context.Context) {
 // removeOldData removes old statistics, unique keys and saved starts. Unless Config.Retention is 0, it also removes
 // the workflows and the times of schedules that are older than that, and merges the partitions of old days.
 func (l *Leader) removeOldData(ctx context.Context) error {
-	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.ForgetStarts(ctx))
+	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.DeleteOldStarts(ctx))
 	if err != nil || l.cfg.Retention == 0 {
 		return err
 	}

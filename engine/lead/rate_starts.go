@@ -46,7 +46,7 @@ func (l *Leader) SaveStarts(ctx context.Context) error {
 	if err != nil || !leading || len(unsaved.windows) == 0 {
 		return nil // if the reign is over, the next leader reads the starts from the log
 	}
-	if err := l.cfg.Rules.KeepStarts(ctx, reign, slices.Collect(maps.Values(unsaved.windows))); err != nil {
+	if err := l.cfg.Rules.SaveStarts(ctx, reign, slices.Collect(maps.Values(unsaved.windows))); err != nil {
 		return err
 	}
 	clear(unsaved.windows)

@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// Closed reads the resources that are closed now, ordered by name.
-func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
+// ListClosed reads the resources that are closed now, ordered by name.
+func (r *Limits) ListClosed(ctx context.Context) ([]dispatch.Closed, error) {
 	rows, err := r.queries.ListClosings(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read what is closed: %w", err)
@@ -28,9 +28,9 @@ func (r *Rules) Closed(ctx context.Context) ([]dispatch.Closed, error) {
 	return all, nil
 }
 
-// Close stores that a resource is closed until the given time. The audit log only gets a line if a person has
+// CloseResource stores that a resource is closed until the given time. The audit log only gets a line if a person has
 // closed it, and not if a job has.
-func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, until time.Time, byPerson bool) error {
+func (r *Limits) CloseResource(ctx context.Context, reign model.Reign, resource string, until time.Time, byPerson bool) error {
 	err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		err := db.New(tx).CloseResource(ctx, db.CloseResourceParams{Resource: resource, Until: tables.TimeParam(until)})
 		if err != nil || !byPerson {
@@ -44,8 +44,8 @@ func (r *Rules) Close(ctx context.Context, reign model.Reign, resource string, u
 	return nil
 }
 
-// Open stores that a resource is open again. It returns model.ErrNotFound if the resource is not closed.
-func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) error {
+// OpenResource stores that a resource is open again. It returns model.ErrNotFound if the resource is not closed.
+func (r *Limits) OpenResource(ctx context.Context, reign model.Reign, resource string) error {
 	err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		n, err := db.New(tx).OpenResource(ctx, resource)
 		if err == nil && n == 0 {
@@ -64,7 +64,7 @@ func (r *Rules) Open(ctx context.Context, reign model.Reign, resource string) er
 
 // Refusals returns how often a resource has turned a job away since its last counted attempt or retry by hand, and
 // when that first happened.
-func (r *Rules) Refusals(ctx context.Context, job uid.Job) (times int, since time.Time, err error) {
+func (r *Limits) Refusals(ctx context.Context, job uid.Job) (times int, since time.Time, err error) {
 	row, err := r.queries.Refusals(ctx, db.RefusalsParams{ID: job.Workflow, Node: job.Node})
 	return int(row.Times), row.Since.Time, err
 }

@@ -23,34 +23,34 @@ import (
 // maxLimits is how many limits may exist. Each change makes the dispatcher go through all of them.
 const maxLimits = 10_000
 
-// Rules reads and writes the tables limits, closings and starts. It is safe for concurrent use.
-type Rules struct {
+// Limits reads and writes the tables limits, closings and starts. It is safe for concurrent use.
+type Limits struct {
 	store        *store.Store
 	queries      *db.Queries
 	inDispatcher atomic.Pointer[[]dispatch.Limit] // the limits as of the takeover, or of the last change since
 }
 
-// New returns the Rules for a database.
-func New(s *store.Store, server *pg.Server) *Rules {
-	r := &Rules{store: s, queries: db.New(server.Flush)}
+// New returns the Limits for a database.
+func New(s *store.Store, server *pg.Server) *Limits {
+	r := &Limits{store: s, queries: db.New(server.Flush)}
 	r.inDispatcher.Store(new([]dispatch.Limit))
 	return r
 }
 
-// Load reads all limits for a new leader, and caches them.
-func (r *Rules) Load(ctx context.Context) ([]dispatch.Limit, error) {
-	all, err := r.All(ctx)
+// LoadLimits reads all limits for a new leader, and caches them.
+func (r *Limits) LoadLimits(ctx context.Context) ([]dispatch.Limit, error) {
+	all, err := r.ListLimits(ctx)
 	if err == nil {
 		r.inDispatcher.Store(&all)
 	}
 	return all, err
 }
 
-// Known returns the limits that the leader's dispatcher has been given. It does not read the database.
-func (r *Rules) Known() []dispatch.Limit { return *r.inDispatcher.Load() }
+// CachedLimits returns the limits that the leader's dispatcher has been given. It does not read the database.
+func (r *Limits) CachedLimits() []dispatch.Limit { return *r.inDispatcher.Load() }
 
-// All reads all limits, ordered by Match.
-func (r *Rules) All(ctx context.Context) ([]dispatch.Limit, error) {
+// ListLimits reads all limits, ordered by Match.
+func (r *Limits) ListLimits(ctx context.Context) ([]dispatch.Limit, error) {
 	all, err := listLimits(ctx, r.queries)
 	if err != nil {
 		return nil, fmt.Errorf("read the limits: %w", err)
@@ -67,14 +67,14 @@ func listLimits(ctx context.Context, q *db.Queries) ([]dispatch.Limit, error) {
 	return all, err
 }
 
-// Put stores a limit, and replaces the one with the same Match.
+// PutLimit stores a limit, and replaces the one with the same Match.
 //
 // overwrite is set if a person sets the limit. Otherwise it comes from a program, which sets the same limit at
 // each start. That must not undo a person's change, so a program's limit is ignored if it equals the one that the
 // person has overwritten.
 //
 // inForce is the limit that applies afterwards. all has all limits, or is nil if nothing has changed.
-func (r *Rules) Put(ctx context.Context, reign model.Reign, limit dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
+func (r *Limits) PutLimit(ctx context.Context, reign model.Reign, limit dispatch.Limit, overwrite bool) (inForce dispatch.Limit, all []dispatch.Limit, err error) {
 	all, err = r.changeLimits(ctx, reign, "set limit", auditNote(limit), func(q *db.Queries) (int64, error) {
 		stored, fromProgram, err := lockLimit(ctx, q, limit.Match)
 		if err != nil {
@@ -136,8 +136,8 @@ func encodeSettings(l dispatch.Limit) string {
 	return fmt.Sprintf("running=%d rate=%d per_us=%d smooth=%t weight=%v", l.Running, l.Rate, l.Per, l.Smooth, l.Weight)
 }
 
-// Delete removes a limit, and returns the remaining ones.
-func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]dispatch.Limit, error) {
+// DeleteLimit removes a limit, and returns the remaining ones.
+func (r *Limits) DeleteLimit(ctx context.Context, reign model.Reign, match string) ([]dispatch.Limit, error) {
 	return r.changeLimits(ctx, reign, "delete limit", match, func(q *db.Queries) (int64, error) {
 		n, err := q.DeleteLimit(ctx, match)
 		if err == nil && n == 0 {
@@ -149,7 +149,7 @@ func (r *Rules) Delete(ctx context.Context, reign model.Reign, match string) ([]
 
 // changeLimits calls write in a transaction of the leader. write returns how many rows it has changed. If there
 // are any, changeLimits adds a line to the audit log and returns all limits. Otherwise it returns nil.
-func (r *Rules) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
+func (r *Limits) changeLimits(ctx context.Context, reign model.Reign, action, note string, write func(q *db.Queries) (int64, error)) (all []dispatch.Limit, err error) {
 	err = r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		changed, err := write(q)

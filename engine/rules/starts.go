@@ -20,9 +20,9 @@ import (
 // startsBatchSize is for how many resources one statement writes the starts.
 const startsBatchSize = 10_000
 
-// KeepStarts saves the recent starts of resources in the database. If the Raft log is lost, the next leader reads
+// SaveStarts saves the recent starts of resources in the database. If the Raft log is lost, the next leader reads
 // them from there, so that a long rate does not begin again at zero.
-func (r *Rules) KeepStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
+func (r *Limits) SaveStarts(ctx context.Context, reign model.Reign, all []dispatch.Kept) error {
 	for chunk := range slices.Chunk(all, startsBatchSize) {
 		params := db.KeepStartsParams{}
 		for _, starts := range chunk {
@@ -45,13 +45,13 @@ func arrayLiteral(numbers []int64) string {
 	return "{" + strings.Trim(withCommas, "[]") + "}"
 }
 
-// ForgetStarts deletes the saved starts that are too old for their rates to count.
-func (r *Rules) ForgetStarts(ctx context.Context) error { return r.queries.ForgetStarts(ctx) }
+// DeleteOldStarts deletes the saved starts that are too old for their rates to count.
+func (r *Limits) DeleteOldStarts(ctx context.Context) error { return r.queries.ForgetStarts(ctx) }
 
-// Lost reads the saved starts from before this cluster adopted the database, whose log is lost. Later starts are
+// LostStarts reads the saved starts from before this cluster adopted the database, whose log is lost. Later starts are
 // left out, since the current log has them. The result is empty if there was no adoption, or if it is too long ago
 // for any rate.
-func (r *Rules) Lost(ctx context.Context) (lost dispatch.Lost, err error) {
+func (r *Limits) LostStarts(ctx context.Context) (lost dispatch.Lost, err error) {
 	adopted, err := r.queries.AdoptedAt(ctx)
 	if err != nil || !adopted.Valid || time.Since(adopted.Time) > 2*resource.MaxPer {
 		return lost, err
