@@ -16,16 +16,16 @@ var (
 // and has ended since. It wraps ErrRefused.
 type GoneOnError struct {
 	Call, Flow ID
-	// Fact is the text of the error without its last advice, so that a caller can add other advice.
+	// Fact is the explanation up to a final "otherwise", which the caller completes with its advice.
 	Fact string
 }
 
-// Error implements error.
+// Error completes Fact with the advice to retry with downstream.
 func (e *GoneOnError) Error() string {
 	return fmt.Sprintf("%v: %s to run the flow again from there, retry the call with downstream", ErrRefused, e.Fact)
 }
 
-// Unwrap returns ErrRefused.
+// Unwrap lets errors.Is match ErrRefused.
 func (e *GoneOnError) Unwrap() error { return ErrRefused }
 
 func refused(format string, args ...any) error {

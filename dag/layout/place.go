@@ -324,7 +324,7 @@ func (pl *placer) separateTargets(from, to int, fromLeft bool) {
 	}
 }
 
-// edgeCost adds up the bendCost of all edges. It grows with their crossings and their lengths.
+// edgeCost adds up the bendCost of all edges: the rows between their ends, and a fixed cost for each visible bend.
 func (pl *placer) edgeCost() float64 {
 	cards := pl.picture.Cards
 	cost := 0.0

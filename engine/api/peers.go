@@ -110,8 +110,8 @@ func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.Pee
 	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
 }
 
-// examineTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.
-const examineTimeout = 300 * time.Millisecond
+// databaseCheckTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.
+const databaseCheckTimeout = 300 * time.Millisecond
 
 // Describe returns the status of the cluster as far as this engine knows it.
 func (s *peerService) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
@@ -119,7 +119,7 @@ func (s *peerService) Describe(ctx context.Context, req *connect.Request[heddlev
 		return nil, err
 	}
 	if req.Msg.GetExamine() {
-		ctx, cancel := context.WithTimeout(ctx, examineTimeout)
+		ctx, cancel := context.WithTimeout(ctx, databaseCheckTimeout)
 		defer cancel()
 		s.cluster.Examine(ctx)
 	}

@@ -176,7 +176,7 @@ func (g *graph) leaseAllowsAppend(lease *fsm.Lease) bool {
 	if !loaded || lease.Job.Workflow != g.id {
 		return false
 	}
-	return row.kind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
+	return row.rowKind == kindOpenJob && row.turn == lease.Turn && row.before.State == dag.Released
 }
 
 // decideAppend lets the rules decide about the new nodes of g. If those revive a run that had ended, the run's schedule

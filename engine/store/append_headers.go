@@ -15,8 +15,8 @@ import (
 
 // queueHeadersRead queues the read of the workflow's headers, unless it has been queued before.
 func (g *graph) queueHeadersRead(tx *pipelinedTx) {
-	if !g.headersQueued {
-		g.headersQueued = true
+	if !g.headersReadQueued {
+		g.headersReadQueued = true
 		queueQuery(tx, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
 	}
 }

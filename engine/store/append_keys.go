@@ -40,7 +40,7 @@ func (graphs *graphSet) queueEarlierGraphsRead(tx *pipelinedTx, jobs jobList) {
 		return
 	}
 	queueQuery(tx, db.EarlierGraphsQuery, jobs.ids, jobs.nodes).forEach(func(r db.EarlierGraphsView) {
-		facts := &graphs.get(r.ID()).keyFacts
+		facts := &graphs.get(r.ID()).idempotencyFacts
 		if facts.earlierGraphs == nil {
 			facts.earlierGraphs = map[dag.ID]int32{}
 		}
@@ -75,7 +75,7 @@ func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPl
 		return
 	}
 	queueQuery(tx, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
-		facts := &graphs.get(r.WorkflowID()).keyFacts
+		facts := &graphs.get(r.WorkflowID()).idempotencyFacts
 		if facts.laps == nil {
 			facts.laps = map[dag.ID]int32{}
 			facts.forgotten = map[dag.ID][]byte{}
@@ -92,7 +92,7 @@ func (g *graph) idempotencyKeyOf(job dag.ID) idempotency.Key {
 
 // thenScope returns the scope from which the keys of a graph are derived that a job returns with Then.
 func (g *graph) thenScope(job dag.ID) idempotency.Scope {
-	return g.idempotencyKeyOf(job).Then(g.keyFacts.earlierGraphs[job])
+	return g.idempotencyKeyOf(job).Then(g.idempotencyFacts.earlierGraphs[job])
 }
 
 // appendScope returns the scope from which the keys of appended nodes are derived. An append without a key cannot be
@@ -105,7 +105,7 @@ func (g *graph) appendScope(req *AppendRequest) idempotency.Scope {
 		return idempotency.Append(g.id, req.Key)
 	}
 	job := dag.ID(req.Lease.Job.Node)
-	return g.idempotencyKeyOf(job).AddNow(g.keyFacts.earlierGraphs[job], req.Key)
+	return g.idempotencyKeyOf(job).AddNow(g.idempotencyFacts.earlierGraphs[job], req.Key)
 }
 
 // callKeys derives the keys of the nodes that one round adds.
@@ -117,8 +117,8 @@ type callKeys struct {
 }
 
 func (g *graph) newCallKeys(id dag.ID) (*callKeys, error) {
-	keys := &callKeys{graph: g, flow: g.idempotencyKeyOf(id), history: idempotency.History{Laps: g.keyFacts.laps[id]}, addedMembers: map[dag.ID]int32{}}
-	if stored := g.keyFacts.forgotten[id]; len(stored) > 0 {
+	keys := &callKeys{graph: g, flow: g.idempotencyKeyOf(id), history: idempotency.History{Laps: g.idempotencyFacts.laps[id]}, addedMembers: map[dag.ID]int32{}}
+	if stored := g.idempotencyFacts.forgotten[id]; len(stored) > 0 {
 		if err := json.Unmarshal(stored, &keys.history.Forgotten); err != nil {
 			return nil, fmt.Errorf("read the forgotten calls: %w", err)
 		}

@@ -237,7 +237,7 @@ func (a *addition) applyChange(writer *decisionWriter, g *graph, change *dag.Cha
 	node := &change.Node
 	if batch, isBatch := a.batches[node.ID]; isBatch {
 		batch.Flags = withRuleFlags(node, 0)
-		writer.addBatchChange(g, change, &nodeRow{kind: kindBatch, priority: batch.Priority})
+		writer.addBatchChange(g, change, &nodeRow{rowKind: kindBatch, priority: batch.Priority})
 		return
 	}
 	added := a.jobs[node.ID]
@@ -245,7 +245,7 @@ func (a *addition) applyChange(writer *decisionWriter, g *graph, change *dag.Cha
 	row.Flags = withRuleFlags(node, row.Flags)
 	if node.State == dag.Ended {
 		row.Flags &^= tables.FlagReleased
-		writer.addOpenJobChange(g, change, &nodeRow{kind: kindOpenJob, flags: row.Flags})
+		writer.addOpenJobChange(g, change, &nodeRow{rowKind: kindOpenJob, flags: row.Flags})
 		return
 	}
 	row.Need, row.Slack = blockedCounters(node)

@@ -17,10 +17,10 @@ func (g *graph) retriesDownstream() bool {
 
 // queueAdditionsRead queues the read of which job has added which nodes. Only a retry with downstream needs that.
 func (g *graph) queueAdditionsRead(tx *pipelinedTx) {
-	if g.additionsQueued || !g.retriesDownstream() {
+	if g.additionsReadQueued || !g.retriesDownstream() {
 		return
 	}
-	g.additionsQueued = true
+	g.additionsReadQueued = true
 	const onlyReplaced = false
 	queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(r db.AdditionsView) {
 		g.storedAdditions = append(g.storedAdditions, db.AdditionsRow{FirstNode: r.FirstNode(), Nodes: r.Nodes(), ByNode: r.ByNode()})

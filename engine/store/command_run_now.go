@@ -29,7 +29,7 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 		if err != nil {
 			return fail(err)
 		}
-		effects, err := s.runOneNow(ctx, tx, job, leases)
+		effects, err := s.tryRunNow(ctx, tx, job, leases)
 		tx.close()
 		if plan := model.PlanOf(ctx); plan != nil && tooLargeToPlan(err) {
 			*plan = model.Plan{Jobs: 1}
@@ -48,8 +48,8 @@ func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leas
 	}
 }
 
-// runOneNow is one try of RunNow. It commits the transaction if it has changed something.
-func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leases Leases) (effects model.Effects, err error) {
+// tryRunNow is one try of RunNow. It commits the transaction if it has changed something.
+func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, leases Leases) (effects model.Effects, err error) {
 	graphs, missing, err := s.lockJobs(ctx, tx, []uid.Job{job})
 	if err != nil {
 		return effects, err
@@ -61,9 +61,9 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	switch {
 	case !known:
 		return effects, model.ErrNotFound
-	case row.kind == kindBatch:
+	case row.rowKind == kindBatch:
 		return effects, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
-	case row.kind == kindFinishedJob:
+	case row.rowKind == kindFinishedJob:
 		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
 	case row.before.State == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
@@ -90,7 +90,7 @@ func (s *Store) runOneNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	return effects, tx.commit(ctx)
 }
 
-// MakeDue is like RunNow for the jobs of a step, but writes no entry of the audit, because the engine itself asks for it.
+// MakeDue is like RunNow for step.Jobs, but writes no entry of the audit, because the engine itself asks for it.
 // It passes over the jobs that no longer exist.
 func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationStep) (model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
@@ -112,7 +112,7 @@ func (s *Store) MakeDue(ctx context.Context, reign model.Reign, step *OperationS
 	return effects, nil
 }
 
-// makeJobsDue does the work of RunNow for the jobs of a step, whose workflows are locked. It does not commit.
+// makeJobsDue does the work of RunNow for step.Jobs, whose workflows are locked. It does not commit.
 func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphSet, step *OperationStep, result *stepResult) (model.Effects, error) {
 	notDue, err := graphs.jobsNotYetDue(ctx, tx, step)
 	if err != nil {
@@ -167,7 +167,7 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 // maxFailingInsideFlows bounds the jobs inside flows that one transaction makes due, since their workflows stay locked meanwhile.
 const maxFailingInsideFlows = 20_000
 
-// jobsNotYetDue returns, for each job of a step, the jobs that have to be made due: the job itself, or the failing jobs
+// jobsNotYetDue returns, for each of step.Jobs, the jobs that have to be made due: the job itself, or the failing jobs
 // inside it if it is a parked flow. It loads their rows into the graphs.
 func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step *OperationStep) (map[uid.Job][]uid.Job, error) {
 	var released, parked, inside jobList
@@ -177,7 +177,7 @@ func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step
 			continue
 		}
 		switch row, known := g.rows[dag.ID(j.Node)]; {
-		case !known || row.kind != kindOpenJob || row.before.State != dag.Released:
+		case !known || row.rowKind != kindOpenJob || row.before.State != dag.Released:
 		case row.before.Parked:
 			parked.add(j.Workflow, dag.ID(j.Node))
 		case !g.isRunning(step.Leased[j.Workflow], j.Node):

@@ -22,7 +22,7 @@ func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Le
 		if err := cmd.loadNodes(append([]dag.ID{flowNode}, calls...)...); err != nil {
 			return err
 		}
-		if row, found := g.rows[flowNode]; !found || row.kind != kindOpenJob || row.turn != lease.Turn {
+		if row, found := g.rows[flowNode]; !found || row.rowKind != kindOpenJob || row.turn != lease.Turn {
 			return fmt.Errorf("%w: %s", model.ErrStale, lease.Job)
 		}
 		for _, id := range calls {

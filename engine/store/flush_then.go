@@ -129,7 +129,7 @@ func (then *thenItem) matchesRow(g *graph, item *model.Finish) bool {
 	id := dag.ID(item.Job.Node)
 	row, loaded := g.rows[id]
 	_, endedByOtherItem := g.reportedEnds[id]
-	isReleased := loaded && row.kind == kindOpenJob && row.before.State == dag.Released
+	isReleased := loaded && row.rowKind == kindOpenJob && row.before.State == dag.Released
 	isLoneNow := then.promoted != nil
 	return isReleased && row.turn == item.Turn && !endedByOtherItem && isLoneNow == isOfLoneJob(item)
 }

@@ -328,7 +328,7 @@ func (g *graph) putReportedEnd(moved movedJob) {
 	applyRuleFlags(&node, moved.flags)
 	node.Released = true
 	g.region.Put(node)
-	g.rows[id] = nodeRow{kind: kindOpenJob, flags: moved.flags, turn: moved.turn, before: node}
+	g.rows[id] = nodeRow{rowKind: kindOpenJob, flags: moved.flags, turn: moved.turn, before: node}
 	g.reportedEnds[id] = moved.outcome
 	g.events = append(g.events, dag.Event{Kind: dag.Report, Node: id, Outcome: moved.outcome})
 }

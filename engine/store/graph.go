@@ -30,7 +30,7 @@ const (
 
 // nodeRow is the row of a node, as the transaction has read it.
 type nodeRow struct {
-	kind     int16
+	rowKind  int16
 	flags    int32
 	turn     int32
 	attempt  int16
@@ -61,17 +61,17 @@ type graph struct {
 	addition *addition
 	// flows has the open flows that queueFlowReads has read.
 	flows map[dag.ID]*flowRow
-	// keyFacts is needed for the idempotency keys of added nodes.
-	keyFacts keyFacts
+	// idempotencyFacts is needed for the idempotency keys of added nodes.
+	idempotencyFacts keyFacts
 	// flowResult is the result of a flow that was submitted alone and ends in this transaction.
 	flowResult []byte
 
-	// The rest is read only for the events that need it.
-	headers         []byte // encoded JobOptions with the headers of the workflow
-	headersQueued   bool
-	storedAdditions []db.AdditionsRow // which job has added which nodes in earlier transactions
-	additionsQueued bool
-	leftOut         map[string]bool // the keys of new jobs that the workflow leaves out
+	// The fields below are loaded only if an event needs them.
+	headers             []byte // encoded JobOptions with the headers of the workflow
+	headersReadQueued   bool
+	storedAdditions     []db.AdditionsRow // which job has added which nodes in earlier transactions
+	additionsReadQueued bool
+	leftOut             map[string]bool // the keys of new jobs that the workflow leaves out
 }
 
 func newGraph(id uid.Workflow) *graph {
@@ -101,7 +101,7 @@ func (g *graph) putRoot(row db.LockWorkflowsView) {
 	applyRuleFlags(&root, row.Flags())
 	root.Released = true
 	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: row.Flags(), priority: g.rootPriority, before: root}
+	g.rows[dag.Root] = nodeRow{rowKind: kindBatch, flags: row.Flags(), priority: g.rootPriority, before: root}
 }
 
 // putNode adds a node to the graph, and returns its number. A node that the graph has already stays as it is, because
@@ -151,7 +151,7 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 	}
 	g.region.Put(node)
 	g.rows[id] = nodeRow{
-		kind: kind, flags: flags, turn: row.Turn(), priority: row.Priority(), opts: row.Opts(), attempt: row.Attempt(), before: node,
+		rowKind: kind, flags: flags, turn: row.Turn(), priority: row.Priority(), opts: row.Opts(), attempt: row.Attempt(), before: node,
 	}
 	return id
 }

@@ -35,7 +35,7 @@ func (g *graph) putLone(row db.LoneJobView) *promotedJob {
 	}
 	g.headers = row.Opts()
 	g.region.Put(job)
-	g.rows[1] = nodeRow{kind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
+	g.rows[1] = nodeRow{rowKind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
 	g.implyRoot(lone, flags)
 	return lone
 }
@@ -53,7 +53,7 @@ func (g *graph) implyRoot(lone *promotedJob, jobFlags int32) {
 	}
 	g.nextNode = 2
 	g.region.Put(root)
-	g.rows[dag.Root] = nodeRow{kind: kindBatch, flags: lone.rootFlags, before: root}
+	g.rows[dag.Root] = nodeRow{rowKind: kindBatch, flags: lone.rootFlags, before: root}
 }
 
 // count returns how many members of the root have an outcome. That is 1 or 0, since the job is the only member.

@@ -63,9 +63,9 @@ func (w *decisionWriter) addChanges(g *graph) {
 		case change.New || !loaded:
 			// The node has no row yet. The addition inserts it with this change already made.
 			g.addition.applyChange(w, g, change)
-		case row.kind == kindBatch:
+		case row.rowKind == kindBatch:
 			w.addBatchChange(g, change, &row)
-		case row.kind == kindFinishedJob:
+		case row.rowKind == kindFinishedJob:
 			w.addFinishedJobChange(g, change, &row)
 		default:
 			w.addOpenJobChange(g, change, &row)

@@ -91,12 +91,12 @@ func (graphs *graphSet) addStepEvents(ctx context.Context, tx *pipelinedTx, writ
 // actionApplies reports whether a node is a job in a state that the action is meant for. The rules may still refuse it.
 func actionApplies(action heddlev1.Action, row *nodeRow) bool {
 	switch {
-	case row.kind == kindBatch:
+	case row.rowKind == kindBatch:
 		return false
 	case action == heddlev1.Action_ACTION_CANCEL:
-		return row.kind == kindOpenJob
+		return row.rowKind == kindOpenJob
 	}
-	return row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
+	return row.rowKind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0
 }
 
 // eventOfOperation returns the event that applies a cancel, dismissal or retry to one job.

@@ -60,8 +60,8 @@ func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
 	*plan = model.Plan{More: true, HasUncountedSkips: cmd.graph.isForcedCancel()}
 	for _, row := range cmd.graph.rows {
-		wouldCancel := row.kind == kindOpenJob && !row.before.Cleanup
-		wouldRetry := row.kind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
+		wouldCancel := row.rowKind == kindOpenJob && !row.before.Cleanup
+		wouldRetry := row.rowKind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
 		if (c.name == nameCancel && wouldCancel) || (c.name == nameRetry && wouldRetry) {
 			plan.Jobs++
 		}

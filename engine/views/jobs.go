@@ -13,15 +13,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// howUndoneOffset is added to the outcome in the column attempts.how if a command, such as a retry, has
+// takenBackEndOffset is added to the outcome in the column attempts.how if a command, such as a retry, has
 // taken back that end of the job.
-const howUndoneOffset = 10
+const takenBackEndOffset = 10
 
 // attemptWords maps the values of the column attempts.how to the words of the API.
 var attemptWords = map[int16]string{
 	int16(model.EndFailed): "failed", int16(model.EndLost): "lost", int16(model.EndSnoozed): "snoozed",
 	int16(model.EndReleased): "released", int16(model.EndTimeout): "timeout", int16(model.EndThrottled): "snoozed",
-	howUndoneOffset + int16(dag.Succeeded): "succeeded", howUndoneOffset + int16(dag.Failed): "failed", howUndoneOffset + int16(dag.Cancelled): "cancelled",
+	takenBackEndOffset + int16(dag.Succeeded): "succeeded", takenBackEndOffset + int16(dag.Failed): "failed", takenBackEndOffset + int16(dag.Cancelled): "cancelled",
 }
 
 // Job returns one job with its arguments, its result, its earlier attempts, and what people did

@@ -205,9 +205,9 @@ func (v *Views) readEvents(ctx context.Context, id uid.Workflow, onlyNode int32,
 			Worker:  r.Worker,
 			Error:   strings.ToValidUTF8(r.Error, ""),
 		}
-		if r.How > howUndoneOffset { // an end that a command has taken back is still shown as an end
+		if r.How > takenBackEndOffset { // an end that a command has taken back is still shown as an end
 			event.What = "ended"
-			event.State = tables.OutcomeState(r.How - howUndoneOffset)
+			event.State = tables.OutcomeState(r.How - takenBackEndOffset)
 		} else {
 			event.How = attemptWords[r.How]
 		}

@@ -81,7 +81,7 @@ func TestPausedFloodIsNotKept(t *testing.T) {
 	r.wait(1, 1)
 	r.serveAll()
 	r.wantRows(r.take(9), []Row{behind})
-	if n := r.d.index.Len(); n != 1 {
+	if n := r.d.jobIndex.Len(); n != 1 {
 		t.Fatalf("%d jobs are kept", n)
 	}
 	// A row that nobody tells of is found behind them.

@@ -75,7 +75,7 @@ func (d *Dispatcher) CloseResource(resource string, until, jobStartedAt int64) b
 
 // StartTimeOf returns the tick time at which a running job started, or 0 if that is not known.
 func (d *Dispatcher) StartTimeOf(id uid.Job) int64 {
-	if entry := d.index.Find(id); entry != nil && entry.job != nil && entry.job.lane != nil {
+	if entry := d.jobIndex.Find(id); entry != nil && entry.job != nil && entry.job.lane != nil {
 		return entry.job.startedAt
 	}
 	return 0

@@ -3,7 +3,7 @@ package dispatch
 import "github.com/heddle-io/heddle/raftsched/fsm"
 
 // The log counts the starts of each resource that has a rate, so that a new leader knows them.
-// Config.MaxCounted bounds the number of such resources. Beyond it, jobs of further ones wait.
+// Config.MaxCountedResources bounds the number of such resources. Beyond it, jobs of further ones wait.
 
 const (
 	// uncountedRetryMicros is how long a resource waits before it checks again whether the log can count its starts.
@@ -19,7 +19,7 @@ const (
 // the dispatcher adds an empty record to the next entry.
 func (d *Dispatcher) SetCountedResources(n int) {
 	d.countedResources = n
-	if n >= d.config.MaxCounted && d.tickTime >= d.pruneRequestedAt+pruneEveryMicros {
+	if n >= d.config.MaxCountedResources && d.tickTime >= d.pruneRequestedAt+pruneEveryMicros {
 		d.pruneRequestedAt = d.tickTime
 		d.pendingStarts = append(d.pendingStarts, fsm.Starts{Per: 1, At: d.tickTime})
 	}
@@ -27,7 +27,7 @@ func (d *Dispatcher) SetCountedResources(n int) {
 
 // cannotCountStart reports whether a start at this limiter would make the log count more resources than it may.
 func (d *Dispatcher) cannotCountStart(lim *limiter) bool {
-	return lim.rate > 0 && d.countedResources >= d.config.MaxCounted && !lim.starts.Counts(d.tickTime)
+	return lim.rate > 0 && d.countedResources >= d.config.MaxCountedResources && !lim.starts.Counts(d.tickTime)
 }
 
 // limiterAllowsStart is limiter.allowsStart, but also says no if the log could not count the start.
@@ -41,7 +41,7 @@ func (d *Dispatcher) limiterAllowsStart(lim *limiter) (allowed bool, opensAt int
 // confirmStartsCanBeCounted reports whether the log can count a start at all limiters of a stream.
 // Other resources may have filled the log since these were updated. If so, it hides the stream.
 func (d *Dispatcher) confirmStartsCanBeCounted(s *stream) bool {
-	if d.countedResources < d.config.MaxCounted {
+	if d.countedResources < d.config.MaxCountedResources {
 		return true
 	}
 	for _, lim := range s.lane.limiters {

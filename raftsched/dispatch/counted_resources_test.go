@@ -11,7 +11,7 @@ import (
 // those to be over, and all get their turn.
 func TestCountedResources(t *testing.T) {
 	const most, resources = 7, 50
-	r := newRig(t, Config{MaxCounted: most})
+	r := newRig(t, Config{MaxCountedResources: most})
 	r.d.SetLoggedStarts(func(string) fsm.Window { return fsm.Window{} })
 	r.limited(Limit{Match: "smtp/*", Rate: 2, Per: 30 * second})
 	var log *fsm.State

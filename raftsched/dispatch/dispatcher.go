@@ -24,12 +24,12 @@ type Config struct {
 	// ScanEvery is the time in microseconds between scans for streams, while
 	// anybody polls. Default 1.2 s.
 	ScanEvery int64
-	// MaxPast is how many ended jobs are remembered for the sake of open marks.
+	// MaxTombstones is how many ended jobs are remembered for the sake of open marks.
 	// Beyond it the oldest mark becomes void, and its rows are read again. Default 262,144.
-	MaxPast int
-	// MaxCounted is the number of resources whose starts the log may count. Jobs that
+	MaxTombstones int
+	// MaxCountedResources is the number of resources whose starts the log may count. Jobs that
 	// use further resources with a rate have to wait. Default 1,000,000.
-	MaxCounted int
+	MaxCountedResources int
 }
 
 // Dispatcher decides which poll gets which job. It is not safe for concurrent use: one loop owns it.
@@ -41,12 +41,12 @@ type Dispatcher struct {
 	config Config
 	fault  fault
 
-	now       int64 // the database's clock
-	tickTime  int64 // the earliest that tick time can be now
-	tickError int64 // how much later it can be
+	now             int64 // the database's clock
+	tickTime        int64 // the true tick time lies between this and this plus tickUncertainty
+	tickUncertainty int64 // how much later it can be
 
 	// The jobs.
-	index             fsm.JobMap[indexEntry]
+	jobIndex          fsm.JobMap[indexEntry]
 	windowRows        int // in the windows of all streams
 	numGranting       int
 	numLeased         int
@@ -80,7 +80,7 @@ type Dispatcher struct {
 	// The current or last call of Match.
 	matchOrder    []*class // the classes with polls, by their oldest poll
 	matchedBytes  int
-	matchCutShort bool // it stopped at a limit, so more jobs may be ready
+	matchCutShort bool // it reached the maximum number of matches or maxMatchBytes, so more jobs may be ready
 
 	// What to read.
 	loadQueue       fifo[*stream] // the streams that need a load now
@@ -118,10 +118,10 @@ type Dispatcher struct {
 type fault uint8
 
 const (
-	faultNone         fault = iota
-	faultNoTombstones       // ends are not remembered
-	faultNoHolds            // a released hold does not apply to older reads
-	faultNoSweeps           // nothing is searched periodically
+	faultNone            fault = iota
+	faultNoTombstones          // ends are not remembered
+	faultNoReleasedHolds       // a released hold does not apply to older reads
+	faultNoSweeps              // streams are not swept; scans go on
 )
 
 // New returns an empty dispatcher.
@@ -132,8 +132,8 @@ func New(c Config) *Dispatcher {
 	setDefault(&c.Horizon, 60_000_000)
 	setDefault(&c.SweepEvery, 1_000_000)
 	setDefault(&c.ScanEvery, 1_200_000)
-	setDefault(&c.MaxPast, 262_144)
-	setDefault(&c.MaxCounted, 1_000_000)
+	setDefault(&c.MaxTombstones, 262_144)
+	setDefault(&c.MaxCountedResources, 1_000_000)
 	d := &Dispatcher{config: c}
 	d.Reset()
 	return d
@@ -170,24 +170,24 @@ func (d *Dispatcher) Reset() {
 
 // Stats counts what a dispatcher has in memory.
 type Stats struct {
-	Streams  int
-	Rows     int // jobs that wait for a poll
-	Polls    int // polls that wait for a job
-	Granting int // jobs that are matched, but whose grant is not applied yet
-	Leased   int
-	Past     int // ended jobs that are remembered for the sake of open marks
-	Marks    int // marks that are open
+	Streams    int
+	Rows       int // jobs that wait for a poll
+	Polls      int // polls that wait for a job
+	Granting   int // jobs that are matched, but whose grant is not applied yet
+	Leased     int
+	Tombstones int // ended jobs that are remembered for the sake of open marks
+	Marks      int // marks that are open
 }
 
 // Stats returns the current counts.
 func (d *Dispatcher) Stats() Stats {
 	return Stats{
-		Streams:  len(d.streamList),
-		Rows:     d.windowRows + len(d.isolated),
-		Polls:    d.numPolls,
-		Granting: d.numGranting,
-		Leased:   d.numLeased,
-		Past:     d.tombstones.len(),
-		Marks:    d.marks.numOpen,
+		Streams:    len(d.streamList),
+		Rows:       d.windowRows + len(d.isolated),
+		Polls:      d.numPolls,
+		Granting:   d.numGranting,
+		Leased:     d.numLeased,
+		Tombstones: d.tombstones.len(),
+		Marks:      d.marks.numOpen,
 	}
 }

@@ -86,7 +86,7 @@ func (d *Dispatcher) ReleaseHold(id HoldID) {
 	delete(d.holds, id)
 	h.released = true
 	h.releasedAt = d.marks.last
-	if d.fault == faultNoHolds {
+	if d.fault == faultNoReleasedHolds {
 		h.releasedAt = 0
 	}
 	d.releasedHolds.push(h)
@@ -174,7 +174,7 @@ func (d *Dispatcher) discardSuspendedJobs(su *suspension) {
 		}
 	}
 	// A lone job is in no list.
-	entry, _ := d.index.Get(uid.Job{Workflow: su.workflow, Node: loneNode})
+	entry, _ := d.jobIndex.Get(uid.Job{Workflow: su.workflow, Node: loneNode})
 	if entry.job != nil && entry.job.workflow == nil {
 		d.discardIfSuspended(su, entry.job)
 	}

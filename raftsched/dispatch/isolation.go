@@ -246,7 +246,7 @@ type Isolation struct {
 // Isolation returns how jobs that run alone affect a waiting job of a route.
 func (d *Dispatcher) Isolation(job uid.Job, route int32) Isolation {
 	var found Isolation
-	if entry, _ := d.index.Get(job); entry.job != nil && entry.job.state == waitingIsolated {
+	if entry, _ := d.jobIndex.Get(job); entry.job != nil && entry.job.state == waitingIsolated {
 		row := &entry.job.row
 		found.Losses = int(row.Losses)
 		found.BesideLongIn = time.Duration(max(startBesideLongJobsAt(row)-d.now, 0)) * time.Microsecond

@@ -64,7 +64,7 @@ type workflowJobs struct {
 //
 // It also returns the job's entry in the index, which addWaiting needs.
 func (d *Dispatcher) screenRow(row *Row, m Mark) (admissible bool, entry indexEntry) {
-	entry, _ = d.index.Get(row.Job)
+	entry, _ = d.jobIndex.Get(row.Job)
 	if entry.endedSince(m, row.Turn) {
 		return false, entry
 	}
@@ -105,7 +105,7 @@ func (d *Dispatcher) indexNewJob(row *Row, s *stream, entry indexEntry) *job {
 	j.row = *row
 	j.row.Lane = s.id.Lane // so that all jobs of the stream share one copy of the key
 	entry.job = j
-	d.index.Put(row.Job, entry)
+	d.jobIndex.Put(row.Job, entry)
 	d.linkToWorkflow(j)
 	return j
 }

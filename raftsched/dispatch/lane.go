@@ -127,7 +127,7 @@ func (d *Dispatcher) countAsStarted(j *job, ln *lane) {
 	for _, lim := range ln.limiters {
 		d.countStartInRate(lim)
 	}
-	d.countAsRunning(j, ln, d.tickTime+d.tickError)
+	d.countAsRunning(j, ln, d.tickTime+d.tickUncertainty)
 }
 
 // countAsRunning counts a job as running in its lane, its shares and its limiters.
@@ -159,7 +159,7 @@ func (d *Dispatcher) countAsStopped(j *job) {
 		lim.running--
 		lim.limitUse.Running--
 		lim.closing.jobStopped(j.startedAt, j.undelivered)
-		if lim.full || lim.onlyReservedLeft {
+		if lim.blocksStarts || lim.onlyReservedLeft {
 			d.updateLimiter(lim)
 		}
 	}

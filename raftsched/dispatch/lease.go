@@ -18,7 +18,7 @@ func (d *Dispatcher) Granted(m *Match) {
 
 // Rejected says that the grant of a match was not applied. The job waits again, if it is still available.
 func (d *Dispatcher) Rejected(id uid.Job) {
-	entry := d.index.Find(id)
+	entry := d.jobIndex.Find(id)
 	if entry == nil || entry.job == nil || entry.job.state != granting {
 		return
 	}
@@ -38,7 +38,7 @@ func (d *Dispatcher) Rejected(id uid.Job) {
 // readmitRow lets the row of a rejected grant wait again.
 func (d *Dispatcher) readmitRow(row *Row) {
 	if !d.skipIfSuspended(row, fromMemory) && !row.isExpired(d.now) {
-		entry, _ := d.index.Get(row.Job)
+		entry, _ := d.jobIndex.Get(row.Job)
 		d.admitRow(row, entry)
 	}
 }
@@ -46,7 +46,7 @@ func (d *Dispatcher) readmitRow(row *Row) {
 // Released says that a lease has left the log without an outcome that the dispatcher knows of.
 // The dispatcher reads from the database what has become of the row.
 func (d *Dispatcher) Released(id uid.Job) {
-	entry, _ := d.index.Get(id)
+	entry, _ := d.jobIndex.Get(id)
 	j := entry.job
 	if j == nil || j.isWaiting() {
 		return
@@ -62,7 +62,7 @@ func (d *Dispatcher) Released(id uid.Job) {
 // Ended says that the database has an outcome for this turn of a job. If the same transaction has
 // made rows ready, use Commit.
 func (d *Dispatcher) Ended(id uid.Job, turn int32) {
-	entry, _ := d.index.Get(id)
+	entry, _ := d.jobIndex.Get(id)
 	j := entry.job
 	switch {
 	case j == nil || turn < j.row.Turn:
@@ -90,7 +90,7 @@ func (d *Dispatcher) Ended(id uid.Job, turn int32) {
 
 // Gone says that this turn of a job is no longer available, although no lease has ended it.
 func (d *Dispatcher) Gone(id uid.Job, turn int32) {
-	entry, _ := d.index.Get(id)
+	entry, _ := d.jobIndex.Get(id)
 	j := entry.job
 	switch {
 	case j == nil || turn < j.row.Turn:
@@ -123,7 +123,7 @@ func (d *Dispatcher) endAssignment(j *job) {
 
 // AddFoundLease adds a lease that the takeover has found. row is the job's row, or nil if it no longer has one.
 func (d *Dispatcher) AddFoundLease(lease fsm.Lease, row *Row) {
-	entry, _ := d.index.Get(lease.Job)
+	entry, _ := d.jobIndex.Get(lease.Job)
 	if j := entry.job; j != nil {
 		if !j.isWaiting() {
 			return
@@ -149,5 +149,5 @@ func (d *Dispatcher) AddFoundLease(lease fsm.Lease, row *Row) {
 	}
 	d.numLeased++
 	entry.job = j
-	d.index.Put(lease.Job, entry)
+	d.jobIndex.Put(lease.Job, entry)
 }

@@ -38,7 +38,7 @@ func (d *Dispatcher) SetLimits(limits []Limit) {
 		d.limitSet.addNamespacesOf(name)
 		lim.limitUse.Running += lim.running
 		lim.limitUse.Waiting += lim.dueStreams
-		if lim.full {
+		if lim.blocksStarts {
 			lim.limitUse.Full++
 		}
 	}
@@ -85,7 +85,7 @@ type Resource struct {
 	Full    bool   // no further job may start
 	OpensIn int64  // microseconds until it is no longer full or closed; 0 if time does not change that
 	Closed  bool   // no job may use it until OpensIn has passed
-	Crowded bool   // its jobs wait because the log already counts the starts of Config.MaxCounted resources
+	Crowded bool   // its jobs wait because the log already counts the starts of Config.MaxCountedResources resources
 	// Trial is how many jobs may run at once after a closing. It rises with each job that ends,
 	// and is 0 if there is no such bound.
 	Trial int
@@ -178,7 +178,7 @@ func (d *Dispatcher) KeptBackBy(id LanePriority) []Resource {
 
 // LimitedResourcesOf returns the resources of a running job that limit how many jobs run at once.
 func (d *Dispatcher) LimitedResourcesOf(id uid.Job) (names []string) {
-	if entry, _ := d.index.Get(id); entry.job != nil && entry.job.lane != nil {
+	if entry, _ := d.jobIndex.Get(id); entry.job != nil && entry.job.lane != nil {
 		for _, lim := range entry.job.lane.limiters {
 			if lim.maxRunning > 0 {
 				names = append(names, lim.name)

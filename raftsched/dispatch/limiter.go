@@ -10,19 +10,20 @@ type limiter struct {
 	maxRunning int       // 0 means any number
 	running    int
 	rateLimit
-	closing    closing
-	numLanes   int         // how many lanes use the resource
-	dueStreams int         // how many of their streams have a due row
-	nodes      []*treeNode // those that are hidden while it is full
-	full       bool        // no job may start, as of the last call of updateLimiter
+	closing      closing
+	numLanes     int         // how many lanes use the resource
+	dueStreams   int         // how many of their streams have a due row
+	treeNodes    []*treeNode // the tree nodes that are hidden while blocksStarts is true
+	blocksStarts bool        // no job may start, as of the last call of updateLimiter
 
 	// These fields serve reservations; see reservation.go.
 	reservedFor      *stream // one permit is kept for this stream, and for more urgent ones
 	onlyReservedLeft bool    // all other permits are taken
-	lastStart        startRank
+	lastStartRank    startRank
 }
 
-// limiterFor returns the limiter of a resource, which it creates if needed. It returns nil if the resource has no limit.
+// limiterFor returns the limiter of a resource, which it creates if needed. It returns nil if the
+// resource has no limiter yet, and neither a cap on running jobs nor a rate.
 func (d *Dispatcher) limiterFor(name string) *limiter {
 	if lim := d.limiters[name]; lim != nil {
 		return lim
@@ -85,7 +86,7 @@ func (d *Dispatcher) forgetLimiterIfUnused(lim *limiter) {
 		return
 	}
 	delete(d.limiters, lim.name)
-	if lim.full {
+	if lim.blocksStarts {
 		lim.limitUse.Full--
 	}
 	lim.limitUse = &LimitUse{} // a timer may still update it, which must not change the real totals
@@ -105,7 +106,7 @@ func (lim *limiter) allowsStart(now int64) (allowed bool, opensAt int64) {
 
 // isCertainlyNotFull reports whether the counters alone show that updateLimiter would change nothing.
 func (lim *limiter) isCertainlyNotFull() bool {
-	return !lim.full && lim.reservedFor == nil && !lim.closing.isOnTrial() && !lim.allPermitsTaken() &&
+	return !lim.blocksStarts && lim.reservedFor == nil && !lim.closing.isOnTrial() && !lim.allPermitsTaken() &&
 		(lim.rate == 0 || lim.spareStarts > 0 && !lim.smooth)
 }
 
@@ -115,7 +116,7 @@ func (lim *limiter) allPermitsTaken() bool {
 
 // isFullFor reports whether a job of this priority has to wait, unless its stream has the reservation.
 func (lim *limiter) isFullFor(priority int16) bool {
-	return lim.full || lim.onlyReservedLeft && priority >= lim.reservedFor.id.Priority
+	return lim.blocksStarts || lim.onlyReservedLeft && priority >= lim.reservedFor.id.Priority
 }
 
 // updateLimiter finds out whether a limiter is full now, and hides or shows its nodes in the trees.
@@ -126,16 +127,16 @@ func (d *Dispatcher) updateLimiter(lim *limiter) {
 	}
 	full := !allowed
 	onlyReservedLeft := lim.reservedFor != nil && lim.maxRunning > 0 && lim.running >= lim.maxRunning-1
-	if full == lim.full && onlyReservedLeft == lim.onlyReservedLeft {
+	if full == lim.blocksStarts && onlyReservedLeft == lim.onlyReservedLeft {
 		return
 	}
 	switch {
-	case full && !lim.full:
+	case full && !lim.blocksStarts:
 		lim.limitUse.Full++
-	case !full && lim.full:
+	case !full && lim.blocksStarts:
 		lim.limitUse.Full--
 	}
-	lim.full = full
+	lim.blocksStarts = full
 	lim.onlyReservedLeft = onlyReservedLeft
-	propagateAll(lim.nodes)
+	propagateAll(lim.treeNodes)
 }

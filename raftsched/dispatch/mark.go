@@ -102,18 +102,18 @@ func (d *Dispatcher) needsTombstone(e *indexEntry) bool {
 func (d *Dispatcher) recordEnd(id uid.Job, old indexEntry, remaining *job, turn int32) {
 	if d.marks.numOpen == 0 || d.fault == faultNoTombstones {
 		if remaining == nil {
-			d.index.Delete(id)
+			d.jobIndex.Delete(id)
 		} else {
-			d.index.Put(id, indexEntry{job: remaining})
+			d.jobIndex.Put(id, indexEntry{job: remaining})
 		}
 		return
 	}
 	if d.needsTombstone(&old) {
 		turn = max(turn, old.endedTurn)
 	}
-	d.index.Put(id, indexEntry{job: remaining, endedAt: d.marks.last, endedTurn: turn})
+	d.jobIndex.Put(id, indexEntry{job: remaining, endedAt: d.marks.last, endedTurn: turn})
 	d.tombstones.push(tombstone{job: id, endedAt: d.marks.last})
-	if d.tombstones.len() > d.config.MaxPast {
+	if d.tombstones.len() > d.config.MaxTombstones {
 		// One slow reader must not use up the memory. Its mark becomes void, and its rows are read again.
 		d.marks.close(d.marks.oldest())
 		d.forgetBeforeOldestMark()
@@ -124,10 +124,10 @@ func (d *Dispatcher) recordEnd(id uid.Job, old indexEntry, remaining *job, turn 
 // an earlier turn stays.
 func (d *Dispatcher) unindexJob(j *job) {
 	id := j.row.Job
-	if entry := d.index.Find(id); entry != nil && d.needsTombstone(entry) {
+	if entry := d.jobIndex.Find(id); entry != nil && d.needsTombstone(entry) {
 		entry.job = nil
 	} else {
-		d.index.Delete(id)
+		d.jobIndex.Delete(id)
 	}
 	d.recycleJob(j)
 }
@@ -137,8 +137,8 @@ func (d *Dispatcher) forgetBeforeOldestMark() {
 	oldest := d.marks.oldest()
 	for d.tombstones.len() > 0 && d.tombstones.front().endedAt < oldest {
 		t := d.tombstones.pop()
-		if entry := d.index.Find(t.job); entry != nil && entry.job == nil && entry.endedAt == t.endedAt {
-			d.index.Delete(t.job)
+		if entry := d.jobIndex.Find(t.job); entry != nil && entry.job == nil && entry.endedAt == t.endedAt {
+			d.jobIndex.Delete(t.job)
 		}
 	}
 	for d.releasedHolds.len() > 0 && d.releasedHolds.front().releasedAt < oldest {

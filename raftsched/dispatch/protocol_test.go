@@ -47,7 +47,7 @@ func TestReadOlderThanTheEnd(t *testing.T) {
 			r.wantRows(r.take(1), nil)
 			r.serveAll()
 			r.wantRows(r.take(1), nil)
-			if s := r.d.Stats(); s.Past != 0 || r.d.index.Len() != 0 {
+			if s := r.d.Stats(); s.Tombstones != 0 || r.d.jobIndex.Len() != 0 {
 				t.Errorf("%+v is remembered without an open mark", s)
 			}
 		})
@@ -191,29 +191,29 @@ func TestNothingIsRememberedWithoutOldMarks(t *testing.T) {
 	r.wait(1, 9)
 	r.take(9)
 	r.finished(rows[0])
-	if n := r.d.Stats().Past; n != 0 {
+	if n := r.d.Stats().Tombstones; n != 0 {
 		t.Fatalf("%d ends are remembered", n)
 	}
 	m := r.d.BeginMark()
 	r.finished(rows[1])
-	if n := r.d.Stats().Past; n != 1 {
+	if n := r.d.Stats().Tombstones; n != 1 {
 		t.Fatalf("%d ends are remembered while a mark is open, want 1", n)
 	}
 	newer := r.d.BeginMark()
 	r.d.EndMark(m)
 	r.finished(rows[2])
-	if n := r.d.Stats().Past; n != 1 {
+	if n := r.d.Stats().Tombstones; n != 1 {
 		t.Fatalf("%d ends are remembered, want the one after the open mark", n)
 	}
 	r.d.EndMark(newer)
-	if n := r.d.index.Len(); n != 0 {
+	if n := r.d.jobIndex.Len(); n != 0 {
 		t.Fatalf("%d jobs are left in the index", n)
 	}
 }
 
 // A mark that is open for too long is void: what it hands in is read again.
 func TestTooMuchPastVoidsTheOldestMark(t *testing.T) {
-	r := newRig(t, Config{MaxPast: 10})
+	r := newRig(t, Config{MaxTombstones: 10})
 	r.wait(1, 1)
 	m := r.d.BeginMark()
 	rows := r.rows(1, 30)
@@ -223,7 +223,7 @@ func TestTooMuchPastVoidsTheOldestMark(t *testing.T) {
 	for _, row := range rows {
 		r.finished(row)
 	}
-	if s := r.d.Stats(); s.Past > 10 || s.Marks != 0 {
+	if s := r.d.Stats(); s.Tombstones > 10 || s.Marks != 0 {
 		t.Fatalf("%+v with a bound of 10", s)
 	}
 	late := r.row(1, 5)

@@ -65,7 +65,7 @@ func (d *Dispatcher) countStartInRate(lim *limiter) {
 	if lim.rate == 0 {
 		return
 	}
-	at := d.tickTime + d.tickError
+	at := d.tickTime + d.tickUncertainty
 	alreadyCounted := lim.starts.Last() == at || lim.starts.Counts(d.tickTime)
 	lim.starts.Add(at, 1, lim.per)
 	lim.spareStarts--
@@ -120,7 +120,7 @@ func (d *Dispatcher) HasStarts() bool { return len(d.pendingStarts) > 0 }
 // it never goes backwards. The true time is between now and now+maxError.
 func (d *Dispatcher) Tick(now, maxError int64) {
 	d.tickTime = max(d.tickTime, now)
-	d.tickError = maxError
+	d.tickUncertainty = maxError
 	for len(d.limiterTimers) > 0 && d.limiterTimers[0].at <= d.tickTime {
 		timer := heap.Pop(&d.limiterTimers).(limiterTimer)
 		lim := timer.limiter

@@ -161,7 +161,7 @@ func (d *Dispatcher) countOvertakes(s *stream) (contendedResources int) {
 		s.contention.overtakes = make([]int, len(s.lane.limiters))
 	}
 	for i, lim := range s.lane.limiters {
-		if lim.allPermitsTaken() && lim.lastStart.lane != nil && own.precedes(&lim.lastStart) {
+		if lim.allPermitsTaken() && lim.lastStartRank.lane != nil && own.precedes(&lim.lastStartRank) {
 			s.contention.overtakes[i]++
 		}
 		if s.contention.overtakes[i] >= minOvertakes {
@@ -178,7 +178,7 @@ func (d *Dispatcher) noteStartForReservations(s *stream) {
 		return
 	}
 	for _, lim := range s.lane.limiters {
-		lim.lastStart = s.startRank()
+		lim.lastStartRank = s.startRank()
 	}
 	if len(s.lane.limiters) > 1 {
 		s.contention.lastStartAt = d.now

@@ -54,7 +54,7 @@ func (d *Dispatcher) SampleLanes(s *Survey) (done bool) {
 			running: ln.running, dueStreams: ln.dueStreams, keyHasLimit: ln.keyLimiter != nil,
 		}
 		for _, lim := range ln.limiters {
-			if lim.full {
+			if lim.blocksStarts {
 				sample.fullResources = append(sample.fullResources, lim.name)
 			}
 		}

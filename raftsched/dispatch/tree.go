@@ -128,8 +128,8 @@ func (n *treeNode) register(b branch) {
 	n.limiter = b.limiter
 	n.share = b.share
 	if n.limiter != nil {
-		n.limiterIndex = len(n.limiter.nodes)
-		n.limiter.nodes = append(n.limiter.nodes, n)
+		n.limiterIndex = len(n.limiter.treeNodes)
+		n.limiter.treeNodes = append(n.limiter.treeNodes, n)
 	}
 	if n.share != nil {
 		n.shareIndex = len(n.share.nodes)
@@ -140,7 +140,7 @@ func (n *treeNode) register(b branch) {
 // unregister takes a node out of the lists of its limiter and its share.
 func (n *treeNode) unregister() {
 	if n.limiter != nil {
-		moved := swapRemove(&n.limiter.nodes, n.limiterIndex)
+		moved := swapRemove(&n.limiter.treeNodes, n.limiterIndex)
 		moved.limiterIndex = n.limiterIndex
 	}
 	if n.share != nil {

@@ -355,10 +355,10 @@ func (w *world) end(id uid.Job) {
 // quiet checks that nothing is remembered once nothing is under way.
 func (w *world) quiet() {
 	s := w.d.Stats()
-	if s.Past != 0 || s.Marks != 0 || s.Granting != 0 || s.Leased != 0 || s.Rows != 0 {
+	if s.Tombstones != 0 || s.Marks != 0 || s.Granting != 0 || s.Leased != 0 || s.Rows != 0 {
 		w.failf("left behind: %+v", s)
 	}
-	if n := w.d.index.Len(); n != 0 {
+	if n := w.d.jobIndex.Len(); n != 0 {
 		w.failf("%d jobs left in the index", n)
 	}
 	if len(w.d.suspensions) != 0 || len(w.d.waitingByWorkflow) != 0 || w.d.dueStreams != 0 {

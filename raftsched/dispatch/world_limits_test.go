@@ -134,11 +134,11 @@ func (d *Dispatcher) inOrder() error {
 	for name, g := range d.limiters {
 		u := byMatch[g.limitUse.Match]
 		u.Running, u.Waiting = u.Running+g.running, u.Waiting+g.dueStreams
-		if g.full {
+		if g.blocksStarts {
 			u.Full++
 		}
 		byMatch[g.limitUse.Match] = u
-		if room, _ := g.allowsStart(d.tickTime); g.running != running[g] || g.dueStreams != ready[g] || g.full == room || g.numLanes == 0 && g.rate == 0 {
+		if room, _ := g.allowsStart(d.tickTime); g.running != running[g] || g.dueStreams != ready[g] || g.blocksStarts == room || g.numLanes == 0 && g.rate == 0 {
 			return fmt.Errorf("%s counts %d jobs, there are %d", name, g.running, running[g])
 		}
 	}

@@ -24,7 +24,7 @@ func smallConfig(choose func(int, string) int) Config {
 		c.MaxStreams = 6
 	}
 	if choose(3, "short memory") == 0 {
-		c.MaxPast = 3
+		c.MaxTombstones = 3
 	}
 	return c
 }
@@ -63,7 +63,7 @@ func TestLongHistories(t *testing.T) {
 // Each rule, switched off, is noticed by the histories.
 func TestFaultsAreNoticed(t *testing.T) {
 	rounds.Long(t)
-	for f, name := range map[fault]string{faultNoTombstones: "marks", faultNoSweeps: "sweeps", faultNoHolds: "holds"} {
+	for f, name := range map[fault]string{faultNoTombstones: "marks", faultNoSweeps: "sweeps", faultNoReleasedHolds: "holds"} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {
 				if err := history(seed, 400, f); err != nil {

@@ -273,7 +273,7 @@ func (d *Dispatcher) consistent() error {
 			if i > 0 && live[i-1].pos.Compare(sl.pos) >= 0 {
 				return fmt.Errorf("stream %v is out of order at %d", s.id, i)
 			}
-			if e, _ := d.index.Get(sl.pos.Job); e.job != sl.job || sl.job.state != waiting || sl.job.stream != s {
+			if e, _ := d.jobIndex.Get(sl.pos.Job); e.job != sl.job || sl.job.state != waiting || sl.job.stream != s {
 				return fmt.Errorf("%v in a window is not indexed as waiting", sl.pos.Job)
 			}
 		}
