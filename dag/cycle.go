@@ -181,7 +181,7 @@ func (b *Builder) traceCycle(waitsFor []int32, members adjacency) *CycleError {
 }
 
 // unreachedPredecessor returns a vertex that must come before v, and that findCycle did not reach.
-// For an end, it prefers the end of a member to the node's own start, since that makes the cycle shorter.
+// For an end, it tries the members first, since the node's own start may have been reached.
 func (b *Builder) unreachedPredecessor(v vertex, waitsFor []int32, members, parents adjacency) vertex {
 	id := v.node()
 	if v.isEnd() {

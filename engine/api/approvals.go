@@ -22,9 +22,9 @@ import (
 // Approvals reads the waits at which people are asked for a decision.
 type Approvals interface {
 	Approvals(ctx context.Context, req *heddlev1.ApprovalServiceListRequest) (*heddlev1.ApprovalServiceListResponse, error)
-	// Linked finds a link by the hash of its secret. It returns the approval, and the name of the
+	// FindLink finds a link by the hash of its secret. It returns the approval, and the name of the
 	// person for whom the link was made.
-	Linked(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error)
+	FindLink(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error)
 }
 
 // approvalService implements the ApprovalService, by which people approve or reject.
@@ -82,7 +82,7 @@ func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev
 
 // Open returns the question behind a link. It changes nothing, because mail programs open links too.
 func (s *approvalService) Open(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceOpenRequest]) (*connect.Response[heddlev1.ApprovalServiceOpenResponse], error) {
-	id, madeFor, err := s.approvals.Linked(ctx, access.Hash(req.Msg.GetLink()))
+	id, madeFor, err := s.approvals.FindLink(ctx, access.Hash(req.Msg.GetLink()))
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s *approvalService) Open(ctx context.Context, req *connect.Request[heddlev
 // Answer stores the decision of somebody with a link.
 func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceAnswerRequest]) (*connect.Response[heddlev1.ApprovalServiceAnswerResponse], error) {
 	linkHash := access.Hash(req.Msg.GetLink())
-	job, madeFor, err := s.approvals.Linked(ctx, linkHash)
+	job, madeFor, err := s.approvals.FindLink(ctx, linkHash)
 	if err != nil {
 		return nil, err
 	}

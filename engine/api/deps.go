@@ -95,9 +95,9 @@ type Reader interface {
 	Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error)
 	// Stopping says which flows in a cancelled node have yet to undo their work.
 	Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*heddlev1.CancelResponse, error)
-	// Ahead counts the waiting jobs of the same kind, key and resources that come before a due
+	// CountJobsAhead counts the waiting jobs of the same kind, key and resources that come before a due
 	// job. It stops counting at limit.
-	Ahead(ctx context.Context, id uid.Job, limit int) (int, error)
+	CountJobsAhead(ctx context.Context, id uid.Job, limit int) (int, error)
 	Queues(ctx context.Context) ([]*heddlev1.Queue, error)
 }
 

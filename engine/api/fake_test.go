@@ -179,7 +179,7 @@ func (f *fake) Explain(context.Context, uid.Job) (*heddlev1.JobServiceExplainRes
 	return f.explain, f.err
 }
 
-func (f *fake) Ahead(_ context.Context, _ uid.Job, most int) (int, error) {
+func (f *fake) CountJobsAhead(_ context.Context, _ uid.Job, most int) (int, error) {
 	return min(f.ahead, most), f.err
 }
 

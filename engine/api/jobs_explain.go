@@ -216,7 +216,7 @@ func (s *jobService) adviceForUnhandledKind(job *heddlev1.Job) string {
 // explainAhead adds how many jobs will certainly start before this one. That is not its position in
 // the queue, which also depends on the other keys and on which running jobs end first.
 func (s *jobService) explainAhead(ctx context.Context, id uid.Job, res *heddlev1.JobServiceExplainResponse) error {
-	n, err := s.reader.Ahead(ctx, id, maxJobsAhead+1)
+	n, err := s.reader.CountJobsAhead(ctx, id, maxJobsAhead+1)
 	switch {
 	case n == 1:
 		addReason(res, "ahead", "1 job of the same kind, key and resources is ahead of it")

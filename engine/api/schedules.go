@@ -30,7 +30,7 @@ type Schedules interface {
 	Calendar(ctx context.Context, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error)
 }
 
-// scheduleService implements the ScheduleService.
+// scheduleService checks the calls of the ScheduleService, and passes them to Schedules.
 type scheduleService struct{ schedules Schedules }
 
 var _ heddlev1connect.ScheduleServiceHandler = (*scheduleService)(nil)
@@ -98,7 +98,7 @@ func (s *scheduleService) Preview(_ context.Context, req *connect.Request[heddle
 	return respond(s.schedules.Preview(req.Msg))
 }
 
-// Calendar returns the coming times of all schedules.
+// Calendar returns the times of all schedules in a period, by default the next week.
 func (s *scheduleService) Calendar(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceCalendarRequest]) (*connect.Response[heddlev1.ScheduleServiceCalendarResponse], error) {
 	return respond(s.schedules.Calendar(ctx, req.Msg))
 }

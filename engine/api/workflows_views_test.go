@@ -22,7 +22,7 @@ func (p fakePages) Approvals(_ context.Context, req *heddlev1.ApprovalServiceLis
 	return &heddlev1.ApprovalServiceListResponse{NextPageToken: req.GetPageToken()}, nil
 }
 
-func (p fakePages) Linked(context.Context, []byte) (uid.Job, string, error) {
+func (p fakePages) FindLink(context.Context, []byte) (uid.Job, string, error) {
 	return uid.Job{}, "", model.ErrNotFound
 }
 

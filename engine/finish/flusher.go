@@ -22,10 +22,10 @@ type flusher struct {
 	c    *Completer
 	wake chan struct{}
 
-	mu           sync.Mutex
-	pending      []*item
-	pendingBytes int     // the sum of their sizes
-	buffer       []*item // the start of pending's array, for reuse once pending is empty
+	mu                sync.Mutex
+	pending           []*item
+	pendingBytes      int     // the sum of their sizes
+	pendingArrayStart []*item // the start of pending's array, for reuse once pending is empty
 }
 
 // push appends items to the next group.
@@ -44,9 +44,9 @@ func (f *flusher) push(items []*item) {
 		it.call.respond(it.index, resend("too many reports are waiting"))
 	}
 	if cap(f.pending) != oldCap { // append has made a new array; reuse it unless it is huge
-		f.buffer = f.pending[:0]
-		if cap(f.buffer) > 4*maxFlushItems {
-			f.buffer = nil
+		f.pendingArrayStart = f.pending[:0]
+		if cap(f.pendingArrayStart) > 4*maxFlushItems {
+			f.pendingArrayStart = nil
 		}
 	}
 	f.mu.Unlock()
@@ -102,7 +102,7 @@ func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 			break
 		}
 		f.pendingBytes -= it.size
-		if it.call.hasNoCaller() {
+		if it.call.wasAbandoned() {
 			continue
 		}
 		isInGroup := seen.At(it.lease.Job)
@@ -120,7 +120,7 @@ func (f *flusher) nextGroup(group []*item, seen *fsm.JobMap[bool]) []*item {
 	clear(f.pending[:next-repeats]) // lets the garbage collector free the results
 	f.pending = f.pending[next-repeats:]
 	if len(f.pending) == 0 {
-		f.pending = f.buffer[:0]
+		f.pending = f.pendingArrayStart[:0]
 	}
 	return group
 }
@@ -275,7 +275,7 @@ func (f *flusher) handleUnwritable(it *item, err error) {
 func (f *flusher) withoutAbandoned(group []*item) []*item {
 	remaining := group[:0]
 	for _, it := range group {
-		if !it.call.hasNoCaller() {
+		if !it.call.wasAbandoned() {
 			remaining = append(remaining, it)
 		}
 	}

@@ -47,9 +47,9 @@ func (c *reportCall) abandon(why string) []model.Reported {
 	return c.results
 }
 
-// hasNoCaller reports whether the call was abandoned. It is false if c is nil: an end that the scheduler has found
+// wasAbandoned reports whether the call was abandoned. It is false if c is nil: an end that the scheduler has found
 // must be written although nobody waits for it.
-func (c *reportCall) hasNoCaller() bool {
+func (c *reportCall) wasAbandoned() bool {
 	if c == nil {
 		return false
 	}

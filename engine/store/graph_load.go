@@ -113,7 +113,7 @@ func (r *loadRequest) add(g *graph, missing dag.Missing) {
 		r.edgesInto.add(g.id, id)
 	}
 	for _, id := range missing.Members {
-		r.addMembersOf(g, id, allMembers)
+		r.addMembersOf(g, id, notOnlyTroubled)
 	}
 	for _, id := range missing.Troubled {
 		r.addMembersOf(g, id, troubledMembers)
@@ -122,11 +122,12 @@ func (r *loadRequest) add(g *graph, missing dag.Missing) {
 
 // The values of onlyTroubled. A member is troubled if it is a batch, or has ended without success.
 const (
-	allMembers      = false
+	notOnlyTroubled = false
 	troubledMembers = true
 )
 
-// addMembersOf asks for the direct members of a batch, or for the calls of a flow.
+// addMembersOf asks for the direct members of a batch, or for the open children of a flow. With onlyTroubled,
+// it asks for the troubled ones of either instead.
 func (r *loadRequest) addMembersOf(g *graph, id dag.ID, onlyTroubled bool) {
 	node, _ := g.region.Node(id)
 	if node.Flow {

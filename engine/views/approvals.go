@@ -64,8 +64,8 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 	return resp, nil
 }
 
-// Linked returns the approval that a link decides, and for whom the link was made. hash is the hash of the link's secret.
-func (v *Views) Linked(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error) {
+// FindLink returns the approval that a link decides, and for whom the link was made. hash is the hash of the link's secret.
+func (v *Views) FindLink(ctx context.Context, hash []byte) (job uid.Job, madeFor string, err error) {
 	rows, err := v.readDB.FindLink(ctx, hash)
 	switch {
 	case err != nil:

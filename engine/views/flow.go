@@ -96,7 +96,7 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 	if err != nil {
 		return nil, err
 	}
-	if err := v.showWorkflows(ctx, []jobRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
+	if err := v.showWorkflowsAndKeys(ctx, []jobRow{*row}, []*heddlev1.Job{resp.Job}); err != nil {
 		return nil, fmt.Errorf("flow %s: %w", id, err)
 	}
 	resp.LastRun = resp.Job.GetLiveRun()

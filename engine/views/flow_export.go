@@ -122,7 +122,7 @@ func (v *Views) readOpenFlows(ctx context.Context, f *jobFilter, found *foundJob
 			return nil, err
 		}
 	}
-	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
+	if err := v.showWorkflowsAndKeys(ctx, found.rows, jobs); err != nil {
 		return nil, err
 	}
 	const wholeArgs = true

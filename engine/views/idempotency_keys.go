@@ -70,7 +70,7 @@ func (v *Views) readIdempotencyKeys(ctx context.Context, f *jobFilter, found *fo
 		keys[i] = rowKey(&found.rows[i])
 		jobs[i] = job
 	}
-	if err := v.showWorkflows(ctx, found.rows, jobs); err != nil {
+	if err := v.showWorkflowsAndKeys(ctx, found.rows, jobs); err != nil {
 		return nil, err
 	}
 	cut, err := readCutOffs(ctx, v.readDB, keys)

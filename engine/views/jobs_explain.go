@@ -19,8 +19,9 @@ import (
 // maxNodesInReason bounds the nodes of one reason.
 const maxNodesInReason = 100
 
-// Explain says why a job is not running, as far as Postgres knows: it has ended, it waits for its
-// parents or its batch, its time has not come, or its workflow or queue is paused. If the response
+// Explain says why a job is not running, as far as Postgres knows: it has ended, it is a parked or
+// stuck flow, it waits for its parents, its batch, a signal, a decision or a time, or its workflow or queue is
+// paused. For a flow, it also names a waiting cancel, a mark, and a mailbox that is filling up. If the response
 // has no reason, nothing in the tables keeps the job from running.
 func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
 	v, done, err := v.beginSnapshot(ctx)
@@ -113,14 +114,14 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	return []*heddlev1.Reason{{Code: "time", Text: text}}, nil
 }
 
-// Ahead counts the jobs that wait before a job in its stream, up to limit. Those have the same
-// queue, kind, priority, key and resources.
-func (v *Views) Ahead(ctx context.Context, id uid.Job, limit int) (int, error) {
+// CountJobsAhead counts the jobs that wait before a job in its lane, up to limit: due jobs of a more urgent
+// priority, and earlier ones of its own. Running jobs do not count.
+func (v *Views) CountJobsAhead(ctx context.Context, id uid.Job, limit int) (int, error) {
 	row, err := v.readJobRow(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	leases := v.leases() // all running jobs may come first in the stream, so the query reads that many more
+	leases := v.leases() // all running jobs may come first in the lane, so the query reads that many more
 	found, err := v.mainDB.JobsAhead(ctx, db.JobsAheadParams{
 		Route:    row.Route,
 		Key:      row.Key,
@@ -220,7 +221,7 @@ func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32,
 	return reasons, nil
 }
 
-// describeNodes describes nodes for a sentence: a single node by its name, and several by their number.
+// describeNodes describes nodes for a sentence: a single node by its name, and several by how many they are.
 func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int32) (string, error) {
 	switch {
 	case len(nodes) == maxNodesInReason:

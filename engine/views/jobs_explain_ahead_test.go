@@ -32,7 +32,7 @@ func TestAhead(t *testing.T) {
 	s.ShowLeases(heldLeases{running: fsm.Lease{Job: running}})
 	ahead := func(most int) int {
 		t.Helper()
-		n, err := s.Ahead(ctx, last, most)
+		n, err := s.CountJobsAhead(ctx, last, most)
 		if err != nil {
 			t.Fatal(err)
 		}

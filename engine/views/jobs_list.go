@@ -14,7 +14,8 @@ import (
 )
 
 // Jobs returns a page of the jobs that match a request. If the request asks only for jobs that
-// failed, were cancelled or were skipped, the one that ended last comes first. Otherwise open and
+// failed, were cancelled or were skipped, the one that ended last comes first. With ByDue, jobs whose
+// time has not come are sorted by when they are due, if the filter and their count allow it. Otherwise open and
 // ended jobs are merged, by workflow and node, newest first.
 //
 // A search has a time budget, so a page may be short or empty and still have a next one.
@@ -56,7 +57,7 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 		}
 		resp.Jobs = append(resp.Jobs, job)
 	}
-	if err := v.showWorkflows(ctx, found.rows, resp.Jobs); err != nil {
+	if err := v.showWorkflowsAndKeys(ctx, found.rows, resp.Jobs); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if err := v.showLastErrors(ctx, found.rows, resp.Jobs); err != nil {
@@ -101,9 +102,9 @@ func (v *Views) JobsByID(ctx context.Context, ids []uid.Job) (map[uid.Job]*heddl
 	return jobs, nil
 }
 
-// showWorkflows fills in the names of the jobs' workflows, the unique keys of both, and the live
+// showWorkflowsAndKeys fills in the names of the jobs' workflows, the unique keys of both, and the live
 // runs of flows that have continued. rows[i] is the row of jobs[i].
-func (v *Views) showWorkflows(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
+func (v *Views) showWorkflowsAndKeys(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	ids := make([]uid.Workflow, len(rows))
 	keys := uniqueKeyFields{}
 	for i := range rows {

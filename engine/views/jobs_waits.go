@@ -12,9 +12,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// asWait clears the fields that make no sense for a wait, which no worker runs. Its RunAt is when it
+// clearFieldsUnusedByWait clears the fields that make no sense for a wait, which no worker runs. Its RunAt is when it
 // ends without a signal, so that is cleared too if it has ended or has no time limit.
-func asWait(job *heddlev1.Job) *heddlev1.Job {
+func clearFieldsUnusedByWait(job *heddlev1.Job) *heddlev1.Job {
 	job.Queue = ""
 	job.Options = nil
 	job.MaxAttempts = 0

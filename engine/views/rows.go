@@ -74,7 +74,7 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 		job.RunAt = tables.ProtoTimeOfColumn(r.RunAt)
 	}
 	if r.Route < 0 { // only waits have negative routes
-		return asWait(job), nil
+		return clearFieldsUnusedByWait(job), nil
 	}
 	if len(r.Opts) > 0 {
 		job.Options = &heddlev1.JobOptions{}

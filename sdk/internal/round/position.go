@@ -187,7 +187,7 @@ func (r *Round) isPastThisLine() bool {
 	if r.undoing {
 		return r.unreachedUndoCalls > 0
 	}
-	return r.hasUndoMarker || r.position.isBehind() || r.hasLateWorkToCome() || r.awaitsStoredReply()
+	return r.hasUndoMarker || r.position.isBehind() || r.hasLateWorkToCome() || r.hasStoredReplyAhead()
 }
 
 // hasLateWorkToCome reports whether a late step or child is stored after highestReached, and the function has yet to reach it.

@@ -36,8 +36,8 @@ func (r *Round) hasRejected(c *Call) bool {
 	return rejected
 }
 
-// awaitsStoredReply reports whether the flow has replied to the last message, and the function has not come to that yet.
-func (r *Round) awaitsStoredReply() bool {
+// hasStoredReplyAhead reports whether the flow has replied to the last message, and the function has not come to that yet.
+func (r *Round) hasStoredReplyAhead() bool {
 	return r.lastReceive != nil && !r.hasReplied && r.mustRepeatReply(r.lastReceive)
 }
 
