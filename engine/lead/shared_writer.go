@@ -64,7 +64,7 @@ func writeGroup[Req, Res any](writes []*sharedWrite[Req, Res], writeTx func([]Re
 			requests[i] = w.request
 		}
 		results, err := writeTx(requests)
-		if pg.CausedByData(err) {
+		if pg.MayConcernOneRow(err) {
 			return err
 		}
 		for i, w := range part {
@@ -76,7 +76,7 @@ func writeGroup[Req, Res any](writes []*sharedWrite[Req, Res], writeTx func([]Re
 		}
 		return nil
 	}
-	_ = group.Bisect(writes, writePart, pg.CausedByData, func(faulty *sharedWrite[Req, Res], err error) error {
+	_ = group.Bisect(writes, writePart, pg.MayConcernOneRow, func(faulty *sharedWrite[Req, Res], err error) error {
 		faulty.err = err
 		close(faulty.done)
 		return nil

@@ -12,9 +12,16 @@ import (
 )
 
 // CausedByData reports whether Postgres has refused a statement because of the values that it writes or reads, such as a
-// text that the encoding cannot hold. Only then can one member of a group be at fault, and the others succeed without it.
-// A missing right or a missing table is not caused by the data: it stops all statements alike, until somebody repairs it.
+// text that the encoding cannot hold.
+// A missing right or a missing table is not caused by the data: the same values succeed once somebody has repaired it.
 func CausedByData(err error) bool { return sqlstate.Of(Code(err)).Kind == sqlstate.Data }
+
+// MayConcernOneRow reports whether the rest of a group may succeed without the member that has caused an error. That is so
+// for the data's faults, and for a missing right, since a policy or a trigger may refuse some rows and let others pass.
+func MayConcernOneRow(err error) bool {
+	const insufficientPrivilege = "42501"
+	return CausedByData(err) || Code(err) == insufficientPrivilege
+}
 
 // Transient reports whether an error of a transaction says nothing about its content:
 // the database is away, busy, full, or ended the transaction.

@@ -61,7 +61,7 @@ func (s *Store) commitGroup(group []*create.Plan) {
 			shouldRetry = true
 		case pg.LostConnection(err), sqlstate.Of(code).Renew: // the connection has failed before the COMMIT
 			shouldRetry = s.waitBeforeRetry(try)
-		case len(group) > 1 && pg.CausedByData(err):
+		case len(group) > 1 && pg.MayConcernOneRow(err):
 			// Each submission gets a transaction of its own, so that only those fail which are at fault.
 			for _, p := range group {
 				s.commitGroup([]*create.Plan{p})
