@@ -27,23 +27,27 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []mo
 	for try := 1; ; try++ {
 		var toResubmit []model.Submission
 		var indexes []int
-		for i := range results {
-			var taken *KeyTakenError
-			if results[i].Err == nil || !errors.As(results[i].Err, &taken) {
+		for next := 0; next < len(results); {
+			if keyTaken(&results[next]) == nil {
+				next++
 				continue
 			}
-			result, err := k.settleOne(ctx, &subs[i], taken)
-			switch {
-			case err == nil:
-				results[i] = result
-			case !errors.Is(err, ErrMoved):
-				results[i].Err = err
-			case try == maxSettleTries:
-				results[i].Err = model.ErrKeyBusy
-			default:
-				toResubmit = append(toResubmit, subs[i])
-				indexes = append(indexes, i)
+			count, result, err := k.settleFirst(ctx, subs[next:], results[next:])
+			for i := next; i < next+count; i++ {
+				switch {
+				case err == nil:
+					results[i] = result
+					results[i].ID = subs[i].ID
+				case !errors.Is(err, ErrMoved):
+					results[i].Err = err
+				case try == maxSettleTries:
+					results[i].Err = model.ErrKeyBusy
+				default:
+					toResubmit = append(toResubmit, subs[i])
+					indexes = append(indexes, i)
+				}
 			}
+			next += count
 		}
 		if len(toResubmit) == 0 {
 			return
@@ -60,6 +64,48 @@ func (k *Keys) Settle(ctx context.Context, subs []model.Submission, results []mo
 	}
 }
 
+// keyTaken returns the error of a result that Settle has to resolve, and nil for any other result.
+func keyTaken(result *model.Submitted) *KeyTakenError {
+	taken, _ := errors.AsType[*KeyTakenError](result.Err)
+	return taken
+}
+
+// settleFirst settles the first of subs, and those behind it that can share its transaction. It returns their count
+// and their common result. A trigger on a large update may replace one key a thousand times, and the whole inbox
+// would wait for as many commits.
+func (k *Keys) settleFirst(ctx context.Context, subs []model.Submission, results []model.Submitted) (count int, result model.Submitted, err error) {
+	taken := keyTaken(&results[0])
+	count = countImportedReplacements(subs, results, taken.Holder)
+	if count > 0 {
+		replaced, err := k.replaceInInbox(ctx, subs[:count], taken.Holder)
+		if replaced || err != nil {
+			return count, model.Submitted{Run: taken.Holder, How: model.HowReplaced}, err
+		}
+	}
+	result, err = k.settleOne(ctx, &subs[0], taken)
+	return 1, result, err
+}
+
+// countImportedReplacements returns how many submissions at the start of subs come from the inbox and replace holder.
+func countImportedReplacements(subs []model.Submission, results []model.Submitted, holder uid.Workflow) int {
+	if holder == (uid.Workflow{}) {
+		return 0
+	}
+	for i := range subs {
+		taken := keyTaken(&results[i])
+		metHolder := taken != nil && taken.Holder == holder && !taken.Expired
+		if !metHolder || !subs[i].Unique.Imported || !asksToReplace(&subs[i], holder) {
+			return i
+		}
+	}
+	return len(subs)
+}
+
+// asksToReplace reports whether a submission wants to take the place of holder. A successor of holder never does.
+func asksToReplace(sub *model.Submission, holder uid.Workflow) bool {
+	return sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.SubmittingRun != holder
+}
+
 // settleOne lets a submission replace, join or wait for the holder of its key. It returns ErrMoved if the caller has
 // to submit it again.
 func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyTakenError) (model.Submitted, error) {
@@ -72,12 +118,7 @@ func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyT
 		return noRun, ErrMoved
 	case taken.Holder == (uid.Workflow{}):
 		return noRun, ErrMoved
-	case sub.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REPLACE && sub.Unique.SubmittingRun != taken.Holder:
-		if sub.Unique.Imported {
-			if replaced, err := k.replaceInInbox(ctx, sub, taken.Holder); replaced || err != nil {
-				return model.Submitted{ID: sub.ID, Run: taken.Holder, How: model.HowReplaced}, err
-			}
-		}
+	case asksToReplace(sub, taken.Holder):
 		run, err := k.Replace(ctx, taken.Holder, sub)
 		if err != nil || run != taken.Holder {
 			return model.Submitted{ID: sub.ID, Run: run, How: model.HowReplaced}, err
@@ -86,11 +127,11 @@ func (k *Keys) settleOne(ctx context.Context, sub *model.Submission, taken *KeyT
 	return k.Join(ctx, sub, taken.Holder)
 }
 
-// replaceInInbox gives the content of a submission to a holder that has not been created yet: it has replaced another
-// run, and is still in the inbox. The import of the inbox cannot wait until that holder is created and can be
+// replaceInInbox gives the content of the last of subs to a holder that has not been created yet: it has replaced
+// another run, and is still in the inbox. The import of the inbox cannot wait until that holder is created and can be
 // cancelled, because it would be waiting for itself.
-func (k *Keys) replaceInInbox(ctx context.Context, sub *model.Submission, holder uid.Workflow) (replaced bool, err error) {
-	u := sub.Unique
+func (k *Keys) replaceInInbox(ctx context.Context, subs []model.Submission, holder uid.Workflow) (replaced bool, err error) {
+	u := subs[len(subs)-1].Unique
 	body, err := encodeForNextRun(u, holder, holder)
 	if err != nil {
 		return false, err
@@ -111,12 +152,14 @@ func (k *Keys) replaceInInbox(ctx context.Context, sub *model.Submission, holder
 				return err
 			}
 		}
-		return q.NoteKeyed(ctx, db.NoteKeyedParams{
-			Ids:   []uid.Workflow{sub.ID},
-			Runs:  []uid.Workflow{holder},
-			Keys:  []string{u.Key},
-			Works: []string{u.Work},
-		})
+		var keyed db.NoteKeyedParams
+		for i := range subs {
+			keyed.Ids = append(keyed.Ids, subs[i].ID)
+			keyed.Runs = append(keyed.Runs, holder)
+			keyed.Keys = append(keyed.Keys, u.Key)
+			keyed.Works = append(keyed.Works, subs[i].Unique.Work)
+		}
+		return q.NoteKeyed(ctx, keyed)
 	})
 	return replaced, movedIfRetryable(err)
 }
