@@ -48,7 +48,8 @@ func (n *Node) batchOutcome(cancelled bool) Outcome {
 // exceededBy reports whether so many failures among total members are more than t allows.
 func (t Tolerance) exceededBy(failures, total int32) bool {
 	if t.Percent > 0 {
-		return float64(failures)*100 > t.Percent*float64(total)
+		// A share of exactly Percent rounds to the same number. A product would not: 2.3 * 3000 is below 6900.
+		return float64(failures)*100/float64(total) > t.Percent
 	}
 	if faulty(faultToleranceStrict) && t.Count > 0 {
 		return failures >= t.Count

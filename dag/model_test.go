@@ -222,7 +222,7 @@ func (m *model) endBatch(id dag.ID) bool {
 	}
 	beyond := func(bad int) bool {
 		if n.def.Tolerance.Percent > 0 {
-			return float64(bad)*100 > n.def.Tolerance.Percent*float64(total)
+			return float64(bad)*100/float64(total) > n.def.Tolerance.Percent
 		}
 		return bad > int(n.def.Tolerance.Count)
 	}
