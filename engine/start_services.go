@@ -98,7 +98,7 @@ func (e *Engine) newSteps(node *raftsched.Current) *steps.Steps {
 		Logger:           e.log,
 		RequireSteps:     func(ctx context.Context) error { return e.leader.RequireSteps(ctx) },
 		RaiseMaxAttempts: e.completer.RaiseMaxAttempts,
-		IsNew:            e.completer.IsNew,
+		HadStoredNothing: e.completer.HadStoredNothing,
 	})
 }
 

@@ -2,7 +2,7 @@
 // Picture.Merge joins cards if there are too many, and Picture.Place gives them positions.
 //
 // The functions are pure. They know the structure of a graph but not the states of its nodes, so a
-// picture is made once, and only its colours change afterwards.
+// picture stays valid until nodes are added.
 package layout
 
 import "github.com/heddle-io/heddle/dag"
@@ -68,7 +68,7 @@ const (
 // Picture is a graph as cards.
 type Picture struct {
 	// Cards has each box before the cards in it. The cards of one box are in the order of their
-	// first nodes. The index of a card is the number of its group.
+	// first nodes. The tables and the API call the index of a card its group.
 	Cards []Card
 	// Edges are sorted by From, then To. None leads from a card to itself.
 	Edges []Edge

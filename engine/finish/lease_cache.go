@@ -10,7 +10,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// leasedJob has those columns of a job's row that are needed when its attempt ends, as they were at the grant.
+// leasedJob is what the completer needs of a job when its attempt ends. It comes from the job's row at the grant.
+// Only maxAttempts, cancelRequested and hasOverrun change while the job runs.
 type leasedJob struct {
 	leaseID         uint64
 	deadlineAt      int64 // in microseconds by the database's clock; 0 if the job has no deadline
@@ -153,8 +154,8 @@ func (c *Completer) RaiseMaxAttempts(lease fsm.Lease, maxAttempts int16) {
 	}
 }
 
-// IsNew reports whether the job of a lease had stored nothing when it was granted.
-func (c *Completer) IsNew(lease fsm.Lease) bool {
+// HadStoredNothing reports whether the job of a lease had stored nothing when it was granted.
+func (c *Completer) HadStoredNothing(lease fsm.Lease) bool {
 	c.leased.mu.RLock()
 	defer c.leased.mu.RUnlock()
 	j := c.leased.jobs.Find(lease.Job)

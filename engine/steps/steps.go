@@ -41,8 +41,8 @@ type Config struct {
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
 	// RaiseMaxAttempts is called when a stored step has raised the limit of attempts of a leased job (T2). It may be nil.
 	RaiseMaxAttempts func(lease fsm.Lease, maxAttempts int16)
-	// IsNew reports whether the job of a lease had stored nothing when it was granted. It may be nil.
-	IsNew func(lease fsm.Lease) bool
+	// HadStoredNothing reports whether the job of a lease had stored nothing when it was granted. It may be nil.
+	HadStoredNothing func(lease fsm.Lease) bool
 	// StoreTimeout is how long Store waits for the commit. After that, the worker has to send the step again.
 	StoreTimeout time.Duration
 	Logger       *slog.Logger

@@ -85,7 +85,7 @@ func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step)
 		return lease, 0, err
 	}
 	used, known := s.usage.get(step.Job, step.Lease)
-	if !known && s.cfg.IsNew != nil && s.cfg.IsNew(lease) {
+	if !known && s.cfg.HadStoredNothing != nil && s.cfg.HadStoredNothing(lease) {
 		if err := s.cfg.RequireSteps(ctx); err != nil {
 			return lease, 0, err
 		}

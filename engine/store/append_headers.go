@@ -23,10 +23,10 @@ func (g *graph) queueHeadersRead(tx *pipelinedTx) {
 
 // inheritance is what added nodes inherit from their workflow, or from the flow that starts them.
 type inheritance struct {
-	headers  map[string]string
-	key      string // the flow's column key, which packs its key and tenant
-	priority int16  // the flow's priority
-	maxNodes int    // how many nodes the workflow may have afterwards
+	headers   map[string]string
+	packedKey string // the flow's column key, which packs its key and tenant
+	priority  int16  // the flow's priority
+	maxNodes  int    // how many nodes the workflow may have afterwards
 
 	// These cache the options of the previous job, without and with the inherited headers.
 	// Consecutive jobs mostly have the same options.
@@ -36,16 +36,16 @@ type inheritance struct {
 // applyTo returns a job with the inherited headers, key and tenant. What the job sets itself wins.
 // The original is not changed, because a flush that is repeated uses it again.
 func (inherited *inheritance) applyTo(original *model.NewNode) (*model.NewNode, error) {
-	nothingToInherit := len(inherited.headers) == 0 && inherited.key == ""
+	nothingToInherit := len(inherited.headers) == 0 && inherited.packedKey == ""
 	if nothingToInherit || original.Job.Queue == model.WaitQueue {
 		return original, nil
 	}
 	node := *original
 	job := *original.Job
 	node.Job = &job
-	if inherited.key != "" {
+	if inherited.packedKey != "" {
 		own := resource.Unpack(job.Key)
-		ofFlow := resource.Unpack(inherited.key)
+		ofFlow := resource.Unpack(inherited.packedKey)
 		own.Key = cmp.Or(own.Key, ofFlow.Key)
 		own.Tenant = cmp.Or(own.Tenant, ofFlow.Tenant)
 		job.Key = own.Pack()

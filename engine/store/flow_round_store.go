@@ -130,7 +130,7 @@ func (p *roundPlanner) addNodesOfCalls(round *model.Round) (filledEvents []dag.E
 		}
 	}
 	ownRow := g.rows[p.id]
-	inherited := &inheritance{headers: decodeJobOptions(ownRow.opts).GetHeaders(), key: p.flowRow.key, priority: ownRow.priority}
+	inherited := &inheritance{headers: decodeJobOptions(ownRow.opts).GetHeaders(), packedKey: p.flowRow.key, priority: ownRow.priority}
 	idempotencyKeys, err := g.newCallKeys(p.id)
 	if err != nil {
 		return nil, err

@@ -79,7 +79,7 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 // inheritUnreadMessages is for new runs whose unique key a failed run had before. It gives them the messages which that
 // run has left unread and which follow the key. Otherwise later messages would overtake those.
 func inheritUnreadMessages(ctx context.Context, q *db.Queries, newRuns []uid.Workflow) error {
-	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: newRuns, MaxMessages: flow.Messages, MaxBytes: flow.MailBytes})
+	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: newRuns, MaxMessages: flow.MaxUnreadMessages, MaxBytes: flow.MaxUnreadBytes})
 	if err != nil || len(rows) == 0 {
 		return err
 	}

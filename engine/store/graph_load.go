@@ -68,7 +68,7 @@ func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leasesOf fu
 func (g *graph) tryDecide(request *loadRequest) (refusal error) {
 	if g.isRefusal() {
 		g.decided = true
-		return errNothingToChange
+		return errRunIsRefusal
 	}
 	decision, err := g.region.Decide(g.events...)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 
 // Batches returns a page of batches, those of the newest workflow first. Roots are left out.
 // The counts include the members that have ended or are running, and the other open members only
-// for small batches. A search has a time budget, so a page may be short or empty and still have a next one.
+// for batches that are small or have not started.
+// A search has a time budget, so a page may be short or empty and still have a next one.
 func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {

@@ -81,7 +81,7 @@ func (v *Views) explainMailbox(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 			continue
 		}
 		text := fmt.Sprintf("its mailbox is filling up: the signal %q has %d unread messages with %d KiB, and posts are refused at %d messages or %d MiB; "+
-			"let the flow receive them, or drop or redirect them", s.Signal, s.Messages, s.Bytes>>10, flow.Messages, flow.MailBytes>>20)
+			"let the flow receive them, or drop or redirect them", s.Signal, s.Messages, s.Bytes>>10, flow.MaxUnreadMessages, flow.MaxUnreadBytes>>20)
 		reasons = append(reasons, &heddlev1.Reason{Code: "mailbox", Text: text})
 	}
 	return reasons, err

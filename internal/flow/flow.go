@@ -22,10 +22,6 @@ const (
 	Bytes = 16 << 20
 	// Events is how many events one First may wait for.
 	Events = 100
-	// Messages is how many unread messages of one signal a mailbox holds, and MailBytes how large they may be together.
-	// The column mailboxes.filling has half of each.
-	Messages  = 10_000
-	MailBytes = 16 << 20
 	// Growth is how many times the engine's limit of nodes a workflow may reach through calls.
 	Growth = 10
 	// UndoPositions is for how many undo functions a flow stores where they were registered.

@@ -2,6 +2,13 @@ package flow
 
 import "fmt"
 
+// These are the room that each signal has in a mailbox. The column mailboxes.filling has half of each, so a change
+// needs a migration.
+const (
+	MaxUnreadMessages = 10_000
+	MaxUnreadBytes    = 16 << 20
+)
+
 // Unread is an amount of unread messages.
 type Unread struct {
 	Messages int
@@ -20,7 +27,7 @@ func (m Mailbox) Add(signal string, size int) {
 // receives keeps no other out. All signals together have twice as much, and beyond that only a signal that is awaited gets in.
 func (m Mailbox) Refusal(signal string, size int, awaited bool) string {
 	own := m[signal]
-	if own.Messages >= Messages || own.Bytes+size > MailBytes {
+	if own.Messages >= MaxUnreadMessages || own.Bytes+size > MaxUnreadBytes {
 		return fmt.Sprintf("has %d unread messages of the signal %q, with %d bytes", own.Messages, signal, own.Bytes)
 	}
 	var all Unread
@@ -28,7 +35,7 @@ func (m Mailbox) Refusal(signal string, size int, awaited bool) string {
 		all.Messages += unread.Messages
 		all.Bytes += unread.Bytes
 	}
-	if !awaited && (all.Messages >= 2*Messages || all.Bytes+size > 2*MailBytes) {
+	if !awaited && (all.Messages >= 2*MaxUnreadMessages || all.Bytes+size > 2*MaxUnreadBytes) {
 		return fmt.Sprintf("has %d unread messages of %d signals, with %d bytes", all.Messages, len(m), all.Bytes)
 	}
 	return ""

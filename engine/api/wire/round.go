@@ -91,7 +91,7 @@ func checkRoundLists(m *heddlev1.Round) error {
 		length, maxLength int
 	}{
 		{"abandoned", len(m.GetAbandoned()), maxCalls},
-		{"replies", len(m.GetReplies()), maxCalls + flow.Messages},
+		{"replies", len(m.GetReplies()), maxCalls + flow.MaxUnreadMessages},
 		{"unreached.places", len(m.GetUnreached().GetPlaces()), maxCalls},
 		{"undos.positions", len(m.GetUndos().GetPositions()), flow.UndoPositions},
 	} {

@@ -264,7 +264,7 @@ func TestSizesOfFlows(t *testing.T) {
 		"a mailbox is full at 10,000 messages": func(s *scene) {
 			run := s.submit(s.flow.Job(0))
 			must(s.db.Exec(s.ctx, `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body)
-				SELECT $1, 1, 2, 'item', '', n, '', '""' FROM generate_series(2, $2::int4) n`, run.ID(), flow.Messages))
+				SELECT $1, 1, 2, 'item', '', n, '', '""' FROM generate_series(2, $2::int4) n`, run.ID(), flow.MaxUnreadMessages))
 			s.ok(item.Post(s.ctx, run, ""))
 			s.refuses(heddle.ErrOverloaded, item.Post(s.ctx, s.impatient().Run(run.ID()), ""))
 		},
@@ -280,7 +280,7 @@ func TestSizesOfFlows(t *testing.T) {
 			s.is(s.t, "refund")
 		}
 		cases["a mailbox is full at 16 MiB, and is read in pages"] = func(s *scene) {
-			run, fit := s.submit(s.flow.Job(0)), flow.MailBytes/len(large)
+			run, fit := s.submit(s.flow.Job(0)), flow.MaxUnreadBytes/len(large)
 			for i := range fit {
 				s.ok(item.Post(s.ctx, run, fmt.Sprint(i, " ", large)))
 			}

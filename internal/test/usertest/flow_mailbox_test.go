@@ -139,12 +139,12 @@ func TestMailboxBelongsToTheFlow(t *testing.T) {
 		"a signal that nobody receives keeps no other out": func(s *scene) {
 			run := s.start(func(f *heddle.Flow) error { s.take(f); return nil })
 			must(s.db.Exec(s.ctx, `INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body)
-				SELECT $1, 1, 0, 'itme', $2, n::text, '', '' FROM generate_series(1, $3::int4) n`, run.ID(), s.name, flow.Messages))
+				SELECT $1, 1, 0, 'itme', $2, n::text, '', '' FROM generate_series(1, $3::int4) n`, run.ID(), s.name, flow.MaxUnreadMessages))
 			post := &heddlev1.PostRequest{WorkflowId: run.ID(), Signal: "itme"}
 			_, err := api(s, heddlev1connect.NewWorkflowServiceClient).Post(s.ctx, connect.NewRequest(post))
 			s.hasCode(connect.CodeResourceExhausted, `10000 unread messages of the signal "itme"`, err)
 			shown := must(api(s, heddlev1connect.NewFlowServiceClient).Get(s.ctx, connect.NewRequest(&heddlev1.FlowServiceGetRequest{Id: run.ID()}))).Msg
-			if unread := shown.GetUnreadSignals(); len(unread) != 1 || !unread[0].GetFilling() || unread[0].GetMessages() != flow.Messages {
+			if unread := shown.GetUnreadSignals(); len(unread) != 1 || !unread[0].GetFilling() || unread[0].GetMessages() != flow.MaxUnreadMessages {
 				s.t.Errorf("the flow shows %v", unread)
 			}
 			s.ok(item.Post(s.ctx, run, "a"))

@@ -14,8 +14,8 @@ import (
 type JobBuffer struct {
 	outbox *Outbox
 
-	// mu guards the rest. With one mutex for all jobs, thousands of handlers would queue up
-	// whenever its holder lost the processor, and the sender would wait behind them.
+	// mu guards the fields down to queuedAt. Each job has its own: at a shared one, thousands of handlers
+	// would queue up whenever its holder lost the processor, and the sender would wait behind them.
 	mu         sync.Mutex
 	lineCount  int64     // all lines that the attempt has logged, including the dropped ones
 	head, tail lineQueue // what is unsent of its first 100 lines, and of its last 900
@@ -99,7 +99,7 @@ func (j *JobBuffer) End() {
 	j.queue()
 }
 
-// ResendProgress sends the progress of a running job again, because a new leader does not know it.
+// ResendProgress queues the progress of a running job again, because a new leader does not know it.
 func (j *JobBuffer) ResendProgress() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
