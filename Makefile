@@ -15,6 +15,8 @@ ALL := ./internal/test/pagetest ./engine/store ./engine/views ./engine ./interna
 BESIDE := /(internal/test/(rig|oracle)|deploy(/.*)?|examples(/.*)?)$$
 # "go test" would also compile the packages without tests.
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
+# Modules of their own, so that users do not get what they require.
+SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
 
 .PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak release image
 
@@ -37,7 +39,7 @@ test: ## test every part, with small rounds of the long ones; Postgres is found 
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
-	cd internal/test/drivers && $(GO) test -vet=off -ldflags=-w ./...
+	for module in $(SIDE_MODULES); do $(GO) test -C $$module -vet=off -ldflags=-w ./... || exit; done
 	cd tools && $(GO) test -vet=off ./apicheck
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
@@ -49,9 +51,7 @@ race: ## run all tests under the race detector
 lint: ## golangci-lint, with the rules of .golangci.yml, and oxlint on the admin page (needs Node 20.19 and npm)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
-	cd bench && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
-	cd internal/test/drivers && $(BIN)/golangci-lint run -c ../../../.golangci.yml ./...
-	cd tools && $(BIN)/golangci-lint run -c ../.golangci.yml ./...
+	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
 	cd engine/admin/ui && npm ci --silent && npm run --silent lint
 
 # The generators run for seconds, so optimizing them would take longer than it saves.

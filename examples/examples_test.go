@@ -38,7 +38,7 @@ func build(t *testing.T, example string) string {
 	t.Helper()
 	dependOn(t, "./"+example)
 	program := filepath.Join(t.TempDir(), example+".exe")
-	output(t, "go", "build", "-ldflags=-s", "-o", program, "./"+example)
+	output(t, "go", "build", "-C", example, "-ldflags=-s", "-o", program) // an example may be a module of its own
 	return program
 }
 
@@ -47,7 +47,7 @@ func build(t *testing.T, example string) string {
 func dependOn(t *testing.T, program string) {
 	t.Helper()
 	const sources = `{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}`
-	for file := range strings.Lines(output(t, "go", "list", "-deps", "-f", sources, program) + "../go.mod") {
+	for file := range strings.Lines(output(t, "go", "list", "-C", program, "-deps", "-f", sources) + "../go.mod") {
 		if _, err := os.Stat(strings.TrimSpace(file)); err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,7 @@ diff -r internal/gen "$copy/internal/gen" || { echo "internal/gen is stale: run 
 diff engine/admin/ui/src/gen/api.ts "$copy/engine/admin/ui/src/gen/api.ts" || { echo "engine/admin/ui/src/gen is stale: run make generate"; fail=1; }
 (cd "$copy/engine/admin/ui" && npm ci --silent && npm run --silent build -- "$copy/dist") || fail=1
 diff -rq engine/admin/dist "$copy/dist" || { echo "engine/admin/dist is stale: run make ui"; fail=1; }
-for module in . bench internal/test/drivers; do
+for module in . bench examples/shop internal/test/drivers internal/test/newest; do
 	[ -f "$copy/$module/go.mod" ] || continue
 	(cd "$copy/$module" && go mod tidy -diff) || { echo "$module/go.mod is not tidy: run go mod tidy"; fail=1; }
 done

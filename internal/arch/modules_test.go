@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -26,6 +27,31 @@ func TestModulesOfAProgramThatImportsOnlyTheSDK(t *testing.T) {
 	for _, m := range list(append([]string{"-test", "-f", "{{with .Module}}{{.Path}}{{end}}"}, ours...)...) {
 		if !slices.Contains(allowed, m) {
 			t.Errorf("sdk, or a test of it or of its imports, needs %s, which would be in the go.sum of every user; move what needs it to internal/test", m)
+		}
+	}
+}
+
+// Go raises the modules of every user to the versions in go.mod, whichever package they import.
+func TestVersionsThatUsersAreRaisedTo(t *testing.T) {
+	file, err := os.ReadFile("../../go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	required := map[string]string{}
+	for line := range strings.Lines(string(file)) {
+		if words := strings.Fields(line); len(words) >= 2 {
+			required[words[0]] = words[1]
+		}
+	}
+	if required["replace"] != "" {
+		t.Error(`go.mod replaces a module, so "go install" refuses the programs`)
+	}
+	for _, want := range []struct{ module, version, why string }{
+		{"go.opentelemetry.io/otel", "v1.44.0", "it is the first after GHSA-5wrp-cwcj-q835"},
+		{"go.opentelemetry.io/otel/sdk", "", "programs fail to start when it is raised under them; use it in internal/test/newest"},
+	} {
+		if got := required[want.module]; got != want.version {
+			t.Errorf("go.mod requires %s %q, want %q: %s", want.module, got, want.version, want.why)
 		}
 	}
 }

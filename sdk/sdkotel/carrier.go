@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel"
@@ -54,7 +55,23 @@ func (c carrier) Inject(ctx context.Context, headers map[string]string) {
 
 // Extract reads them. A span around the worker's Run is not the parent of any job, so it is left behind.
 func (c carrier) Extract(ctx context.Context, headers map[string]string) context.Context {
-	return c.format().Extract(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), propagation.MapCarrier(headers))
+	return c.format().Extract(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), anyCaseHeaders{headers})
+}
+
+// anyCaseHeaders finds the headers of a job however their names are capitalized, as HTTP does.
+type anyCaseHeaders struct{ propagation.MapCarrier }
+
+// Get prefers another spelling to the propagator's own. Only the submitter can have written
+// that one, and the submitter's headers win over those of propagators.
+func (h anyCaseHeaders) Get(key string) string {
+	found := key
+	for name := range h.MapCarrier {
+		isOtherSpelling := name != key && strings.EqualFold(name, key)
+		if isOtherSpelling && (found == key || name < found) { // all workers choose the same one
+			found = name
+		}
+	}
+	return h.MapCarrier[found]
 }
 
 // beganKey is the context key for the time at which a trace began.

@@ -2,7 +2,6 @@ package sdkotel
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"strings"
 	"time"
@@ -10,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/metric"
-	semconv "go.opentelemetry.io/otel/semconv/v1.44.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 	"go.opentelemetry.io/otel/trace"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -78,9 +77,6 @@ func (c *consumer) start(ctx context.Context, job heddle.Info, attrs []attribute
 	from := trace.SpanContextFromContext(ctx)
 	if from.IsValid() {
 		opts = append(opts, trace.WithLinks(trace.Link{SpanContext: from}))
-	} else {
-		from = traceOfRun(job.WorkflowID)
-		ctx = trace.ContextWithSpanContext(ctx, from)
 	}
 	began, ok := header.TraceBegan(job.Headers)
 	if !ok {
@@ -96,20 +92,14 @@ func (c *consumer) start(ctx context.Context, job heddle.Info, attrs []attribute
 // continues reports whether an attempt belongs in the trace that its job comes from.
 func (c *consumer) continues(from trace.SpanContext, node int, began time.Time) bool {
 	switch {
+	case !from.IsValid(): // the run has no caller, and attempts that shared a trace would give it several roots
+		return false
 	case c.maxSpans < 0, c.maxAge > 0 && time.Since(began) > c.maxAge:
 		return false
-	case from.IsValid() && !from.IsSampled(): // new traces would be sampled anew, a million times
+	case !from.IsSampled(): // new traces would be sampled anew, a million times
 		return true
 	}
 	return node <= c.maxSpans && c.sizes.add(from.TraceID()) <= c.maxSpans
-}
-
-// traceOfRun returns a trace without a span for a run that has no caller, such as that of a schedule. All workers
-// arrive at the same id, and OpenTelemetry's SDK gives it to spans that it treats as roots. The id is
-// a hash, because samplers take it to be random and a UUIDv7 is not.
-func traceOfRun(workflowID string) trace.SpanContext {
-	sum := sha256.Sum256([]byte(workflowID))
-	return trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID(sum[:16])})
 }
 
 // wrapStep gives a step a span. Its name leaves out the item or number, as in "page/7" and "charge#2".

@@ -5,7 +5,7 @@ import (
 	"log"
 	"time"
 
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/propagation"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkotel"
@@ -27,9 +27,9 @@ func Example() {
 	}
 }
 
-// This program has a provider of its own, and a backend that closes a trace after an hour.
+// This program passes on no baggage, and has a backend that closes a trace after an hour.
 func ExampleOptions() {
-	opts := sdkotel.Options{TracerProvider: sdktrace.NewTracerProvider(), MaxAge: time.Hour}
+	opts := sdkotel.Options{Propagator: propagation.TraceContext{}, MaxAge: time.Hour}
 	client, err := heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{"http://127.0.0.1:7400"}}, opts))
 	if err != nil {
 		log.Fatal(err)

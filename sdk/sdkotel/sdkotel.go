@@ -8,7 +8,7 @@
 // consumer span, and each step that runs a span below that. They continue the trace of
 // whoever submitted the work, until it is too large or too old: see [Options].
 //
-// Attributes and metrics follow version 1.44 of the semantic conventions for messaging.
+// Attributes and metrics follow version 1.41 of the semantic conventions for messaging.
 // Those are not stable yet, so a release may rename what they rename. docs/tracing.md
 // lists all of them.
 //
@@ -25,7 +25,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/propagation"
-	semconv "go.opentelemetry.io/otel/semconv/v1.44.0"
+	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 	"go.opentelemetry.io/otel/trace"
 
 	heddle "github.com/heddle-io/heddle/sdk"

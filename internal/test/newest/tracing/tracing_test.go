@@ -1,11 +1,13 @@
-package usertest
+package tracing
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,7 +26,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/heddle-io/heddle/engine"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkotel"
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
@@ -46,7 +47,7 @@ func (p *place) trace(t *testing.T, opts sdkotel.Options, register func(*heddle.
 	opts.MeterProvider = sdkmetric.NewMeterProvider(sdkmetric.WithReader(x.metrics))
 	x.tracer = opts.TracerProvider.Tracer("test")
 	var err error
-	x.c, err = heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger()}, opts))
+	x.c, err = heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: slog.New(slog.NewTextHandler(&p.log, nil))}, opts))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,8 +172,7 @@ func (l longBaggage) Inject(ctx context.Context, to propagation.TextMapCarrier) 
 
 func TestTracing(t *testing.T) {
 	t.Parallel()
-	var dsn string
-	p := openWith(t, func(c *engine.Config) { dsn = c.Postgres })
+	p := startEngine(t)
 	var (
 		soon  = heddle.JobOptions{Retry: &heddle.Retry{Attempts: 5, Delays: []time.Duration{time.Millisecond}}}
 		leaf  = heddle.NewKind[int, heddle.None]("leaf")
@@ -272,7 +272,7 @@ func TestTracing(t *testing.T) {
 				t.Errorf("a panic has the status %q and the events %v", s.Status.Description, s.Events)
 			}
 		}
-		if len(p.log.with("attempt panicked", "boom", "tracing_test.go")) != 1 {
+		if len(regexp.MustCompile(`attempt panicked.*boom.*tracing_test.go`).FindAllString(p.log.String(), -1)) != 1 {
 			t.Errorf("the worker has not logged the panic with its stack:\n%s", p.log.String())
 		}
 		for _, c := range []struct {
@@ -458,7 +458,7 @@ func TestTracing(t *testing.T) {
 		})
 	})
 
-	t.Run("each run of a schedule is one trace", func(t *testing.T) {
+	t.Run("without a caller, each attempt is the only root of its trace", func(t *testing.T) {
 		x := p.trace(t, sdkotel.Options{}, leaves)
 		if err := x.c.PutSchedule(x.ctx, heddle.Schedule{Name: "later", Cron: "@every 1000h", Work: campaign(2)}); err != nil {
 			t.Fatal(err)
@@ -470,12 +470,22 @@ func TestTracing(t *testing.T) {
 			}
 			x.ends(run, heddle.Succeeded)
 		}
-		x.has(3, map[string]int{"process leaf": 6})
+		x.has(7, map[string]int{"process leaf": 6})
+	})
+
+	t.Run("a header as net/http spells it", func(t *testing.T) {
+		x := p.trace(t, sdkotel.Options{}, leaves)
+		headers := propagation.MapCarrier{}
+		propagation.TraceContext{}.Inject(x.ctx, headers)
+		job := leaf.Job(1, heddle.JobOptions{Headers: map[string]string{"Traceparent": headers["traceparent"]}})
+		x.ends(p.submit(job), heddle.Succeeded)
+		x.ends(x.submit(job), heddle.Succeeded)
+		x.has(1, map[string]int{"request > submit leaf": 1, "request > process leaf": 2})
 	})
 
 	t.Run("a transaction", func(t *testing.T) {
 		x := p.trace(t, sdkotel.Options{}, leaves)
-		conn, err := pgx.Connect(x.ctx, dsn)
+		conn, err := pgx.Connect(x.ctx, p.dsn)
 		if err != nil {
 			t.Fatal(err)
 		}
