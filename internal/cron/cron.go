@@ -46,6 +46,9 @@ func Warning(expr string) string {
 		return ""
 	}
 	text, _ := fieldsOf(expr) // as Parse has
+	if warning := dialectWarning(expr, s); warning != "" {
+		return warning
+	}
 	if star(text[3]) || star(text[5]) || text[5][0] == both {
 		return ""
 	}
