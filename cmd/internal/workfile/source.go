@@ -124,7 +124,7 @@ func (r *reader) parse(text string) *yaml.Node {
 	text = blankLine.ReplaceAllString(text, "") // YAML refuses a tab even where nothing follows it
 	r.lines = strings.Split(text, "\n")
 	var root *yaml.Node
-	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
+	for d := yaml.NewDecoder(strings.NewReader(maskYAML12(text))); ; {
 		var doc yaml.Node
 		switch err := d.Decode(&doc); {
 		case errors.Is(err, io.EOF):
@@ -140,6 +140,7 @@ func (r *reader) parse(text string) *yaml.Node {
 			r.fault(doc.Content[0], "a second document begins here; a file has one workflow")
 		default:
 			root = doc.Content[0]
+			unmaskYAML12(root)
 		}
 	}
 }
@@ -153,7 +154,7 @@ func (r *reader) notYAML(err error) {
 	// cannot read together with those before it.
 	for n := m.Line; n <= min(len(r.lines), m.Line+500); n++ {
 		var doc yaml.Node
-		if again := yaml.Unmarshal([]byte(strings.Join(r.lines[:n], "\n")+"\n"), &doc); again != nil && again.Error() == err.Error() {
+		if again := yaml.Unmarshal([]byte(maskYAML12(strings.Join(r.lines[:n], "\n")+"\n")), &doc); again != nil && again.Error() == err.Error() {
 			m.Line = n
 			break
 		}
