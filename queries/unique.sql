@@ -31,6 +31,12 @@ UPDATE unique_keys k SET expires_at = now() + r.micros * interval '1 microsecond
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@fors::int8[]) AS micros) r
  WHERE k.workflow_id = r.id AND k.expires_at IS NULL AND r.micros > 0;
 
+-- name: ShortenKeys :exec
+-- For new runs of schedules, whose keys must expire at a given time however late their transaction has begun.
+UPDATE unique_keys k SET expires_at = r.expires_at
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@expires_ats::timestamptz[]) AS expires_at) r
+ WHERE k.workflow_id = r.id AND k.expires_at > r.expires_at;
+
 -- name: FreeOnFailure :exec
 -- Notes that these holders lose their keys if they fail or are cancelled.
 UPDATE keyed d SET held_until = k.expires_at FROM unique_keys k WHERE k.workflow_id = ANY(@ids::uuid[]) AND d.workflow_id = k.workflow_id;

@@ -57,6 +57,8 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 		// A backfilled time does not join the holder of its key. It is refused, and then waits until the key is free.
 		if sub.Unique != nil && start.Asked != recur.ByClock {
 			sub.Unique.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE
+		} else if sub.Unique != nil {
+			sub.Unique.HoldFor = start.rules.KeyHoldTime(start.At, t.now, sub.Unique.HoldFor)
 		}
 		subs = append(subs, sub)
 		startOfSub = append(startOfSub, start)
@@ -69,7 +71,26 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 		return err
 	}
 	t.creation = creation
+	if err := t.shortenKeys(ctx, db.New(tx), subs); err != nil {
+		return err
+	}
 	return recordCreation(ctx, db.New(tx), creation, startOfSub)
+}
+
+// shortenKeys lets the new runs hold their unique keys from the time of the tick. The store counts from the start of the
+// transaction. If that was late, a key would still be held at the time for which it has to be free.
+func (t *tick) shortenKeys(ctx context.Context, q *db.Queries, subs []model.Submission) error {
+	var keys db.ShortenKeysParams
+	for i, created := range t.creation.Results() {
+		if key := subs[i].Unique; key != nil && key.HoldFor > 0 && created.Err == nil && !created.Joined {
+			keys.Ids = append(keys.Ids, created.Run)
+			keys.ExpiresAts = append(keys.ExpiresAts, tables.TimeParam(t.now.Add(key.HoldFor)))
+		}
+	}
+	if len(keys.Ids) == 0 {
+		return nil
+	}
+	return q.ShortenKeys(ctx, keys)
 }
 
 // recordCreation gives each start its run, or the fate that explains why it has none. It stores the deadlines of the runs

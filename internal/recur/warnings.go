@@ -37,7 +37,7 @@ func (r *Rules) Warnings(work *heddlev1.Submission, now time.Time) []string {
 	}
 	w.times(now)
 	w.lateness()
-	w.key(work)
+	w.key(work, now)
 	w.pauses(work)
 	if n := len(work.GetHeaders()); n > bounds.Headers-ownHeaders {
 		w.warn("work.headers", "%d headers leave no room for the time of a run, so no run can be created; use at most %d", n, bounds.Headers-ownHeaders-1)
@@ -101,18 +101,16 @@ func (w *warner) lateness() {
 }
 
 // key checks the unique key of the work, which has a say about overlaps, too.
-func (w *warner) key(work *heddlev1.Submission) {
+func (w *warner) key(work *heddlev1.Submission, now time.Time) {
 	if work.GetUnique() == "" {
 		return
 	}
 	held := work.GetUniqueFor().AsDuration()
-	switch closest := w.shortest - min(w.jitter, w.shortest/2); {
-	case held > 0 && w.shortest > 0 && held >= closest:
-		w.warn("work.unique_for", "a run holds its key for %s, but the next time can come after %s, and then starts no run; make it shorter, or leave it out", text(held), text(closest))
+	switch {
+	case held > w.shortest && w.keyStopsATime(now, held):
+		w.warn("work.unique_for", "a run holds its key for %s, but the next time can come after %s, and then starts no run; make it shorter, or leave it out", text(held), text(w.shortest))
 	case w.overlap == heddlev1.Overlap_OVERLAP_ALLOW:
 		w.warn("work.unique", "the key %q keeps runs from going beside each other, although the overlap is allow: a time that finds it taken starts no run; leave the key out, or use the overlap queue", work.GetUnique())
-	case held > 0 && w.overlap == heddlev1.Overlap_OVERLAP_QUEUE:
-		w.warn("work.unique_for", "a time that has waited starts no run if the run before it began less than %s ago; leave it out", text(held))
 	}
 }
 

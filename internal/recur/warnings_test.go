@@ -38,16 +38,17 @@ func TestWarnings(t *testing.T) {
 		all + `, "start": "2026-11-01T00:00:00Z"`:                                     "start",
 		all + `, "queueMax": 5`:                                                       "queue_max",
 		all + `, "startWithin": "30s"`:                                                "start_within",
-		all + `, "work": {"unique": "k", "uniqueFor": "60s"}`:                         "work.unique_for",
+		all + `, "work": {"unique": "k", "uniqueFor": "60s"}`:                         "",
 		`"startWithin": "0.1s"`:                                                       "start_within",
 		`"missed": "MISSED_SKIP", "startWithin": "600s"`:                              "missed",
+		`"work": {"unique": "k", "uniqueFor": "3601s"}`:                               "work.unique_for",
 		`"jitter": "3600s"`:                                                           "jitter",
-		`"work": {"unique": "k", "uniqueFor": "3600s"}`:                               "work.unique_for",
+		`"work": {"unique": "k", "uniqueFor": "3600s"}`:                               "",
 		`"overlap": "OVERLAP_ALLOW", "work": {"unique": "k"}`:                         "work.unique",
 		`"work": {"job": {"options": {"delay": "3600s"}}}`:                            "overlap",
 		`"work": {"graph": {"nodes": [{"wait": {"for": "7200s"}}]}}`:                  "overlap",
 		`"work": {"graph": {"nodes": [{"wait": {"until": "2027-01-01T00:00:00Z"}}]}}`: "work.graph.nodes[0].wait.until",
-		`"jitter": "1200s", "work": {"unique": "k", "uniqueFor": "3000s"}`:            "work.unique_for",
+		`"jitter": "1200s", "work": {"unique": "k", "uniqueFor": "3000s"}`:            "",
 	} {
 		s := scheduleOf(t, fields)
 		var got []string

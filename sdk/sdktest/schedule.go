@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -148,6 +149,9 @@ func (s *Schedule) start(at time.Time) {
 	work := proto.CloneOf(s.work)
 	work.Id = uuid.Must(uuid.NewV7()).String()
 	s.rules.Stamp(work, at, s.lastRan())
+	if uniqueFor := work.GetUniqueFor(); uniqueFor != nil {
+		work.UniqueFor = durationpb.New(s.rules.KeyHoldTime(at, s.e.now, uniqueFor.AsDuration()))
+	}
 	r, err := s.e.submit(work)
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)

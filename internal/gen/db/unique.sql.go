@@ -9,6 +9,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 const forgetKeyed = `-- name: ForgetKeyed :exec
@@ -624,6 +625,23 @@ type SetNextParams struct {
 
 func (q *Queries) SetNext(ctx context.Context, arg SetNextParams) error {
 	_, err := q.db.Exec(ctx, setNext, arg.NextID, arg.NextBody, arg.Key)
+	return err
+}
+
+const shortenKeys = `-- name: ShortenKeys :exec
+UPDATE unique_keys k SET expires_at = r.expires_at
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::timestamptz[]) AS expires_at) r
+ WHERE k.workflow_id = r.id AND k.expires_at > r.expires_at
+`
+
+type ShortenKeysParams struct {
+	Ids        []uid.Workflow
+	ExpiresAts []pgtype.Timestamptz
+}
+
+// For new runs of schedules, whose keys must expire at a given time however late their transaction has begun.
+func (q *Queries) ShortenKeys(ctx context.Context, arg ShortenKeysParams) error {
+	_, err := q.db.Exec(ctx, shortenKeys, arg.Ids, arg.ExpiresAts)
 	return err
 }
 
