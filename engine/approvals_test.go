@@ -114,14 +114,40 @@ func TestApprovalLink(t *testing.T) {
 		t.Errorf("a late yes: %v, %v", state, err)
 	}
 
-	// The question is asked again: only who has not answered yet can do so.
+	// The question is asked again: no link from before the answer counts.
 	if _, err := c.Retry(t.Context(), connect.NewRequest(&heddlev1.RetryRequest{WorkflowId: id, Path: "ok"})); err != nil {
 		t.Fatal(err)
 	}
-	if state, err := answer(first, &heddlev1.Decision{}); connect.CodeOf(err) != connect.CodeFailedPrecondition {
-		t.Errorf("the link a second time: %v, %v", state, err)
+	wantGone := func(secret string) {
+		t.Helper()
+		if state, err := answer(secret, &heddlev1.Decision{}); connect.CodeOf(err) != connect.CodeNotFound {
+			t.Fatalf("a link from before the answer: %v, %v", state, err)
+		}
 	}
-	if state, err := answer(second, &heddlev1.Decision{}); err != nil || state != heddlev1.State_STATE_SUCCEEDED {
+	wantGone(first)
+	wantGone(second)
+	askAgain := func() {
+		t.Helper()
+		if _, err := c.Retry(t.Context(), connect.NewRequest(&heddlev1.RetryRequest{WorkflowId: id, Path: "ok", Downstream: true})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, withoutLink := range []*heddlev1.Decision{{Reject: "wrong price"}, {}} {
+		old := link()
+		if _, err := decide(t, c, id, "ok", withoutLink); err != nil {
+			t.Fatal(err)
+		}
+		askAgain()
+		wantGone(old)
+	}
+
+	// A question that nobody has answered keeps its links.
+	unanswered := link()
+	if _, err := c.Cancel(t.Context(), connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id, Path: "ok"})); err != nil {
+		t.Fatal(err)
+	}
+	askAgain()
+	if state, err := answer(unanswered, &heddlev1.Decision{}); err != nil || state != heddlev1.State_STATE_SUCCEEDED {
 		t.Errorf("yes: %v, %v", state, err)
 	}
 	if _, err := answer("another", &heddlev1.Decision{}); connect.CodeOf(err) != connect.CodeNotFound {

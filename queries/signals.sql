@@ -15,8 +15,14 @@ SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESC
 INSERT INTO signals (workflow_id, node, rejected, body, sent_by) VALUES (@id, @node, @rejected, @body, @sent_by)
 ON CONFLICT DO NOTHING;
 
+-- An answer uses up all links to its question. They still show that answer, until a retry asks again.
 -- name: TakeSignal :many
-DELETE FROM signals WHERE workflow_id = @id AND node = @node RETURNING rejected, body, sent_by;
+WITH taken AS (
+    DELETE FROM signals s WHERE s.workflow_id = @id AND s.node = @node RETURNING s.rejected, s.body, s.sent_by
+), used_up AS (
+    UPDATE links l SET used = true WHERE l.workflow_id = @id AND l.node = @node AND EXISTS (SELECT FROM taken)
+)
+SELECT rejected, body, sent_by FROM taken;
 
 -- name: KeptSignal :many
 SELECT rejected, body FROM signals WHERE workflow_id = @id AND node = @node;
@@ -37,6 +43,9 @@ SELECT d.workflow_id, d.node, 'signal dropped', 'it was sent before the retry' |
 
 -- name: DropLinks :exec
 DELETE FROM links WHERE workflow_id = @id AND node = ANY(@nodes::int4[]);
+
+-- name: DropUsedLinks :exec
+DELETE FROM links WHERE workflow_id = @id AND node = ANY(@nodes::int4[]) AND used;
 
 -- name: SetError :exec
 UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error::text WHERE f.workflow_id = @id AND f.node = @node;

@@ -92,8 +92,8 @@ func (g *graph) jobsWithOtherInputs() []int32 {
 }
 
 // queueWaitCleanup removes what was stored for the waits that the decision gives a new life. They lose the signals that
-// were kept for them. A wait that has to wait for its parents again also loses its links for approvals, because its
-// question was about results that are now replaced.
+// were kept for them, and the links to a question that was answered. A wait that has to wait for its parents again loses
+// all its links, because its question was about results that are now replaced.
 func (g *graph) queueWaitCleanup(tx *pipelinedTx) {
 	var restarted, blockedAgain []int32
 	for i := range g.decision.Changes {
@@ -110,6 +110,7 @@ func (g *graph) queueWaitCleanup(tx *pipelinedTx) {
 	}
 	if len(restarted) > 0 {
 		tx.queue(db.DropSignalsSQL, g.id, restarted)
+		tx.queue(db.DropUsedLinksSQL, g.id, restarted)
 	}
 	if len(blockedAgain) > 0 {
 		tx.queue(db.DropLinksSQL, g.id, blockedAgain)

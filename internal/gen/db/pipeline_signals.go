@@ -2,6 +2,7 @@ package db
 
 // The statements about signals that travel in pipelines.
 const (
-	DropSignalsSQL = dropSignals
-	DropLinksSQL   = dropLinks
+	DropSignalsSQL   = dropSignals
+	DropUsedLinksSQL = dropUsedLinks
+	DropLinksSQL     = dropLinks
 )

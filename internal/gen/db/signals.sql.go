@@ -104,6 +104,20 @@ func (q *Queries) DropSignals(ctx context.Context, arg DropSignalsParams) error 
 	return err
 }
 
+const dropUsedLinks = `-- name: DropUsedLinks :exec
+DELETE FROM links WHERE workflow_id = $1 AND node = ANY($2::int4[]) AND used
+`
+
+type DropUsedLinksParams struct {
+	ID    uid.Workflow
+	Nodes []int32
+}
+
+func (q *Queries) DropUsedLinks(ctx context.Context, arg DropUsedLinksParams) error {
+	_, err := q.db.Exec(ctx, dropUsedLinks, arg.ID, arg.Nodes)
+	return err
+}
+
 const findLink = `-- name: FindLink :many
 SELECT workflow_id, node, made_for FROM links WHERE hash = $1
 `
@@ -328,7 +342,12 @@ func (q *Queries) SignalsWaitedFor(ctx context.Context, ids []uid.Workflow) ([]S
 }
 
 const takeSignal = `-- name: TakeSignal :many
-DELETE FROM signals WHERE workflow_id = $1 AND node = $2 RETURNING rejected, body, sent_by
+WITH taken AS (
+    DELETE FROM signals s WHERE s.workflow_id = $1 AND s.node = $2 RETURNING s.rejected, s.body, s.sent_by
+), used_up AS (
+    UPDATE links l SET used = true WHERE l.workflow_id = $1 AND l.node = $2 AND EXISTS (SELECT FROM taken)
+)
+SELECT rejected, body, sent_by FROM taken
 `
 
 type TakeSignalParams struct {
@@ -342,6 +361,7 @@ type TakeSignalRow struct {
 	SentBy   string
 }
 
+// An answer uses up all links to its question. They still show that answer, until a retry asks again.
 func (q *Queries) TakeSignal(ctx context.Context, arg TakeSignalParams) ([]TakeSignalRow, error) {
 	rows, err := q.db.Query(ctx, takeSignal, arg.ID, arg.Node)
 	if err != nil {
