@@ -63,6 +63,7 @@ func settings(schema string) map[string]string {
 		"idle_in_transaction_session_timeout": "30s",
 		"idle_session_timeout":                "0",
 		"transaction_timeout":                 "0", // since PostgreSQL 17
+		"standard_conforming_strings":         "on",
 		"timezone":                            "UTC",
 	}
 }

@@ -100,3 +100,37 @@ func TestCommitBesideAnotherIsSilent(t *testing.T) {
 		e.commit(e.submitted(), c.want, c.leader.String())
 	}
 }
+
+// Only a transaction that is not committing yet notifies beside another commit, whatever its protocol and its text.
+func TestCommitIsRecognizedInEveryForm(t *testing.T) {
+	e := listen(t)
+	e.exec(enginetest.CommitUnderWay)
+	e.exec(`create table public.orders (note text);
+		create function public.ship() returns trigger language plpgsql as $$ begin perform heddle.heddle_submit('ship', '1'); return null; end $$;
+		create trigger ship after insert on public.orders for each row execute function public.ship()`)
+	const insert, submit, immediate = "insert into public.orders values ('a'), ('b')", "select heddle.heddle_submit('ship', '1')", "set constraints all immediate"
+	conn := connect(t, e.conn.Config().ConnString()).PgConn()
+	for _, c := range []struct {
+		queries []string
+		want    int
+	}{
+		{[]string{insert}, 0},
+		{[]string{submit}, 0},
+		{[]string{"begin; " + insert + "; commit"}, 0},
+		{[]string{"begin; set constraints all deferred; " + insert + "; commit"}, 0},
+		{[]string{"do $$ begin " + insert + "; commit; end $$"}, 0},
+		{[]string{"begin", insert, "savepoint s", insert, "rollback to s", "commit"}, 0},
+		{[]string{"begin", immediate, insert, "commit"}, 1},
+		{[]string{"begin", immediate, submit, "commit"}, 1},
+		{[]string{"begin", submit, immediate, "commit"}, 1},
+	} {
+		for _, query := range c.queries {
+			if err := conn.Exec(t.Context(), query).Close(); err != nil { // this is the simple protocol
+				t.Fatal(err)
+			}
+		}
+		if got := e.heard(); got != c.want {
+			t.Errorf("%q: %d notifications, want %d", c.queries, got, c.want)
+		}
+	}
+}
