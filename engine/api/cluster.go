@@ -37,6 +37,8 @@ type Cluster interface {
 	Hint(hint Hint)
 	// Reach returns nil if the database answers this engine now.
 	Reach(ctx context.Context) error
+	// LogIn returns nil if the database gives this engine a new connection now.
+	LogIn(ctx context.Context) error
 }
 
 // Hint tells the leader that another engine has committed new jobs. It only wakes the leader's

@@ -65,6 +65,8 @@ func (f *fakeCluster) Join(_ context.Context, req *heddlev1.PeerServiceJoinReque
 
 func (f *fakeCluster) Hint(h Hint) { f.asked = fmt.Sprintf("hint %v", h.Lanes) }
 
+func (f *fakeCluster) LogIn(context.Context) error { return f.err }
+
 func (f *fakeCluster) Reach(context.Context) error {
 	f.asked = "reach"
 	return f.err

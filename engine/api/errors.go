@@ -156,8 +156,7 @@ func publicError(mapping errorMapping, err error) error {
 // other error. It recognizes the driver's errors by their methods, since this package must not
 // import the driver.
 func outageError(err error) *connect.Error {
-	var postgresErr interface{ SQLState() string }
-	if errors.As(err, &postgresErr) {
+	if postgresErr := sqlstate.Find(err); postgresErr != nil {
 		return sqlStateError(postgresErr.SQLState())
 	}
 	var networkErr net.Error

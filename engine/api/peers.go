@@ -100,14 +100,19 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 
 // Reach succeeds if the database answers this engine. A leader that gets no answer from the
 // database asks the others, to learn whether one of them does.
-func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
+func (s *peerService) Reach(ctx context.Context, req *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
 	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
+	}
+	if req.Msg.GetLogIn() {
+		if err := s.cluster.LogIn(ctx); err != nil {
+			return nil, connect.NewError(connect.CodeUnavailable, err)
+		}
 	}
 	if err := s.cluster.Reach(ctx); err != nil {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
-	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
+	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{LoggedIn: req.Msg.GetLogIn()}), nil
 }
 
 // databaseCheckTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.

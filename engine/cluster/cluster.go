@@ -141,12 +141,13 @@ func (c *Cluster) Enter(node *raftsched.Current) {
 }
 
 // Run follows who leads, whether this node has the leader's database, that
-// database's clock and the members' abilities, until ctx ends.
+// database's clock, the members' abilities and the leader's login, until ctx ends.
 func (c *Cluster) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { c.leadership.run(ctx) })
 	wg.Go(func() { c.bearings.run(ctx) })
 	wg.Go(func() { c.abilities.run(ctx) })
+	wg.Go(func() { c.watchLogin(ctx) })
 	if c.cfg.Link == nil { // else the database is where they have found each other
 		wg.Go(func() { c.stray.run(ctx) })
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/sqlstate"
 	"github.com/heddle-io/heddle/raftsched"
 )
 
@@ -84,16 +85,15 @@ func (h *health) trouble() string {
 
 // unusable says what is wrong with a Postgres that answered a ping with err.
 func unusable(err error) string {
-	var refusal interface {
-		error
-		SQLState() string
-	}
+	refusal := sqlstate.Find(err)
 	switch {
 	case err == nil:
 		return ""
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("postgres has not answered within %v", examineTime)
-	case errors.As(err, &refusal):
+	case refusal != nil && refusal.SQLState() == sqlstate.ReadOnlyTransaction && errors.As(err, new(net.Error)):
+		return "one address of postgres cannot be reached, and another takes no writes: " + refusal.Error()
+	case refusal != nil:
 		return "postgres: " + store.WithAdvice(refusal).Error()
 	}
 	// Anybody may read this at /readyz, so it names neither host nor role.

@@ -55,9 +55,8 @@ func LostConnection(err error) bool {
 
 // Code gives the error's SQLSTATE, or "".
 func Code(err error) string {
-	var e *pgconn.PgError
-	if errors.As(err, &e) {
-		return e.Code
+	if e := sqlstate.Find(err); e != nil {
+		return e.SQLState()
 	}
 	return ""
 }

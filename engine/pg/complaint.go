@@ -90,6 +90,7 @@ func (c *complaint) refusal() *pgconn.PgError {
 // pool probably are: renew replaces them.
 func (c *complaint) listen(config *pgx.ConnConfig, renew func()) {
 	keeps, check := config.OnPgError, config.ValidateConnect
+	hasSeveralHosts := len(eachHost(config)) > 1
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
 		kept := keeps(conn, err) // first: it corrects the codes of poolers
 		c.hear(err)
@@ -100,6 +101,9 @@ func (c *complaint) listen(config *pgx.ConnConfig, renew func()) {
 	}
 	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		err := check(ctx, conn)
+		if hasSeveralHosts && Code(err) == sqlstate.ReadOnlyTransaction {
+			return err // all hosts but one are meant to be read-only, and Ping finds out if none serves
+		}
 		if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) {
 			c.hear(refused)
 		} else if err == nil {

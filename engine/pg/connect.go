@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/heddle-io/heddle/internal/dsn"
+	"github.com/heddle-io/heddle/internal/sqlstate"
 )
 
 // beforeConnect sets how the engine dials, and then lets the program change that.
@@ -64,13 +65,25 @@ func (s *Server) tryLogin(ctx context.Context) error {
 	}
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
-		if refused := (*pgconn.PgError)(nil); errors.As(err, &refused) && refusesLogin(refused) {
+		if refused := (*pgconn.PgError)(nil); errors.As(sqlstate.Find(err), &refused) && refusesLogin(refused) {
 			s.complaint.hear(refused)
 		}
 		return err
 	}
 	s.complaint.connected()
 	return conn.Close(ctx)
+}
+
+// LoginIsRefused reports whether Postgres has refused this engine's latest login. It does no I/O.
+func (s *Server) LoginIsRefused() bool { return s.complaint.refusal() != nil }
+
+// LogIn returns nil if Postgres gives a new connection now. It does not repeat a login that is known to be
+// refused, because tend already does that.
+func (s *Server) LogIn(ctx context.Context) error {
+	if err := s.complaint.refusal(); err != nil {
+		return err
+	}
+	return s.tryLogin(ctx)
 }
 
 // ConnectToListen opens a connection outside the pools that waits for notifications:

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/pgembed"
@@ -40,9 +38,8 @@ func (p program) explain(err error) {
 			say(h.what)
 		}
 	}
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) {
-		if cure := sqlstate.Of(refused.Code).Cure; cure != "" {
+	if refused := sqlstate.Find(err); refused != nil {
+		if cure := sqlstate.Of(refused.SQLState()).Cure; cure != "" {
 			flag := fmt.Sprintf("--postgres (or %s)", envflag.Variable("postgres"))
 			say(strings.ReplaceAll(cure, "--postgres", flag))
 		}

@@ -1212,7 +1212,9 @@ func (*PeerServiceHintResponse) Descriptor() ([]byte, []int) {
 }
 
 type PeerServiceReachRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node must also log in anew. Otherwise it is enough that its open connections are served.
+	LogIn         bool `protobuf:"varint,1,opt,name=log_in,json=logIn,proto3" json:"log_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1247,8 +1249,17 @@ func (*PeerServiceReachRequest) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
+func (x *PeerServiceReachRequest) GetLogIn() bool {
+	if x != nil {
+		return x.LogIn
+	}
+	return false
+}
+
 type PeerServiceReachResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node has logged in anew. Earlier releases ignore log_in, and never set this.
+	LoggedIn      bool `protobuf:"varint,1,opt,name=logged_in,json=loggedIn,proto3" json:"logged_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1281,6 +1292,13 @@ func (x *PeerServiceReachResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use PeerServiceReachResponse.ProtoReflect.Descriptor instead.
 func (*PeerServiceReachResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *PeerServiceReachResponse) GetLoggedIn() bool {
+	if x != nil {
+		return x.LoggedIn
+	}
+	return false
 }
 
 type PeerServiceReplaceRequest struct {
@@ -1584,9 +1602,11 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\bcascades\x18\x02 \x01(\bR\bcascades\x12\x1d\n" +
 	"\n" +
 	"expires_us\x18\x03 \x01(\x03R\texpiresUs\"\x19\n" +
-	"\x17PeerServiceHintResponse\"\x19\n" +
-	"\x17PeerServiceReachRequest\"\x1a\n" +
-	"\x18PeerServiceReachResponse\"k\n" +
+	"\x17PeerServiceHintResponse\"0\n" +
+	"\x17PeerServiceReachRequest\x12\x15\n" +
+	"\x06log_in\x18\x01 \x01(\bR\x05logIn\"7\n" +
+	"\x18PeerServiceReachResponse\x12\x1b\n" +
+	"\tlogged_in\x18\x01 \x01(\bR\bloggedIn\"k\n" +
 	"\x19PeerServiceReplaceRequest\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1e\n" +
 	"\n" +
