@@ -101,6 +101,7 @@ func (s *server) openAPI() error {
 	config := api.DefaultConfig()
 	config.Limits = e.cfg.sizeLimits()
 	config.SessionTTL = e.cfg.SessionTTL
+	config.HidePayloads = e.cfg.HidePayloads
 	config.Logger = e.log
 	config.MaxRequest = max(config.MaxRequest, 2*e.cfg.MaxBody+64<<10)
 	config.AllowOrigins = e.cfg.lowerCaseOrigins()

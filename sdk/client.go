@@ -37,7 +37,10 @@ type ClientConfig struct {
 	// TLS configures https addresses. If nil, the system's root certificates are
 	// used.
 	TLS *tls.Config
-	// HTTPClient replaces the built-in HTTP client; TLS is then ignored. It must
+	// CAFile names a file with CA certificates in PEM, which replace TLS.RootCAs.
+	// The client follows changes of the file, so a new CA needs no restart.
+	CAFile string
+	// HTTPClient replaces the built-in HTTP client; TLS and CAFile are then ignored. It must
 	// not set a timeout for requests.
 	HTTPClient connect.HTTPClient
 	// Interceptors see every call.
@@ -62,7 +65,7 @@ type Client struct {
 	submitter         *submitter
 	groupWaiter       groupWaiter
 	submit            SubmitFunc
-	transports        *rpc.Transports // nil if the user has set HTTPClient
+	transports        rpc.RoundTripper // nil if the user has set HTTPClient
 	outage            rpc.OutageLog
 	noWorkerWarnings  logthrottle.Log // limits the warnings about jobs that no worker takes
 	uniqueKeysChecked atomic.Bool     // all engines are known to support unique keys
@@ -95,7 +98,11 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.transports = rpc.NewTransports(cfg.TLS, len(cfg.Addrs))
+		transports, err := rpc.NewRoundTripper(cfg.TLS, cfg.CAFile, len(cfg.Addrs))
+		if err != nil {
+			return nil, fmt.Errorf("CAFile: %w", err)
+		}
+		c.transports = transports
 		c.cfg.HTTPClient = &http.Client{
 			Transport: c.transports,
 			// After a redirect the call would arrive without its body.

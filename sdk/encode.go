@@ -420,7 +420,7 @@ func checkHeaders(headers map[string]string) error {
 		case len(v) > bounds.HeaderValue:
 			errs = append(errs, fmt.Errorf("header %q: the value has %d bytes, but at most %d are allowed", k, len(v), bounds.HeaderValue))
 		case !utf8.ValidString(v) || strings.ContainsRune(v, 0):
-			errs = append(errs, fmt.Errorf("header %q: value %q: must be UTF-8 without zero bytes", k, v))
+			errs = append(errs, fmt.Errorf("header %q: the value must be UTF-8 without zero bytes", k))
 		}
 		errs = append(errs, checkText("header", k))
 	}

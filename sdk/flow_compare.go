@@ -36,6 +36,9 @@ func withoutValues(err error) error {
 		}
 		return fmt.Errorf("it is a JSON %s, which %v cannot hold", jsonType, mismatch.Type)
 	}
+	if wrapper, ok := errors.AsType[*decodeError](err); ok {
+		err = wrapper.cause
+	}
 	return fmt.Errorf("decoding it fails with a %T", err)
 }
 

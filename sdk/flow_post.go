@@ -2,7 +2,6 @@ package heddle
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -195,7 +194,7 @@ func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
 			return true, fmt.Errorf("%w: %s", ErrNoResult, why)
 		}
 		if len(res.GetReply()) > 0 {
-			err = json.Unmarshal(res.GetReply(), into)
+			err = unmarshalPayload(res.GetReply(), into)
 		}
 		return true, err
 	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
@@ -232,7 +231,7 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 	case !res.GetPublished():
 		return fmt.Errorf("published: %w: the flow has not published anything yet", ErrNoResult)
 	}
-	if err := json.Unmarshal(res.GetState(), into); err != nil {
+	if err := unmarshalPayload(res.GetState(), into); err != nil {
 		return fmt.Errorf("published: %w", err)
 	}
 	return nil

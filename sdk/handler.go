@@ -96,11 +96,14 @@ func Progress(ctx context.Context, done, total int64, note string) {
 	if a == nil {
 		return
 	}
-	if a.OnProgress != nil {
-		a.OnProgress(done, total, note)
-	}
 	if a.Backend != nil {
 		a.Backend.RecordProgress(done, total, note)
+	}
+	if a.PayloadsHidden {
+		note = "" // the error of a heartbeat timeout would repeat it
+	}
+	if a.OnProgress != nil {
+		a.OnProgress(done, total, note)
 	}
 }
 

@@ -262,7 +262,7 @@ func decode[T any](raw []byte) (T, error) {
 	if _, none := any(v).(None); none {
 		return v, nil
 	}
-	err := json.Unmarshal(raw, &v)
+	err := unmarshalPayload(raw, &v)
 	return v, err
 }
 

@@ -164,7 +164,7 @@ func TestMistakesAreCollected(t *testing.T) {
 				h[fmt.Sprint(i)] = ""
 			}
 			wf.Add(noop.Job(None{}, JobOptions{Headers: h}))
-		}, []string{"65 headers, but at most 64 are allowed", "headers: one of the keys is empty", `header "long": the value has 8193 bytes`, `header "odd": value "a\x00"`, "header: 201 bytes"}},
+		}, []string{"65 headers, but at most 64 are allowed", "headers: one of the keys is empty", `header "long": the value has 8193 bytes`, `header "odd": the value must be UTF-8`, "header: 201 bytes"}},
 		"too long": {func(wf *Workflow) {
 			wf.Add(noop.Job(None{}, JobOptions{Delay: math.MaxInt64, Retry: &Retry{Backoff: Fixed, Initial: 2, Max: 1}}))
 		}, []string{"delay 2562047h47m16.854775807s: must be at most 87600h0m0s", "retry.initial: 2ns is longer than retry.max, 1ns"}},

@@ -131,6 +131,8 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		commander:  deps.Commander,
 		logs:       deps.Logs,
 		leadership: deps.Routing.Leadership,
+
+		hidesPayloads: config.HidePayloads,
 	}
 	mux.Handle(rpc.NewWorkflowServiceHandler(workflows, compressed))
 	mux.Handle(rpc.NewJobServiceHandler(jobs, compressed))

@@ -28,6 +28,8 @@ type Config struct {
 	// SessionTTL is how long a worker may be silent before its session is closed. The API only
 	// tells it to the workers. The default is 15 seconds.
 	SessionTTL time.Duration
+	// HidePayloads asks workers to keep payloads out of their errors. Gate hides them in responses.
+	HidePayloads bool
 	// Interceptors run around every call except health checks. The first one is the outermost,
 	// and all of them run before the interceptor that checks roles.
 	Interceptors []connect.Interceptor

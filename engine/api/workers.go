@@ -43,6 +43,8 @@ type workerService struct {
 	commander  Commander
 	logs       Logs
 	leadership Leadership // nil if calls are not routed
+
+	hidesPayloads bool
 }
 
 var _ heddlev1connect.WorkerServiceHandler = (*workerService)(nil)

@@ -33,11 +33,12 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.PollResponse{
-		Epoch:      epoch,
-		Leases:     leases,
-		NowUs:      s.scheduler.Now(),
-		MaxBody:    announcedMaxBody(s.limits),
-		KeepsNotes: s.mustAnnounceNotes(leases),
+		Epoch:         epoch,
+		Leases:        leases,
+		NowUs:         s.scheduler.Now(),
+		MaxBody:       announcedMaxBody(s.limits),
+		KeepsNotes:    s.mustAnnounceNotes(leases),
+		HidesPayloads: s.hidesPayloads,
 	}), nil
 }
 

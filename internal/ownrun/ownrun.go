@@ -1,9 +1,12 @@
 // Package ownrun lets a handler of the ready-made worker add graphs to its own run as they are, in the form of
-// messages. The SDK's Then and AddNow build such messages, and can only add to the batch of the job.
+// messages. The SDK's Then and AddNow build such messages, and can only add to the batch of the job. It also lets
+// such a handler keep payloads from those who may not see them.
 package ownrun
 
 import (
 	"context"
+	"log/slog"
+	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -15,6 +18,10 @@ type Job interface {
 	// AppendTo adds a graph at once to the batch at a path, unless the job has used the key before. The empty path
 	// is the job's own batch.
 	AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error
+	// HidesPayloads reports whether the engine hides payloads from viewers.
+	HidesPayloads() bool
+	// RecordLogLine adds a line to the job's log, without printing it.
+	RecordLogLine(at time.Time, level slog.Level, text []byte)
 }
 
 type key struct{}

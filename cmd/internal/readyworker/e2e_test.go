@@ -31,11 +31,19 @@ type curl struct {
 }
 
 // startEngine runs an engine on a database of its own until the test ends.
-func startEngine(t *testing.T) curl {
+func startEngine(t *testing.T, changes ...func(*engine.Config)) curl {
 	t.Helper()
 	cfg := engine.DefaultConfig()
 	cfg.Postgres, cfg.DataDir, cfg.Listen = enginetest.Database(t), t.TempDir(), "127.0.0.1:0"
 	cfg.Logger = slog.New(slog.DiscardHandler)
+	for _, change := range changes {
+		change(&cfg)
+	}
+	return curl{t, "http://" + startConfigured(t, cfg).Addr()}
+}
+
+func startConfigured(t *testing.T, cfg engine.Config) *engine.Engine {
+	t.Helper()
 	e, err := engine.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +56,7 @@ func startEngine(t *testing.T) curl {
 			t.Error(err)
 		}
 	})
-	return curl{t, "http://" + e.Addr()}
+	return e
 }
 
 // call posts a request, of text with %s for the arguments, and reads the answer.

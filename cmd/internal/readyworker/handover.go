@@ -179,9 +179,14 @@ func recipientCommand(to string) string { return "RCPT TO:" + wire(to) }
 // failure is the error of a mail that nobody got.
 func (o outcome) failure() error {
 	if len(o.later) > 0 {
-		return errors.New(answers(o.refused, o.later))
+		return summaryError{errors.New(answers(o.refused, o.later)), summaryOfReply(firstReply(o.later))}
 	}
-	return heddle.NoRetry(errors.New(answers(o.refused)))
+	return heddle.NoRetry(summaryError{errors.New(answers(o.refused)), summaryOfReply(firstReply(o.refused))})
+}
+
+// firstReply returns the reply with the lowest code, or "" if there is none.
+func firstReply(byAddress map[string]string) string {
+	return cmp.Or(slices.Sorted(maps.Values(byAddress))...)
 }
 
 // wire writes an address as SMTP wants it, with quotes where it needs them.

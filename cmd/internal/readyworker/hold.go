@@ -27,10 +27,11 @@ const originsTried = 4
 // hold is a time in which no mail is sent, because the server has refused the account or cannot
 // be reached. It is the error of the mails that meet it.
 type hold struct {
-	why    string
-	at     time.Time
-	length time.Duration
-	login  bool // more tries may lock the account
+	why     string
+	summary string // replaces why if payloads are hidden
+	at      time.Time
+	length  time.Duration
+	login   bool // more tries may lock the account
 	// triedOrigins are those of which a mail has tried. A mail of another origin may disprove the hold. It is nil if the
 	// server has refused before it saw a mail. The pool's mutex guards it.
 	triedOrigins []string
@@ -44,8 +45,10 @@ type applicant struct {
 	trial  bool   // somebody is waiting for its answer: see TrialHeader
 }
 
-func (h *hold) Error() string {
-	return fmt.Sprintf("%s%s UTC: %s", retry.MailsHeld, h.at.Add(h.length).UTC().Format(time.TimeOnly), h.why)
+func (h *hold) Error() string { return h.textWith(h.why) }
+
+func (h *hold) textWith(why string) string {
+	return fmt.Sprintf("%s%s UTC: %s", retry.MailsHeld, h.at.Add(h.length).UTC().Format(time.TimeOnly), why)
 }
 
 // left is the rest of the time, in whole seconds.
@@ -88,7 +91,7 @@ func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 // putOffAlone lets a refused job wait, and no other. A trial fails instead.
 func (h *hold) putOffAlone(trial bool) error {
 	if trial {
-		return heddle.NoRetry(errors.New(h.why))
+		return heddle.NoRetry(summaryError{errors.New(h.why), h.summary})
 	}
 	return fmt.Errorf("%w: %w", heddle.Throttled("smtp", max(h.left(), time.Second)), h)
 }

@@ -104,6 +104,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 		return out, nil
 	}
 	err = fmt.Errorf("%s returned %s: %s", call, res.Status, textcut.Excerpt(out.Body))
+	err = summaryError{err, r.summaryOfResponse(out)}
 	wait, invited := retryAfter(res.Header.Get("Retry-After"), time.Now())
 	if !invited && !worthRetrying(res.StatusCode) {
 		return out, heddle.NoRetry(err)
@@ -137,8 +138,7 @@ func (r request) build() (*http.Request, error) {
 // describe names a call in errors.
 func describe(req *http.Request) string { return req.Method + " " + address(req.URL) }
 
-// address is a URL for people who may not read the arguments of the job: without
-// password and query.
+// address is a URL for errors, without its password and query.
 func address(u *url.URL) string {
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}).String()
 }

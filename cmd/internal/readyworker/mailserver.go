@@ -16,6 +16,7 @@ import (
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/cafile"
 	"github.com/heddle-io/heddle/internal/loopback"
 )
 
@@ -29,7 +30,7 @@ type mailer struct {
 	// allowPlaintext lets the password go over a connection that others may read.
 	allowPlaintext bool
 	// roots are the CAs of the server's certificate. If nil, the system's are used.
-	roots *x509.CertPool
+	roots *cafile.File
 	// stopWait is how long the answer to a mail is awaited once the worker has ended its job.
 	stopWait time.Duration
 	// maxBody is the most that an engine takes as the arguments of a job.
@@ -128,7 +129,7 @@ func withTLSAdvice(err error) error {
 }
 
 func (m mailer) open(conn net.Conn) (*smtp.Client, error) {
-	conf := &tls.Config{ServerName: m.host(), RootCAs: m.roots}
+	conf := &tls.Config{ServerName: m.host(), RootCAs: m.roots.Pool()}
 	greeting := m.greeting(conn.LocalAddr())
 	if m.security == "tls" {
 		conn = tls.Client(conn, conf)

@@ -66,7 +66,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 	}
 	var notes []string
 	check := args.Check(func(line string) {
-		heddle.Logger(ctx).Info("read a file", "note", line)
+		logNote(ctx, line)
 		notes = append(notes, line)
 	})
 	err = check.ReadAll(ctx, file)

@@ -102,8 +102,9 @@ func (d *handover) doubt(err error) error {
 	if len(d.accepted) > 0 {
 		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
 	}
-	return fmt.Errorf("the mail to %s %s: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
+	err = fmt.Errorf("the mail to %s %s: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
 		textcut.Excerpt(strings.Join(d.unknown, ", ")), MayHaveBeenDelivered, err, others, d.headers["Message-Id"])
+	return summaryError{err, "the mail " + MayHaveBeenDelivered + ": it was sent in full, but not answered"}
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it

@@ -70,9 +70,9 @@ func newFiller(client *heddle.Client, cfg config) *filler {
 	return &filler{client: client, secrets: cfg.secrets, programs: cfg.programs, kept: map[templateKey]*keptTemplate{}}
 }
 
-// filled lets a handler also take a placeholder.Call.
+// filled lets a handler also take a placeholder.Call. It keeps secrets and hidden payloads out of its errors.
 func filled[R any](f *filler, run func(context.Context, json.RawMessage) (R, error)) func(context.Context, json.RawMessage) (R, error) {
-	return func(ctx context.Context, raw json.RawMessage) (none R, err error) {
+	return summarized(func(ctx context.Context, raw json.RawMessage) (none R, err error) {
 		var call placeholder.Call
 		d := json.NewDecoder(bytes.NewReader(raw))
 		d.DisallowUnknownFields()
@@ -88,7 +88,7 @@ func filled[R any](f *filler, run func(context.Context, json.RawMessage) (R, err
 		}
 		out, err := run(used.guard(ctx), args)
 		return hideInResult(used, out), used.hideInError(err)
-	}
+	})
 }
 
 // fill returns the finished arguments of the running job, and the secrets that are in them.

@@ -62,7 +62,7 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 	case f.holdAll:
 		return m.holdBack(ctx, s, d, back)
 	}
-	alone := &hold{why: m.describe(d, back), at: time.Now(), length: doubtWait}
+	alone := &hold{why: m.describe(d, back), summary: summaryOf(back), at: time.Now(), length: doubtWait}
 	if f.times > 1 {
 		alone.length = min(back.firstHold(d.known)<<min(f.times-2, 10), holdLongest)
 	}
@@ -127,7 +127,7 @@ func firstRefused(ctx context.Context, reply string) time.Time {
 func (m mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain bool) {
 	isNews, inVain := m.pool.slowDown(s, back.crowded())
 	if isNews {
-		heddle.Logger(ctx).Warn("mails slowed down", "error", "mail server "+m.addr+": "+back.Error(),
+		heddle.Logger(ctx).Warn("mails slowed down", "error", printable(ctx, "mail server "+m.addr+": "+back.Error(), back),
 			"hint", "the worker finds the pace by itself; to avoid these refusals, set a limit or --smtp-connections")
 	}
 	return inVain && !back.crowded() // other workers may be using the connections
@@ -135,7 +135,7 @@ func (m mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain bo
 
 // holdBack stops all mails for a while, and returns the error for the one that was refused.
 func (m mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setback) error {
-	wanted := &hold{why: m.describe(d, back), length: back.firstHold(d.known), login: back.refusedLogin()}
+	wanted := &hold{why: m.describe(d, back), summary: summaryOf(back), length: back.firstHold(d.known), login: back.refusedLogin()}
 	if back.refusedLogin() && m.tokenFile == "" {
 		wanted.length = holdPassword
 	}
@@ -144,7 +144,7 @@ func (m mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setbac
 	}
 	h, begun := m.pool.holdBack(s, wanted)
 	if begun {
-		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", h.why)
+		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", printable(ctx, h.why, back))
 	}
 	return h.putOff(ctx, d.trial, true)
 }

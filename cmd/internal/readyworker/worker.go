@@ -6,8 +6,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -25,6 +23,7 @@ import (
 
 	names "github.com/heddle-io/heddle/cmd/internal/cli/engines"
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/cafile"
 	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -87,7 +86,7 @@ flags:
 type config struct {
 	engines   []string
 	token     string
-	tls       *tls.Config // for the engine; nil: the system's roots
+	caFile    string // for the engine; if empty, the system's roots are used
 	queues    []string
 	name      string
 	slots     int
@@ -184,9 +183,8 @@ func (cmd Command) parse() (config, error) {
 		faults = append(faults, errors.New("--queues is empty; name at least one queue, such as default"))
 	}
 	if *ca != "" {
-		var err error
-		c.tls, err = trusting(*ca)
-		if err != nil {
+		c.caFile = *ca
+		if _, err := cafile.Open(*ca); err != nil {
 			faults = append(faults, fmt.Errorf("--tls-ca: %w", err))
 		}
 	}
@@ -197,10 +195,10 @@ func (cmd Command) parse() (config, error) {
 		faults = append(faults, fmt.Errorf("--max-body: %d is less than 4096", c.maxBody))
 	}
 	if *mailCA != "" {
-		if conf, err := trusting(*mailCA); err != nil {
+		if roots, err := cafile.Open(*mailCA); err != nil {
 			faults = append(faults, fmt.Errorf("--smtp-ca: %w", err))
 		} else {
-			c.mail.roots = conf.RootCAs
+			c.mail.roots = roots
 		}
 	}
 	c.mail.maxBody, c.mail.pool = c.maxBody, newPool(cmp.Or(*connections, max(c.slots, 1)), *mails)
@@ -216,19 +214,6 @@ func (cmd Command) parse() (config, error) {
 	return c, errors.Join(append(faults, c.mail.check()...)...)
 }
 
-// trusting only the CA in a file.
-func trusting(file string) (*tls.Config, error) {
-	pem, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("there is no PEM certificate in %s", file)
-	}
-	return &tls.Config{RootCAs: roots}, nil
-}
-
 // Run serves jobs until ctx ends, and then stops as --stop-wait says. It ignores signals.
 func (cmd Command) Run(ctx context.Context) error {
 	cfg, err := cmd.parse()
@@ -239,7 +224,7 @@ func (cmd Command) Run(ctx context.Context) error {
 	if logger == nil {
 		logger = slog.New(slog.NewTextHandler(cmd.Stderr, nil))
 	}
-	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cfg.engines, Token: cfg.token, TLS: cfg.tls, Logger: logger})
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cfg.engines, Token: cfg.token, CAFile: cfg.caFile, Logger: logger})
 	if err != nil {
 		return err
 	}
@@ -324,5 +309,6 @@ func (d duration) within(ctx context.Context) (context.Context, context.CancelFu
 	if d <= 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, time.Duration(d), fmt.Errorf("the timeout of %v has expired", time.Duration(d)))
+	expired := fmt.Errorf("the timeout of %v has expired", time.Duration(d))
+	return context.WithTimeoutCause(ctx, time.Duration(d), summaryError{expired, "the timeout has expired"})
 }

@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"errors"
+)
 
 // Args returns the arguments of a job from whichever of the fields args and args_json is set, and
 // checks their size.
@@ -33,7 +36,10 @@ func (l Limits) bytesOrJSON(name string, raw []byte, text string) ([]byte, error
 	}
 	body := []byte(text)
 	if !json.Valid(body) {
-		return nil, Invalid(field, "%q is not JSON", clipForError(text))
+		// The text is not quoted, because the refusal of a submission from the inbox is logged, and shown to viewers.
+		syntax := &json.SyntaxError{}
+		errors.As(json.Unmarshal(body, new(json.RawMessage)), &syntax)
+		return nil, Invalid(field, "is not JSON; look at byte %d of its %d", syntax.Offset, len(body))
 	}
 	return body, nil
 }

@@ -40,7 +40,7 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"uses", `{"job":{"kind":"k","uses":["gpu","smtp/*"]}}`, `job.uses: "smtp/*" has a "*", which only the match of a limit can have; name one thing, such as "smtp/gmail.com"`},
 		{"run_at", `{"job":{"kind":"k","runAt":"1969-12-31T23:59:59Z"}}`, `job.run_at: 1969-12-31T23:59:59Z is before 1970`},
 		{"args both", `{"job":{"kind":"k","args":"e30=","argsJson":"{}"}}`, `job.args_json: is set, but so is args; set only one of them`},
-		{"args_json", `{"job":{"kind":"k","argsJson":"{"}}`, `job.args_json: "{" is not JSON`},
+		{"args_json", `{"job":{"kind":"k","argsJson":"{"}}`, `job.args_json: is not JSON; look at byte 1 of its 1`},
 		{"args size", `{"job":{"kind":"k","argsJson":"\"` + strings.Repeat("x", 99) + `\""}}`, `job.args_json: 101 bytes are over the limit of 100`},
 		{"name of a lone job", `{"name":"n","job":{"kind":"k"}}`, `name: "n" is set, but only a graph has a name`},
 		{"root of a lone job", `{"root":{"open":true},"job":{"kind":"k"}}`, `root: is set, but only a graph has options of its own`},

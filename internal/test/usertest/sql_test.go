@@ -179,7 +179,7 @@ func TestSQLSubmitsEveryKindOfWork(t *testing.T) {
 	for text, says := range map[string]string{
 		`{"graph": {"nodes": [{"name": "a", "job": {"kind": "echo"}, "after": [{"path": "b"}]}]}}`: `"b" is not the path of a node`,
 		`{"graph": {"nodes": [{"name": "a", "job": {"kind": "echo"}, "after": [{"path": "a"}]}]}}`: "a",
-		`{"job": {"kind": "echo", "argsJson": "{"}}`:                                               `"{" is not JSON`,
+		`{"job": {"kind": "echo", "argsJson": "{"}}`:                                               `is not JSON; look at byte 1 of its 1`,
 		`{"job": {"kind": "echo", "runAt": "2030-13-01T00:00:00Z"}}`:                               "2030-13-01",
 	} {
 		if outcome, err := p.submitJSON(conn, text).Wait(p.ctx); outcome != heddle.Failed || !errors.Is(err, heddle.ErrInvalid) || !strings.Contains(err.Error(), says) {

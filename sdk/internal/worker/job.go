@@ -241,6 +241,9 @@ func (j *job) ContinueWith(graph *heddlev1.Graph) {
 	j.ThenGraph = func() (*heddlev1.Graph, error) { return graph, nil }
 }
 
+// HidesPayloads implements ownrun.Job.
+func (j *job) HidesPayloads() bool { return j.PayloadsHidden }
+
 // storableError returns the text of an error in a form and length that the engine accepts.
 func storableError(text string) string {
 	if len(text) > maxErrorBytes {

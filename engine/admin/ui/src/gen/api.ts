@@ -2021,9 +2021,13 @@ export interface PeerServiceHintResponse {
 }
 
 export interface PeerServiceReachRequest {
+  /** The node must also log in anew. Otherwise it is enough that its open connections are served. */
+  logIn?: boolean;
 }
 
 export interface PeerServiceReachResponse {
+  /** The node has logged in anew. Earlier releases ignore log_in, and never set this. */
+  loggedIn?: boolean;
 }
 
 export interface PeerServiceReplaceRequest {
@@ -2580,6 +2584,8 @@ export interface PollResponse {
   nowUs?: Int64;
   maxBody?: number;
   keepsNotes?: boolean;
+  /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
+  hidesPayloads?: boolean;
 }
 
 /** Lease is a granted job. */
