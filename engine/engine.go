@@ -25,6 +25,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/cluster"
 	"github.com/heddle-io/heddle/engine/finish"
+	"github.com/heddle-io/heddle/engine/internal/audit"
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/logs"
@@ -48,6 +49,7 @@ type Engine struct {
 	server      server
 	inProcess   inProcessTransport
 	metrics     *engineMetrics
+	audit       *audit.Recorder
 	tally       live.Tally
 	workerNames workerNames
 
@@ -119,6 +121,7 @@ func New(cfg Config) (*Engine, error) {
 	e.server.init(e)
 	e.inProcess.init()
 	e.metrics = newEngineMetrics(e)
+	e.audit = e.newAuditRecorder()
 	return e, nil
 }
 

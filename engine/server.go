@@ -131,6 +131,7 @@ func (s *server) openAPI() error {
 		Ping:       e.cluster.Ping,
 		Cluster:    e.cluster,
 		Metrics:    e.metrics.handler(),
+		Audit:      e.audit,
 		Parts:      e.store,
 		Ends:       e.leader.Ends(),
 		Backlogs:   backlogReader{e.views, e.pages, e.node},

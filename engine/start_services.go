@@ -26,6 +26,7 @@ import (
 // that reads the field of the Engine when it is called. A method value would capture nil.
 func (e *Engine) buildServices() (firstNode *raftsched.Node, err error) {
 	e.startLiveViews()
+	e.background.Go(func() { e.audit.Run(e.backgroundCtx) })
 	e.limits = rules.New(e.store, e.pg)
 	e.completer = e.newCompleter()
 
@@ -137,7 +138,8 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 		Reign:              e.cluster.Reign,
 		Now:                e.clock.now,
 		Limits:             e.cfg.sizeLimits(),
-		Retention:          e.cfg.Retention,
+		Retention:          e.cfg.retentionPolicy(),
+		AuditRetention:     e.cfg.AuditRetention,
 		Problems:           problemNotifier,
 		Leadership:         e.cluster.Leadership(),
 		SendHint:           e.cluster.Peers().Hint,

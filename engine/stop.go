@@ -56,6 +56,7 @@ func (e *Engine) Stop(ctx context.Context) error {
 	if e.cluster != nil {
 		e.cluster.Close()
 	}
+	e.closeAudit(ctx)
 	e.stopBackground()
 	e.background.Wait()
 	if e.pages != nil {

@@ -38,3 +38,12 @@ SELECT (r.ord - 1)::int4 AS ord
      UNION ALL
     SELECT FROM audit c WHERE c.workflow_id = r.id AND c.action = 'change arguments' AND c.node = r.node
      LIMIT 1) x;
+
+-- name: ListAuditOfRun :many
+-- Like ListAudit, for one run. Its delete belongs to no workflow, and has the id at the start of its note.
+SELECT a.id, a.workflow_id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author
+  FROM audit a
+ WHERE (a.workflow_id = @run::uuid AND a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped')
+        OR a.workflow_id = '00000000-0000-0000-0000-000000000000' AND a.action IN ('delete', 'delete marked flow') AND starts_with(a.note, (@run::uuid)::text))
+   AND (a.at, a.id) < (@at::timestamptz, @id::int8)
+ ORDER BY a.at DESC, a.id DESC LIMIT @max_rows;

@@ -6,7 +6,8 @@ SELECT set_config('enable_seqscan', 'off', true);
 -- Submissions that no other node is importing, the oldest first, by their ids:
 -- in the order of the primary key ("+ 0": and in no other way), however many
 -- wait. Their parts were committed together. Small ones come with their bodies.
-SELECT workflow_id, created_at, (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
+SELECT workflow_id, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
+       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
  ORDER BY workflow_id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
 
 -- name: SubmissionParts :many

@@ -147,6 +147,7 @@ var contents = map[string]string{
 	"submissions":         "submissions that no engine has imported yet",
 	"queues.paused_at":    "pauses of queues",
 	"audit":               "records of who did what",
+	"audit_trail":         "entries of the audit about submissions, reads, refusals and removed runs",
 	"audit.author":        "names in the records of who did what",
 	"operations":          "operations on many jobs",
 	"attempts.undone_at":  "times at which somebody retried a finished job",
@@ -171,7 +172,7 @@ var contents = map[string]string{
 	"read_tokens":         "read tokens",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
-	"problems": "", "closings.since": "", "stats_minutely.times": "",
+	"problems": "", "submissions.written_by": "", "closings.since": "", "stats_minutely.times": "",
 	"tags": "", "tag_index": "", "jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
 	"flows.undo_positions": "records of the undo functions that flows owe",

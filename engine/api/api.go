@@ -50,6 +50,7 @@ func withMiddleware(services http.Handler, config Config, deps Deps) http.Handle
 	if deps.Parts != nil {
 		handler = &intake.Joiner{Next: handler, Intake: limited, Parts: deps.Parts, UnknownMethodError: unknownMethodError, Logger: config.Logger}
 	}
+	handler = withAuditedCaller(handler)
 	withGate := handler
 	if config.Gate != nil {
 		withGate = config.Gate.Wrap(handler)
@@ -61,7 +62,7 @@ func withMiddleware(services http.Handler, config Config, deps Deps) http.Handle
 		allowedOrigins: config.AllowOrigins,
 		errorWriter:    connect.NewErrorWriter(),
 	}
-	return withMountPoint(handler)
+	return withAudit(withMountPoint(handler), deps.Audit)
 }
 
 // minCompressedBytes is the size from which responses to clients are compressed.
@@ -70,6 +71,9 @@ const minCompressedBytes = 1 << 10
 // registerServices adds the RPC services to mux.
 func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	outerInterceptors := slices.Clip(config.Interceptors)
+	if deps.Audit != nil {
+		outerInterceptors = slices.Concat([]connect.Interceptor{auditInterceptor{}}, outerInterceptors)
+	}
 	if config.Gate != nil {
 		outerInterceptors = append(outerInterceptors, authorizer{config.Gate})
 	}
@@ -140,7 +144,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewWorkerServiceHandler(workers, uncompressed))
 	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, compressed))
 	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL}, compressed))
-	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views}, compressed))
+	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views, deps.Audit}, compressed))
 	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Views, deps.Backlogs, deps.Scheduler}, compressed))
 	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Views, deps.Flows, deps.Commander, config.Limits}, compressed))
 	mux.Handle(rpc.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, compressed))

@@ -111,6 +111,9 @@ func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddl
 	}
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
 	result, err := s.storeDecision(ctx, job, req.Msg.GetDecision(), linkHash)
+	if err == nil || ctx.Err() != nil {
+		auditChange(ctx, req.Msg, job.Workflow)
+	}
 	return respond(&heddlev1.ApprovalServiceAnswerResponse{State: result.State, Error: withoutTokenName(result.Error), NotTaken: result.NotTaken}, err)
 }
 

@@ -96,7 +96,8 @@ func (h *readTokenHandler) serveWithToken(w http.ResponseWriter, r *http.Request
 	case err != nil:
 		_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
 	case !found:
-		_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)) // the caller has gone if this fails
+		refusal := auditRefusal(r.Context(), connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken))
+		_ = h.errorWriter.Write(w, r, refusal) // the caller has gone if this fails
 	default:
 		ctx := access.With(r.Context(), access.Caller{Name: "read token"})
 		ctx = context.WithValue(ctx, readTokenKey{}, readToken{workflow: workflow, hasOwnExpiry: hasOwnExpiry})

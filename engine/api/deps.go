@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/audit"
 	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -61,6 +62,8 @@ type Deps struct {
 	Routing Routing
 	// Cluster answers the ClusterService and the PeerService. If it is nil, they are not served.
 	Cluster Cluster
+	// Audit records changes, reads of payloads and refusals. If it is nil, the API records nothing.
+	Audit *audit.Recorder
 	// Metrics is served at /metrics, unless it is nil.
 	Metrics http.Handler
 	// Parts stores the parts of long requests. If it is nil, requests must come as a whole.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/heddle-io/heddle/engine/internal/forward"
@@ -18,6 +19,7 @@ type (
 
 // newForwarder returns the handler that sends the calls that need the leader there, and all others to local.
 func newForwarder(local http.Handler, config Config, routing Routing) *forward.Handler {
+	routing.Transport = auditedTransport{cmp.Or(routing.Transport, http.DefaultTransport)}
 	return forward.New(local, forward.Config{
 		Routing:         routing,
 		ServedBy:        func(path string) forward.ServedBy { return methods[path].servedBy },

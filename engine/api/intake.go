@@ -22,8 +22,10 @@ func newIntake(next http.Handler, config Config) *intake.Handler {
 	return intake.New(next, intake.Config{
 		Methods:         classified,
 		MaxRequestBytes: config.MaxRequest,
-		Admit:           func(r *http.Request) error { return admitRequest(r, config.Gate, config.Limits) },
-		ToConnectError:  toConnectError,
+		Admit: func(r *http.Request) error {
+			return auditRefusal(r.Context(), admitRequest(r, config.Gate, config.Limits))
+		},
+		ToConnectError: toConnectError,
 	})
 }
 

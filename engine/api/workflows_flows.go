@@ -28,6 +28,7 @@ func (s *workflowService) Post(ctx context.Context, req *connect.Request[heddlev
 	if posted.Err != nil {
 		return nil, posted.Err
 	}
+	auditChange(ctx, req.Msg, posted.Run)
 	res := &heddlev1.PostResponse{WorkflowId: posted.Run.String()}
 	if post.Wait > 0 {
 		intake.ReleaseMemory(ctx)

@@ -35,6 +35,7 @@ type Plan struct {
 	Ready []dispatch.Row
 	Lanes Lanes
 
+	Author            string          // who has submitted it; if empty, the audit gets no entry
 	HadDoubtfulCommit bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
 	Result            model.Submitted // the result for the submitter
 	OnResult          func()          // the committer calls it when the result is set

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/finish"
 	"github.com/heddle-io/heddle/engine/internal/problems"
+	"github.com/heddle-io/heddle/engine/internal/retention"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/rules"
@@ -64,7 +65,7 @@ type Abilities interface {
 	Refresh(ctx context.Context) error
 }
 
-// Config configures a Leader. All fields but Retention and Problems must be set.
+// Config configures a Leader. All fields but AuditRetention and Problems must be set.
 type Config struct {
 	Store     *store.Store
 	Views     *views.Views
@@ -86,8 +87,10 @@ type Config struct {
 	Now func() int64
 	// Limits bounds the size of the submissions in the inbox.
 	Limits wire.Limits
-	// Retention is how long ended workflows are kept. If 0, they are kept for ever.
-	Retention time.Duration
+	// Retention says how long ended runs are kept.
+	Retention retention.Policy
+	// AuditRetention is how long the trail of the audit is kept. If 0, it is kept for ever.
+	AuditRetention time.Duration
 	// Leadership knows where the leader is.
 	Leadership api.Leadership
 	// SendHint sends a hint to the leader at an address.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/internal/retention"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -19,25 +21,53 @@ func (l *Leader) createPartitions(ctx context.Context) {
 // first.
 const retentionStartDelay = 5 * time.Second
 
-// runRetention calls removeOldData every retentionInterval, until ctx ends.
+// runRetention removes old data every retentionInterval, until ctx ends.
 func (l *Leader) runRetention(ctx context.Context) {
 	if !pace.Wait(ctx, nil, retentionStartDelay) {
 		return
 	}
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, l.removeOldData)
+	var rulesAppliedOn tables.Day
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "retention").asChore(), retentionInterval, func(ctx context.Context) error {
+		if err := l.removeOldRecords(ctx); err != nil {
+			return err
+		}
+		// Rules have to read the runs that they keep, so they are applied only once a day.
+		today := tables.DayOf(l.now())
+		if len(l.cfg.Retention.Rules) > 0 && rulesAppliedOn == today {
+			return nil
+		}
+		if err := l.removeOldRuns(ctx); err != nil {
+			return err
+		}
+		rulesAppliedOn = today
+		return nil
+	})
 }
 
-// removeOldData removes old statistics, unique keys and saved starts. Unless Config.Retention is 0, it also removes
-// the workflows and the times of schedules that are older than that, and merges the partitions of old days.
-func (l *Leader) removeOldData(ctx context.Context) error {
+// removeOldRecords removes old statistics, unique keys, saved starts, times of schedules and entries of the audit.
+func (l *Leader) removeOldRecords(ctx context.Context) error {
 	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.DeleteOldStarts(ctx))
-	if err != nil || l.cfg.Retention == 0 {
-		return err
+	if keep := l.cfg.Retention.Default; keep != retention.Forever {
+		err = errors.Join(err, l.schedules.Retain(ctx, l.now().Add(-keep)))
 	}
-	if err := l.schedules.Retain(ctx, l.now().Add(-l.cfg.Retention)); err != nil {
-		return err
+	if keep := l.cfg.AuditRetention; keep != 0 {
+		err = errors.Join(err, l.store.RetainTrail(ctx, l.now().Add(-keep)))
 	}
-	removed, err := l.store.Retain(ctx, l.cfg.Retention)
+	return err
+}
+
+// removeOldRuns removes the runs whose time is over, and merges the partitions of old days.
+func (l *Leader) removeOldRuns(ctx context.Context) (err error) {
+	policy := l.cfg.Retention
+	var removed int64
+	switch {
+	case policy.Shortest() == retention.Forever:
+		return nil
+	case len(policy.Rules) == 0:
+		removed, err = l.store.Retain(ctx, policy.Default)
+	default:
+		removed, err = l.store.RetainByRules(ctx, policy)
+	}
 	if removed > 0 {
 		l.log.Info("retention removed old rows", "rows", removed)
 	}
@@ -45,7 +75,7 @@ func (l *Leader) removeOldData(ctx context.Context) error {
 	if !allRunSameVersion(l.node.Status().Members) {
 		return err
 	}
-	return errors.Join(err, l.store.MergeOldDays(ctx, l.cfg.Retention))
+	return errors.Join(err, l.store.MergeOldDays(ctx, policy.Shortest()))
 }
 
 // allRunSameVersion reports whether all members whose version is known run the same one.

@@ -49,6 +49,8 @@ type Submission struct {
 	ID   uid.Workflow
 	Name string
 	Root NewBatch
+	// Author is who has written it into the inbox, for the audit. It is empty for all other submissions.
+	Author string
 	// Lone is true for a single job that gets no row in the table workflows.
 	Lone bool
 	// Repeat is true if the client may have sent the submission before. The store then skips the fast path, which

@@ -9,7 +9,7 @@ import (
 )
 
 // Audit records an action that belongs to no workflow, or to one that has been deleted. The entry is stored under the
-// zero id until retention removes it.
+// zero id until retention moves it to the trail.
 func (s *Store) Audit(ctx context.Context, action, note string) error {
 	if err := addGlobalAudit(ctx, s.queries, action, note); err != nil {
 		return fmt.Errorf("audit of %q: %w", action, err)

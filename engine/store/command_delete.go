@@ -27,7 +27,7 @@ func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
 		if _, err := deleteRun(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}
-		return addGlobalAudit(ctx, db.New(tx), "delete", id.String()) // the run's own audit has just been removed
+		return addGlobalAudit(ctx, db.New(tx), "delete", id.String()) // the run's own audit has just moved to the trail
 	})
 	if err != nil {
 		return fmt.Errorf("delete workflow %s: %w", id, err)
@@ -66,7 +66,7 @@ func removeEndedRun(ctx context.Context, tx pgx.Tx, id uid.Workflow) (int64, err
 
 // deleteRun removes a run that has ended, frees its unique key, and returns the number of its jobs. It also succeeds if
 // retention has removed the run and only the key is left. Open marks of its flows are copied to the audit, so that they
-// are not lost unseen.
+// are not lost unseen. Their reasons are not, since an error may repeat the run's data.
 func deleteRun(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (int64, error) {
 	marks, err := db.New(tx).OpenMarksOf(ctx, id)
 	if err != nil {
@@ -77,7 +77,7 @@ func deleteRun(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (
 		return removed, removeErr
 	}
 	for _, mark := range marks {
-		note := fmt.Sprintf("%s/%d, %s: %s", id, mark.Node, flow.MarkText(heddlev1.Mark(mark.Mark)), mark.MarkReason)
+		note := fmt.Sprintf("%s/%d, %s", id, mark.Node, flow.MarkText(heddlev1.Mark(mark.Mark)))
 		if err := db.New(tx).AddAudit(ctx, db.AddAuditParams{Action: "delete marked flow", Note: note, Author: author}); err != nil {
 			return removed, err
 		}

@@ -33,6 +33,11 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			return err
 		}
 		removed, err = deleteExistingRuns(ctx, tx, runs)
+		if err != nil {
+			return err
+		}
+		otherRuns := slices.DeleteFunc(slices.Clone(removed), func(run uid.Workflow) bool { return run == id })
+		err = addDeleter(ctx, q, access.From(ctx).Name, otherRuns)
 		if err != nil || !isAll {
 			return err
 		}
@@ -45,7 +50,7 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			}
 		}
 		done = true
-		return addGlobalAudit(ctx, q, "delete", id.String()) // the run's own audit has just been removed
+		return addGlobalAudit(ctx, q, "delete", id.String()) // the run's own audit has just moved to the trail
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("delete workflow %s: %w", id, err)

@@ -57,6 +57,7 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 			result.Err = create.AsInvalid(result.Err)
 		}
 		batch.results[batch.indexes[i]] = result
+		s.auditImport(&batch.submissions[i], &result)
 	}
 	refusals, err := s.prepareRefusals(ctx, batch.results, batch.writtenAt)
 	stopKeepAlive()
@@ -106,6 +107,7 @@ func readInboxBatch(ctx context.Context, q *db.Queries, rows []db.TakeSubmission
 			batch.results[i].Err = err
 			continue
 		}
+		sub.Author = row.Author
 		if sub.Unique != nil {
 			sub.Unique.Imported = true
 		}

@@ -209,6 +209,9 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 			return effects, err
 		}
 	}
+	if err := addDeleter(ctx, q, op.Author, effects.Touched); err != nil {
+		return effects, err
+	}
 	if err := q.AdvanceOperation(ctx, advanceParams(op, step, changed, passedOver)); err != nil {
 		return effects, err
 	}

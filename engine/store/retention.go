@@ -61,15 +61,20 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	if err != nil {
 		return removed, err
 	}
-	err = errors.Join(
+	return removed, s.removeOldRecords(ctx, cutoff)
+}
+
+// removeOldRecords removes what belongs to no run and is from before the cutoff, such as the records of operations.
+func (s *Store) removeOldRecords(ctx context.Context, cutoff time.Time) error {
+	err := errors.Join(
 		s.queries.RemoveOperations(ctx, tables.TimeParam(cutoff)),
 		s.queries.RemoveOldAudit(ctx, tables.TimeParam(cutoff)),
 		s.Keys.Retain(ctx, tables.DayOf(cutoff).First()),
 	)
 	if err != nil {
-		return removed, fmt.Errorf("retention of operations: %w", err)
+		return fmt.Errorf("retention of operations: %w", err)
 	}
-	return removed, nil
+	return nil
 }
 
 // codeUndefinedTable is the error of Postgres for a table that does not exist.

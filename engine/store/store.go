@@ -22,6 +22,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/internal/audit"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/routes"
 	"github.com/heddle-io/heddle/engine/takeover"
@@ -40,6 +41,8 @@ type Config struct {
 	MaxBody int
 	// MaxNodes is the largest number of nodes in one workflow. If 0, it is 1,100,000.
 	MaxNodes int
+	// Audit is told of the submissions from the inbox. It may be nil.
+	Audit *audit.Recorder
 	// Logger gets a line for each change in the state of the system. If nil, nothing is logged.
 	Logger *slog.Logger
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -61,6 +62,10 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 		if err != nil {
 			results[i].Err = err
 			continue
+		}
+		p.Author = subs[i].Author
+		if writtenAt == nil { // an import may run in the call of somebody else
+			p.Author = access.From(ctx).Name
 		}
 		p.OnResult = onResult
 		plans = append(plans, p)

@@ -42,7 +42,11 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if err != nil {
 		return err
 	}
-	duplicates, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
+	pipe := &create.Pipe{}
+	if err := addSubmitters(ctx, db.New(pipe), group); err != nil {
+		return err
+	}
+	duplicates, err := s.findDuplicateIDs(ctx, tx, &pipe.Batch, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return err
 	}
@@ -85,6 +89,11 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 	span := tables.SpanOf(planIDs(lone))
 	pipe.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, span.Ids), span.Ids, span.First, span.Last).Query(collect)
 	pipe.Queue(db.TextDeleteMisplacedJobs, span.Ids).Query(collect)
+	if submitters := submittersOf(lone); len(submitters.Ids) > 0 {
+		if err := db.New(pipe).AddSubmittersOfOpenJobs(ctx, db.AddSubmittersOfOpenJobsParams(submitters)); err != nil {
+			return err
+		}
+	}
 	s.clock.Take(&pipe.Batch)            // the database's clock is read on the way, if that is due
 	pg.TakeWarning(conn.Conn().PgConn()) // drops an earlier warning, which would make this commit look doubtful
 	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close()); err != nil {
@@ -119,6 +128,9 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 	}
 	created, effects, err := write(ctx, tx, group)
 	if err != nil {
+		return err
+	}
+	if err := addSubmitters(ctx, db.New(tx), created); err != nil {
 		return err
 	}
 	if len(created) == 0 {
@@ -195,7 +207,7 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 			isNew[row.WorkflowID] = true
 		}
 	}
-	duplicates, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
+	duplicates, err := s.findDuplicateIDs(ctx, tx, &pgx.Batch{}, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return nil, err
 	}
@@ -229,8 +241,8 @@ func idsAmongPlans(ids []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 
 // findDuplicateIDs returns those of the ids just inserted that another table already has: a lone job's in the history or
 // in workflows, and a graph's as a lone job. It deletes the new rows of such lone jobs, but not those of graphs.
-func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
-	batch := &pgx.Batch{}
+// The statements in batch are sent in the same round trip.
+func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, batch *pgx.Batch, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
 	var found []uid.Workflow
 	collect := func(rows pgx.Rows) error {
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])

@@ -1,12 +1,14 @@
 package views
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -20,6 +22,8 @@ const (
 	maxAuditRowsRead = 10_000
 	// maxDeedGap is how closely rows must follow each other to be shown as one deed. See isSameDeed.
 	maxDeedGap = 2 * time.Second
+	// maxDeedRuns bounds the ids that are listed with a deed.
+	maxDeedRuns = 100
 	// maxFormerArgs bounds how many earlier versions of its arguments are shown with a job.
 	maxFormerArgs = 10
 )
@@ -31,73 +35,90 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 	if err != nil {
 		return nil, err
 	}
-	// The token has the id of an audit row where other tokens have the id of a workflow.
-	from, err := paging.ReadEndToken(req.GetPageToken())
+	search, err := newAuditSearch(req)
 	if err != nil {
 		return nil, err
 	}
-	at := from.At
-	id := int64(binary.BigEndian.Uint64(from.ID[:]))
-	res := &heddlev1.AuditServiceListResponse{}
-	var last db.ListAuditRow
+	res := &heddlev1.AuditServiceListResponse{Types: search.types}
+	var last auditRow
 	var workflows []uid.Workflow
 	for read, chunkSize := 0, size+1; res.NextPageToken == ""; chunkSize = min(8*chunkSize, maxAuditRowsRead) {
-		rows, err := v.readDB.ListAudit(ctx, db.ListAuditParams{At: tables.TimeParam(at), ID: id, MaxRows: chunkSize})
+		rows, err := search.nextRows(ctx, v.readDB, chunkSize)
 		if err != nil {
 			return nil, fmt.Errorf("list the audit: %w", err)
 		}
 		for _, r := range rows {
-			same := isSameDeed(&last, &r)
+			matches := search.matches(&r)
+			beginsDeed := matches && !isSameDeed(&last, &r)
 			read++
-			if read > maxAuditRowsRead || !same && len(res.Deeds) == int(size) {
-				next := paging.EndKey{At: at}
-				binary.BigEndian.PutUint64(next.ID[:], uint64(id))
-				res.NextPageToken = paging.EndToken(next)
+			if read > maxAuditRowsRead || beginsDeed && len(res.Deeds) == int(size) {
+				res.NextPageToken = search.pageToken()
 				break
 			}
-			if same {
-				d := res.Deeds[len(res.Deeds)-1]
-				d.Nodes++
-				d.Node = 0 // the deed is no longer about one node
-				if r.WorkflowID != last.WorkflowID {
-					d.WorkflowId = ""
-				}
-			} else {
+			if beginsDeed {
 				res.Deeds = append(res.Deeds, deedOf(&r))
-				workflows = append(workflows, r.WorkflowID)
+				workflows = append(workflows, cmp.Or(r.Runs...))
 			}
-			last = r
-			at = r.At.Time
-			id = r.ID
+			if matches {
+				addRunsToDeed(res.Deeds[len(res.Deeds)-1], &r)
+				last = r
+			}
+			search.at = r.At.Time
+			search.id = r.ID
 		}
 		if len(rows) < int(chunkSize) {
 			break
 		}
 	}
+	if res.NextPageToken != "" && len(res.Deeds) < int(size) {
+		res.SearchedBackTo = timestamppb.New(search.at)
+	}
 	return res, v.showDeedWorkflows(ctx, res.Deeds, workflows)
 }
 
-// isSameDeed reports whether two successive rows record the same change by the same person, of different nodes.
-func isSameDeed(newer, r *db.ListAuditRow) bool {
-	ofDifferentNodes := r.Node > 0 && newer.Node > 0 && (r.WorkflowID != newer.WorkflowID || r.Node != newer.Node)
-	sameChange := r.Action == newer.Action && r.Author == newer.Author && r.Note == newer.Note
-	return ofDifferentNodes && sameChange && newer.At.Time.Sub(r.At.Time) < maxDeedGap
+// isSameDeed reports whether two successive rows record the same act of the same person: on different nodes, or on
+// several runs at the same instant.
+func isSameDeed(newer, r *auditRow) bool {
+	sameAct := r.Action == newer.Action && r.Author == newer.Author && r.Note == newer.Note && r.Address == newer.Address
+	if !sameAct || r.RunCount == 0 || newer.RunCount == 0 {
+		return false
+	}
+	gap := newer.At.Time.Sub(r.At.Time)
+	ofDifferentRuns := r.Runs[0] != newer.Runs[0]
+	ofDifferentNodes := r.Node > 0 && newer.Node > 0 && (ofDifferentRuns || r.Node != newer.Node)
+	return (ofDifferentNodes && gap < maxDeedGap) || (ofDifferentRuns && gap == 0)
 }
 
-func deedOf(r *db.ListAuditRow) *heddlev1.Deed {
-	d := &heddlev1.Deed{
-		Id:     strconv.FormatInt(r.ID, 10),
-		At:     tables.ProtoTimeOfColumn(r.At),
-		Action: r.Action,
-		Author: r.Author,
-		Note:   r.Note,
+// deedOf returns the deed that begins with a row, still without its runs.
+func deedOf(r *auditRow) *heddlev1.Deed {
+	return &heddlev1.Deed{
+		Id:      strconv.FormatInt(r.ID, 10),
+		At:      tables.ProtoTimeOfColumn(r.At),
+		Type:    r.Type,
+		Action:  r.Action,
+		Author:  r.Author,
+		Note:    r.Note,
+		Address: r.Address,
+		Times:   r.Times,
 	}
-	if r.WorkflowID != (uid.Workflow{}) {
-		d.WorkflowId = r.WorkflowID.String()
+}
+
+// addRunsToDeed adds the runs and nodes of a row. A deed names its workflow and its node only while it has one.
+func addRunsToDeed(d *heddlev1.Deed, r *auditRow) {
+	d.Nodes += r.Nodes * r.RunCount
+	for _, run := range r.Runs {
+		if len(d.Runs) < maxDeedRuns && !slices.Contains(d.Runs, run.String()) {
+			d.Runs = append(d.Runs, run.String())
+		}
+	}
+	d.WorkflowId = ""
+	if len(d.Runs) == 1 {
+		d.WorkflowId = d.Runs[0]
+	}
+	d.Node = 0
+	if d.Nodes == 1 {
 		d.Node = r.Node
-		d.Nodes = 1
 	}
-	return d
 }
 
 // showDeedWorkflows fills in the name and the unique key of each deed's workflow. workflows[i] is that of deeds[i].

@@ -50,7 +50,7 @@ func (p program) explain(err error) {
 var flagOf = map[string]string{
 	"Postgres": "postgres", "Schema": "schema", "MaxConns": "max-conns", "DataDir": "data-dir", "NodeID": "node-id",
 	"Listen": "listen", "Pprof": "pprof", "SessionTTL": "session-ttl", "Flushers": "flushers", "Retention": "retention",
-	"MaxBody": "max-body", "MaxNodes": "max-nodes", "OnProblem": "on-problem",
+	"MaxBody": "max-body", "MaxNodes": "max-nodes", "OnProblem": "on-problem", "RetentionRules": "retention-rules", "AuditRetention": "audit-retention",
 	"Discover": "discover", "DiscoverListen": "discover-listen", "DiscoverAdvertise": "discover-advertise",
 	"Adopt": "adopt", "Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
 	"Tokens": "tokens", "Anonymous": "allow-anonymous", "ClusterSecret": "cluster-secret",

@@ -68,7 +68,7 @@ func engineFlags(fs *flag.FlagSet, c *engine.Config, log *logFlags) {
 	fs.StringVar(&c.Pprof, "pprof", c.Pprof, "loopback `address` of the profiling server; if empty, it does not run")
 	fs.StringVar(&c.NodeID, "node-id", c.NodeID, "`name` of this engine in its cluster")
 	fs.DurationVar(&c.SessionTTL, "session-ttl", c.SessionTTL, "how long a worker may be silent before its jobs go to other workers")
-	fs.Var((*days)(&c.Retention), "retention", "how long to keep ended workflows: a `duration` of at least 48h, such as 90d, or 0 to keep them forever")
+	retentionFlags(fs, c)
 	onProblemFlag(fs, c)
 	fs.IntVar(&c.Flushers, "flushers", c.Flushers, "how many transactions may record finished attempts at the same time; more than 1 helps if Postgres is far away or has many cores")
 	fs.IntVar(&c.MaxBody, "max-body", c.MaxBody, "largest size in `bytes` of a job's arguments or result")

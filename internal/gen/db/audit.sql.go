@@ -175,6 +175,66 @@ func (q *Queries) ListAudit(ctx context.Context, arg ListAuditParams) ([]ListAud
 	return items, nil
 }
 
+const listAuditOfRun = `-- name: ListAuditOfRun :many
+SELECT a.id, a.workflow_id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author
+  FROM audit a
+ WHERE (a.workflow_id = $1::uuid AND a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped')
+        OR a.workflow_id = '00000000-0000-0000-0000-000000000000' AND a.action IN ('delete', 'delete marked flow') AND starts_with(a.note, ($1::uuid)::text))
+   AND (a.at, a.id) < ($2::timestamptz, $3::int8)
+ ORDER BY a.at DESC, a.id DESC LIMIT $4
+`
+
+type ListAuditOfRunParams struct {
+	Run     uid.Workflow
+	At      pgtype.Timestamptz
+	ID      int64
+	MaxRows int32
+}
+
+type ListAuditOfRunRow struct {
+	ID         int64
+	WorkflowID uid.Workflow
+	Node       int32
+	At         pgtype.Timestamptz
+	Action     string
+	Note       string
+	Author     string
+}
+
+// Like ListAudit, for one run. Its delete belongs to no workflow, and has the id at the start of its note.
+func (q *Queries) ListAuditOfRun(ctx context.Context, arg ListAuditOfRunParams) ([]ListAuditOfRunRow, error) {
+	rows, err := q.db.Query(ctx, listAuditOfRun,
+		arg.Run,
+		arg.At,
+		arg.ID,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ListAuditOfRunRow
+	for rows.Next() {
+		var i ListAuditOfRunRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.WorkflowID,
+			&i.Node,
+			&i.At,
+			&i.Action,
+			&i.Note,
+			&i.Author,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const undoneAmong = `-- name: UndoneAmong :many
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, generate_subscripts($2::int4[], 1) AS ord) r

@@ -42,6 +42,21 @@ type Audit struct {
 	Args       []byte
 }
 
+type AuditTrail struct {
+	At         pgtype.Timestamptz
+	ID         int64
+	Times      int64
+	Node       int32
+	Nodes      int32
+	Type       string
+	Author     string
+	Action     string
+	Note       string
+	Address    string
+	RunsPrefix []byte
+	Runs       []uid.Workflow
+}
+
 type Batch struct {
 	WorkflowID       uid.Workflow
 	StartedAt        pgtype.Timestamptz
@@ -582,6 +597,7 @@ type Submission struct {
 	Parts      int32
 	CreatedAt  pgtype.Timestamptz
 	Body       []byte
+	WrittenBy  *string
 }
 
 type Tag struct {

@@ -122,13 +122,15 @@ func (q *Queries) SubmissionParts(ctx context.Context, workflowID uid.Workflow) 
 }
 
 const takeSubmissions = `-- name: TakeSubmissions :many
-SELECT workflow_id, created_at, (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
+SELECT workflow_id, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
+       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
  ORDER BY workflow_id LIMIT $1 FOR UPDATE SKIP LOCKED
 `
 
 type TakeSubmissionsRow struct {
 	WorkflowID uid.Workflow
 	CreatedAt  pgtype.Timestamptz
+	Author     string
 	Whole      []byte
 }
 
@@ -144,7 +146,12 @@ func (q *Queries) TakeSubmissions(ctx context.Context, maxRows int32) ([]TakeSub
 	var items []TakeSubmissionsRow
 	for rows.Next() {
 		var i TakeSubmissionsRow
-		if err := rows.Scan(&i.WorkflowID, &i.CreatedAt, &i.Whole); err != nil {
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.CreatedAt,
+			&i.Author,
+			&i.Whole,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

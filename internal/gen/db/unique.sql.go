@@ -518,7 +518,7 @@ WITH ended AS (
     UPDATE messages m SET workflow_id = e.next_id
       FROM ended e WHERE m.workflow_id = ANY(ARRAY[e.box]) AND m.node + 0 = 1 AND e.next_work = e.work AND (m.start IS NOT NULL OR m.follows_key)
 ), put AS (
-    INSERT INTO submissions (workflow_id, part, parts, created_at, body) SELECT e.next_id, 0, 1, e.next_at, e.next_body FROM ended e RETURNING 1
+    INSERT INTO submissions (workflow_id, part, parts, created_at, body, written_by) SELECT e.next_id, 0, 1, e.next_at, e.next_body, NULL FROM ended e RETURNING 1
 )
 SELECT pg_notify('heddle_submissions', '') FROM put
 `

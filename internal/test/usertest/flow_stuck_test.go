@@ -235,7 +235,7 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 				Action: heddlev1.Action_ACTION_DELETE, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
 			})))
 			s.ok(run.Delete(s.ctx))
-			kept := s.count(`SELECT count(*) FROM audit WHERE action = 'delete marked flow' AND starts_with(note, $1)`, run.ID()+"/1, undo failed: ")
+			kept := s.count(`SELECT count(*) FROM audit WHERE action = 'delete marked flow' AND note = $1`, run.ID()+"/1, undo failed")
 			if n.Msg.GetOpenMarks() != 1 || kept != 1 {
 				s.t.Errorf("the count is %v, and the audit has %d rows", n.Msg, kept)
 			}

@@ -37,10 +37,18 @@ type Deed struct {
 	WorkflowId string `protobuf:"bytes,6,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Workflow   string `protobuf:"bytes,7,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	Node       int32  `protobuf:"varint,8,opt,name=node,proto3" json:"node,omitempty"`
-	// To how many nodes it was done. A change of very many comes in several parts.
+	// To how many nodes or whole runs it was done. A change of very many comes in several parts.
 	Nodes int32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	// The unique key of the run, if that has one.
-	Unique        string `protobuf:"bytes,10,opt,name=unique,proto3" json:"unique,omitempty"`
+	Unique string `protobuf:"bytes,10,opt,name=unique,proto3" json:"unique,omitempty"`
+	// "change", "submission", "read", "refusal" or "login".
+	Type string `protobuf:"bytes,11,opt,name=type,proto3" json:"type,omitempty"`
+	// The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT".
+	Address string `protobuf:"bytes,12,opt,name=address,proto3" json:"address,omitempty"`
+	// How many refusals the entry stands for. It is 1 for the other types.
+	Times int64 `protobuf:"varint,13,opt,name=times,proto3" json:"times,omitempty"`
+	// The ids of the runs that it was done to, at most 100.
+	Runs          []string `protobuf:"bytes,14,rep,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,11 +153,50 @@ func (x *Deed) GetUnique() string {
 	return ""
 }
 
+func (x *Deed) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *Deed) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Deed) GetTimes() int64 {
+	if x != nil {
+		return x.Times
+	}
+	return 0
+}
+
+func (x *Deed) GetRuns() []string {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
 type AuditServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 500. 0: 50.
-	PageSize      int32  `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageSize  int32  `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Some of the types of a Deed. If empty: "change".
+	Types []string `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
+	// The whole name of a caller.
+	Author string `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
+	// A part of an action, such as "cancel".
+	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	// The id of a run, which may have been deleted.
+	WorkflowId string `protobuf:"bytes,6,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// The entries from this time on, and before that one.
+	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
+	Until         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,10 +245,56 @@ func (x *AuditServiceListRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *AuditServiceListRequest) GetTypes() []string {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
+func (x *AuditServiceListRequest) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *AuditServiceListRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *AuditServiceListRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *AuditServiceListRequest) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *AuditServiceListRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
+}
+
 type AuditServiceListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deeds         []*Deed                `protobuf:"bytes,1,rep,name=deeds,proto3" json:"deeds,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Set if the search has ended at this time before the page was full. The next page continues it.
+	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
+	// The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions.
+	Types         []string `protobuf:"bytes,4,rep,name=types,proto3" json:"types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -250,11 +343,25 @@ func (x *AuditServiceListResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *AuditServiceListResponse) GetSearchedBackTo() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SearchedBackTo
+	}
+	return nil
+}
+
+func (x *AuditServiceListResponse) GetTypes() []string {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
 var File_heddle_v1_audit_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x15heddle/v1/audit.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x02\n" +
+	"\x15heddle/v1/audit.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x02\n" +
 	"\x04Deed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x16\n" +
@@ -267,14 +374,27 @@ const file_heddle_v1_audit_proto_rawDesc = "" +
 	"\x04node\x18\b \x01(\x05R\x04node\x12\x14\n" +
 	"\x05nodes\x18\t \x01(\x05R\x05nodes\x12\x16\n" +
 	"\x06unique\x18\n" +
-	" \x01(\tR\x06unique\"U\n" +
+	" \x01(\tR\x06unique\x12\x12\n" +
+	"\x04type\x18\v \x01(\tR\x04type\x12\x18\n" +
+	"\aaddress\x18\f \x01(\tR\aaddress\x12\x14\n" +
+	"\x05times\x18\r \x01(\x03R\x05times\x12\x12\n" +
+	"\x04runs\x18\x0e \x03(\tR\x04runs\"\xa0\x02\n" +
 	"\x17AuditServiceListRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"i\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
+	"\x05types\x18\x03 \x03(\tR\x05types\x12\x16\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12\x16\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action\x12\x1f\n" +
+	"\vworkflow_id\x18\x06 \x01(\tR\n" +
+	"workflowId\x120\n" +
+	"\x05since\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
+	"\x05until\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05until\"\xc5\x01\n" +
 	"\x18AuditServiceListResponse\x12%\n" +
 	"\x05deeds\x18\x01 \x03(\v2\x0f.heddle.v1.DeedR\x05deeds\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken2d\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
+	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\x12\x14\n" +
+	"\x05types\x18\x04 \x03(\tR\x05types2d\n" +
 	"\fAuditService\x12T\n" +
 	"\x04List\x12\".heddle.v1.AuditServiceListRequest\x1a#.heddle.v1.AuditServiceListResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
@@ -299,14 +419,17 @@ var file_heddle_v1_audit_proto_goTypes = []any{
 }
 var file_heddle_v1_audit_proto_depIdxs = []int32{
 	3, // 0: heddle.v1.Deed.at:type_name -> google.protobuf.Timestamp
-	0, // 1: heddle.v1.AuditServiceListResponse.deeds:type_name -> heddle.v1.Deed
-	1, // 2: heddle.v1.AuditService.List:input_type -> heddle.v1.AuditServiceListRequest
-	2, // 3: heddle.v1.AuditService.List:output_type -> heddle.v1.AuditServiceListResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 1: heddle.v1.AuditServiceListRequest.since:type_name -> google.protobuf.Timestamp
+	3, // 2: heddle.v1.AuditServiceListRequest.until:type_name -> google.protobuf.Timestamp
+	0, // 3: heddle.v1.AuditServiceListResponse.deeds:type_name -> heddle.v1.Deed
+	3, // 4: heddle.v1.AuditServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	1, // 5: heddle.v1.AuditService.List:input_type -> heddle.v1.AuditServiceListRequest
+	2, // 6: heddle.v1.AuditService.List:output_type -> heddle.v1.AuditServiceListResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_audit_proto_init() }

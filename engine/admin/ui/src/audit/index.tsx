@@ -1,29 +1,44 @@
 import type { JSX } from "preact";
+import { NameFilter } from "../components/namefilter.tsx";
 import { Loading } from "../components/notice.tsx";
 import { Fresh, Pager } from "../components/pager.tsx";
 import { Table } from "../components/table.tsx";
+import { Tabs } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { plural } from "../format.ts";
 import type { Deed } from "../gen/api.ts";
 import { useList } from "../page.ts";
-import { href } from "../router.ts";
+import { href, param, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
+
+const typeTabs = [
+  { value: "", label: "Changes" }, { value: "submission", label: "Submissions" }, { value: "read", label: "Reads" },
+  { value: "refusal", label: "Refusals" }, { value: "login", label: "Logins" },
+];
+const filterLabels = { by: "Name of the caller", action: "Part of the action", run: "Id of the run" };
 
 /** Who did what, newest first. */
 export function Page(): JSX.Element {
-  const list = useList<Deed>("audit", async (page, signal) => {
-    const answer = await call("AuditService/List", page, signal);
-    return { rows: answer.deeds ?? [], next: answer.nextPageToken ?? "" };
+  const type = param("type");
+  const types = type === "all" ? typeTabs.map((tab) => tab.value || "change") : [type].filter(Boolean);
+  // Only what is set is sent, because an engine of an earlier release refuses these fields.
+  const conditions = Object.entries({ types, author: param("by"), action: param("action"), workflowId: param("run") }).filter(([, value]) => value.length > 0);
+  const list = useList<Deed>(`audit ${JSON.stringify(conditions)}`, async (page, signal) => {
+    const answer = await call("AuditService/List", { ...page, ...Object.fromEntries(conditions) }, signal);
+    return { rows: answer.deeds ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (d) => d.id ?? "");
   return (
     <>
-      <div class="heading"><h1>Audit</h1><Fresh list={list} word="change" /></div>
+      <div class="heading"><h1>Audit</h1><Fresh list={list} word="entry" words="entries" /></div>
+      <Tabs name="type" label="Entries by type" now={type} tabs={[...typeTabs, { value: "all", label: "All" }]} />
+      <div class="row">
+        {Object.entries(filterLabels).map(([name, label]) => (
+          <NameFilter key={name} name={`Filter: ${name}`} value={param(name)} label={label} set={(value) => setQuery({ [name]: value, page: null })} />
+        ))}
+      </div>
       <Loading of={list.read}>
-        {() => (list.rows.length === 0 ? (
-          <div class="panel empty">
-            <h2>No changes yet</h2>
-            <p>When somebody cancels or retries work, pauses a queue, or changes a limit or a schedule, it is listed here.</p>
-          </div>
+        {() => (list.rows.length === 0 && !list.next ? (
+          <Nothing filtered={conditions.length > 0} />
         ) : (
           <div class="panel">
             <Table
@@ -31,9 +46,10 @@ export function Page(): JSX.Element {
               columns={[
                 { head: "When", class: "bare nowrap", cell: (d) => <At at={d.at} /> },
                 { head: "By", class: "", cell: (d) => d.author || (d.action === "marked" ? <span class="muted">the engine</span> : null) },
-                { head: "Action", class: "bare nowrap", cell: (d) => <b>{d.action}</b> },
+                { head: "Action", class: "bare nowrap", cell: (d) => <><b>{d.action}</b>{Number(d.times) > 1 ? ` (${plural(Number(d.times), "time")})` : ""}</> },
                 { head: "On", class: "bare whole", cell: (d) => <Subject of={d} /> },
                 { head: "Note", class: "bare whole", cell: (d) => <span class="muted">{d.nodes ? d.note : ""}</span> },
+                { head: "From", class: "", cell: (d) => d.address || null },
               ]}
             />
             <Pager list={list} csv="audit" />
@@ -44,8 +60,30 @@ export function Page(): JSX.Element {
   );
 }
 
+function Nothing({ filtered }: { filtered: boolean }): JSX.Element {
+  return (
+    <div class="panel empty">
+      <h2>{filtered ? "No entry matches" : "No changes yet"}</h2>
+      <p>{filtered ? "Try another tab, or clear a filter." : "When somebody cancels or retries work, pauses a queue, or changes a limit or a schedule, it is listed here."}</p>
+    </div>
+  );
+}
+
+/** The runs of an entry that is about several. The engine sends only the first ones. */
+function Runs({ ids, total }: { ids: string[]; total: number }): JSX.Element {
+  return (
+    <details>
+      <summary>{plural(total, "run")}</summary>
+      {ids.map((id) => <div key={id}><a class="mono" href={href(`/workflows/${id}`)}>{id}</a></div>)}
+      {total > ids.length ? <div class="muted">and {total - ids.length} more</div> : null}
+    </details>
+  );
+}
+
 function Subject({ of }: { of: Deed }): JSX.Element {
   if (!of.nodes) return <>{of.note}</>;
+  const aboutWholeRuns = of.type === "submission" || of.type === "read" || of.action === "delete";
+  if (aboutWholeRuns && !of.workflowId) return <Runs ids={of.runs ?? []} total={of.nodes} />;
   const jobs = plural(of.nodes, "job");
   if (!of.workflowId) return <>{jobs} of several workflows</>;
   // Node 1 of a run with a key is mostly its only job or its flow, so the key says more.

@@ -593,21 +593,44 @@ export interface Deed {
   workflowId?: string;
   workflow?: string;
   node?: number;
-  /** To how many nodes it was done. A change of very many comes in several parts. */
+  /** To how many nodes or whole runs it was done. A change of very many comes in several parts. */
   nodes?: number;
   /** The unique key of the run, if that has one. */
   unique?: string;
+  /** "change", "submission", "read", "refusal" or "login". */
+  type?: string;
+  /** The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT". */
+  address?: string;
+  /** How many refusals the entry stands for. It is 1 for the other types. */
+  times?: Int64;
+  /** The ids of the runs that it was done to, at most 100. */
+  runs?: string[];
 }
 
 export interface AuditServiceListRequest {
   /** 1 to 500. 0: 50. */
   pageSize?: number;
   pageToken?: string;
+  /** Some of the types of a Deed. If empty: "change". */
+  types?: string[];
+  /** The whole name of a caller. */
+  author?: string;
+  /** A part of an action, such as "cancel". */
+  action?: string;
+  /** The id of a run, which may have been deleted. */
+  workflowId?: string;
+  /** The entries from this time on, and before that one. */
+  since?: Timestamp;
+  until?: Timestamp;
 }
 
 export interface AuditServiceListResponse {
   deeds?: Deed[];
   nextPageToken?: string;
+  /** Set if the search has ended at this time before the page was full. The next page continues it. */
+  searchedBackTo?: Timestamp;
+  /** The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions. */
+  types?: string[];
 }
 
 export interface Queue {

@@ -39,8 +39,7 @@ const (
 
 // AuditServiceClient is a client for the heddle.v1.AuditService service.
 type AuditServiceClient interface {
-	// List returns what was done to workflows, queues, limits, schedules, workers and the cluster, newest first.
-	// Signals, decisions and appends are only among the events of their workflow.
+	// List returns the entries of the audit that match all conditions of the request, newest first.
 	List(context.Context, *connect.Request[v1.AuditServiceListRequest]) (*connect.Response[v1.AuditServiceListResponse], error)
 }
 
@@ -77,8 +76,7 @@ func (c *auditServiceClient) List(ctx context.Context, req *connect.Request[v1.A
 
 // AuditServiceHandler is an implementation of the heddle.v1.AuditService service.
 type AuditServiceHandler interface {
-	// List returns what was done to workflows, queues, limits, schedules, workers and the cluster, newest first.
-	// Signals, decisions and appends are only among the events of their workflow.
+	// List returns the entries of the audit that match all conditions of the request, newest first.
 	List(context.Context, *connect.Request[v1.AuditServiceListRequest]) (*connect.Response[v1.AuditServiceListResponse], error)
 }
 

@@ -1,0 +1,192 @@
+package api
+
+import (
+	"context"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/internal/audit"
+	"github.com/heddle-io/heddle/engine/model"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	rpc "github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// auditedChange says how the audit records a method that changes something.
+type auditedChange struct {
+	entryType string
+	action    string
+	storedBy  entryWriter
+}
+
+// entryWriter says who stores the entry of a change.
+type entryWriter bool
+
+const (
+	byCommand entryWriter = true // the code that makes the change stores it, so the API only logs it
+	byAPI     entryWriter = false
+)
+
+// auditedChanges has a row for each method that changes something according to the table of methods.
+var auditedChanges = map[string]auditedChange{
+	rpc.WorkflowServiceSubmitProcedure:       {audit.Submission, "submit", byCommand},
+	rpc.WorkflowServiceSubmitStreamProcedure: {audit.Submission, "submit", byCommand},
+	rpc.WorkflowServiceAppendProcedure:       {audit.Submission, "append", byAPI},
+	rpc.WorkflowServiceSignalProcedure:       {audit.Submission, "signal", byAPI},
+	rpc.WorkflowServicePostProcedure:         {audit.Submission, "post", byAPI},
+	rpc.ApprovalServiceLinkProcedure:         {audit.Submission, "create link", byAPI},
+	rpc.ProgressServiceCreateTokenProcedure:  {audit.Submission, "create read token", byAPI},
+
+	rpc.WorkflowServiceCancelProcedure:       {audit.Change, "cancel", byCommand},
+	rpc.WorkflowServiceRetryProcedure:        {audit.Change, "retry", byCommand},
+	rpc.WorkflowServiceDismissProcedure:      {audit.Change, "dismiss", byCommand},
+	rpc.WorkflowServiceDismissMarkProcedure:  {audit.Change, "dismiss mark", byCommand},
+	rpc.WorkflowServiceGiveUpProcedure:       {audit.Change, "give up", byCommand},
+	rpc.WorkflowServiceLeaveOutProcedure:     {audit.Change, "leave out", byCommand},
+	rpc.WorkflowServiceSealProcedure:         {audit.Change, "seal", byCommand},
+	rpc.WorkflowServicePauseProcedure:        {audit.Change, "pause", byCommand},
+	rpc.WorkflowServiceResumeProcedure:       {audit.Change, "resume", byCommand},
+	rpc.WorkflowServiceDeleteProcedure:       {audit.Change, "delete", byCommand},
+	rpc.ApprovalServiceDecideProcedure:       {audit.Change, "decide", byAPI},
+	rpc.ApprovalServiceAnswerProcedure:       {audit.Change, "decide by link", byAPI},
+	rpc.ClusterServiceRemoveProcedure:        {audit.Change, "remove member", byCommand},
+	rpc.ClusterServiceTransferProcedure:      {audit.Change, "transfer", byCommand},
+	rpc.ClusterServiceAdoptProcedure:         {audit.Change, "adopt", byCommand},
+	rpc.FlowServiceDropMessagesProcedure:     {audit.Change, "drop messages", byCommand},
+	rpc.FlowServiceRedirectMessagesProcedure: {audit.Change, "redirect messages", byCommand},
+	rpc.JobServiceRunNowProcedure:            {audit.Change, "run now", byCommand},
+	rpc.JobServiceRetryWithProcedure:         {audit.Change, "change arguments", byCommand},
+	rpc.LimitServicePutProcedure:             {audit.Change, "set limit", byCommand},
+	rpc.LimitServiceDeleteProcedure:          {audit.Change, "delete limit", byCommand},
+	rpc.LimitServiceCloseProcedure:           {audit.Change, "close resource", byCommand},
+	rpc.LimitServiceOpenProcedure:            {audit.Change, "open resource", byCommand},
+	rpc.OperationServiceStartProcedure:       {audit.Change, "start operation", byAPI},
+	rpc.OperationServiceStopProcedure:        {audit.Change, "stop operation", byAPI},
+	rpc.QueueServicePauseProcedure:           {audit.Change, "pause queue", byCommand},
+	rpc.QueueServiceResumeProcedure:          {audit.Change, "resume queue", byCommand},
+	rpc.ScheduleServicePutProcedure:          {audit.Change, "put schedule", byCommand},
+	rpc.ScheduleServiceApplyProcedure:        {audit.Change, "put schedule", byCommand},
+	rpc.ScheduleServiceTriggerProcedure:      {audit.Change, "trigger schedule", byCommand},
+	rpc.ScheduleServicePauseProcedure:        {audit.Change, "pause schedule", byCommand},
+	rpc.ScheduleServiceResumeProcedure:       {audit.Change, "resume schedule", byCommand},
+	rpc.ScheduleServiceDeleteProcedure:       {audit.Change, "delete schedule", byCommand},
+	rpc.ScheduleServiceBackfillProcedure:     {audit.Change, "backfill schedule", byCommand},
+	rpc.SessionServiceDrainProcedure:         {audit.Change, "drain", byCommand},
+}
+
+// recordChange records a call that has succeeded, if it has changed something or was a login.
+func (c *auditedCall) recordChange(request, response proto.Message) {
+	switch res := response.(type) {
+	case *heddlev1.SubmitResponse:
+		c.recordSubmissions(res.GetResults()...)
+	case *heddlev1.SubmitStreamResponse:
+		c.recordSubmissions(&heddlev1.SubmitResult{Id: res.GetId(), Created: res.GetCreated(), Submitted: res.GetSubmitted()})
+	case *heddlev1.AccessServiceLoginResponse:
+		c.recordLogin(res.GetName())
+	case *heddlev1.OpenSessionResponse:
+		act := c.act(audit.Login, "open session")
+		act.Note = subjectOf(request)
+		c.recorder.RecordOnce(act)
+	default:
+		c.recordCommand(request, response)
+	}
+}
+
+func (c *auditedCall) recordLogin(name string) {
+	act := c.act(audit.Login, "log in")
+	act.Author = name
+	c.recorder.RecordOnce(act)
+}
+
+// recordSubmissions logs the runs that were created, whose entries are stored with them. It records the submissions
+// that were refused, or that have met the holder of their unique key.
+func (c *auditedCall) recordSubmissions(results ...*heddlev1.SubmitResult) {
+	act := c.act(audit.Submission, "submit")
+	var created []uid.Workflow
+	for _, result := range results {
+		switch how := result.GetSubmitted(); {
+		case result.GetCode() == connect.CodePermissionDenied.String():
+			c.recordRefusal(connect.CodePermissionDenied, result.GetMessage())
+		case how != "" && how != model.HowCreated:
+			withHow := act
+			withHow.Note = how
+			c.recorder.Record(withHow, appendRun(nil, result.GetId())...)
+		case result.GetCreated() && c.recorder.Logs():
+			created = appendRun(created, result.GetId())
+		}
+	}
+	if len(created) > 0 {
+		c.recorder.Log(act, created...)
+	}
+}
+
+// recordCommand records a call of a method in auditedChanges. response is nil if the change may or may not have been made.
+func (c *auditedCall) recordCommand(request, response proto.Message) {
+	change, isChange := auditedChanges[c.request.URL.Path]
+	if !isChange || c.changeRecorded || isDryRun(request) {
+		return
+	}
+	act := c.act(change.entryType, change.action)
+	act.Note = subjectOf(request)
+	if cancel, ok := request.(*heddlev1.CancelRequest); ok && cancel.GetForce() {
+		act.Action = "force cancel"
+	}
+	if started, ok := response.(*heddlev1.OperationServiceStartResponse); ok {
+		act.Note += " " + started.GetOperation().GetId()
+	}
+	if response == nil {
+		act.Note = strings.TrimSpace(act.Note + " (may not have taken effect)")
+	}
+	runs := appendRun(nil, runNamedBy(request))
+	if change.storedBy == byCommand {
+		c.recorder.Log(act, runs...)
+		return
+	}
+	c.recorder.Record(act, runs...)
+}
+
+func isDryRun(request proto.Message) bool {
+	switch m := request.(type) {
+	case interface{ GetDryRun() bool }:
+		return m.GetDryRun()
+	case interface{ GetOnlyAsk() bool }:
+		return m.GetOnlyAsk()
+	}
+	return false
+}
+
+// linkHolder is the author of a decision by link. The name of the person is data of the run, and goes with it.
+const linkHolder = "link"
+
+// auditChange lets a handler record its change itself, if the request may not name the run.
+func auditChange(ctx context.Context, request proto.Message, run uid.Workflow) {
+	call := auditedCallOf(ctx)
+	if call == nil {
+		return
+	}
+	call.changeRecorded = true
+	change := auditedChanges[call.request.URL.Path]
+	act := call.act(change.entryType, change.action)
+	act.Note = subjectOf(request)
+	if permissionFor(call.request.URL.Path).public { // whoever has a link must not fill the audit by repeating the call
+		act.Author = linkHolder
+		act.Address = ""
+		call.recorder.RecordOnce(act, run)
+		return
+	}
+	call.recorder.Record(act, run)
+}
+
+// AuditedChanges returns the action of each method that changes something, by its path. Tests use it to check that each
+// such method leaves its entry.
+func AuditedChanges() map[string]string {
+	actions := map[string]string{}
+	for path, method := range methods {
+		if method.permission.changesState {
+			actions[path] = auditedChanges[path].action
+		}
+	}
+	return actions
+}
