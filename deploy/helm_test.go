@@ -186,15 +186,21 @@ func (c *cluster) probe(t *testing.T, e *service, name string) func() error {
 	}
 }
 
+// startEngine starts one pod, with what the Secrets hold now.
+func (c *cluster) startEngine(t *testing.T) *service {
+	t.Helper()
+	e := c.pod(t, "Deployment/heddle-engine")
+	e.onLoopback(t)
+	e.ready = c.probe(t, e, "readinessProbe")
+	e.start(t)
+	return e
+}
+
 // deploy starts the engines, waits until they are alive, and prepares the worker.
 func (c *cluster) deploy(t *testing.T) {
 	t.Helper()
 	for range c.objects["Deployment/heddle-engine"].at("spec.replicas").v.(int) {
-		e := c.pod(t, "Deployment/heddle-engine")
-		e.onLoopback(t)
-		e.ready = c.probe(t, e, "readinessProbe")
-		e.start(t)
-		c.engines = append(c.engines, e)
+		c.engines = append(c.engines, c.startEngine(t))
 	}
 	for _, e := range c.engines {
 		e.process.until(t, c.probe(t, e, "livenessProbe"))
@@ -257,7 +263,8 @@ func TestChartWithEverything(t *testing.T) {
 	owner, ownerURL := pgtest.Role(t, dsn)
 	engine, engineURL := pgtest.Role(t, dsn)
 	pgtest.Exec(t, dsn, fmt.Sprintf("GRANT %s TO %s", owner, engine))
-	c.secrets["heddle-owner/postgres"], c.secrets["heddle/postgres"] = ownerURL.String(), engineURL.String()
+	c.secrets["heddle-owner/url"], c.secrets["shop-app/uri"] = ownerURL.String(), engineURL.String()
+	delete(c.secrets, "heddle/postgres")
 
 	must(output(c.migration(t)))
 	pgtest.Exec(t, ownerURL.String(), "SELECT FROM jobs.heddle_jobs")

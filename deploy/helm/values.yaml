@@ -13,6 +13,11 @@ imagePullSecrets: []
 #   metrics-token  one with the role viewer, if serviceMonitor is enabled
 existingSecret: ""
 
+# Where the URL of the database is, if not in that Secret under the key postgres. An operator for Postgres makes a Secret of its own.
+postgres:
+  existingSecret: ""
+  key: postgres
+
 # The Postgres schema of Heddle's tables. Each release in a database needs its own.
 schema: heddle
 
@@ -39,6 +44,9 @@ engine:
   # Such as for the CA of Postgres, or its password file.
   volumes: []
   volumeMounts: []
+  # Containers that start before the engine and stop after it, such as Cloud SQL's proxy. The Job for migrations has them too.
+  # Give each a securityContext, and a startupProbe if the engine needs it at once.
+  sidecars: []
   serviceAccountName: "" # of an account that exists; Heddle does not call Kubernetes
   podAnnotations: {}
   podLabels: {}
@@ -62,6 +70,7 @@ worker:
     limits: {memory: 512Mi}
   volumes: []
   volumeMounts: []
+  sidecars: []
   serviceAccountName: ""
   podAnnotations: {}
   podLabels: {}
@@ -74,8 +83,9 @@ migrations:
   # A Job migrates the tables before Helm installs or upgrades anything. Its pod has the settings of "engine".
   # Set this to false if the Secret or Postgres come with the same release: the engines then migrate when they start.
   job: true
-  # Another Secret with the key postgres, if the Job uses another role than the engines.
+  # Another Secret and its key, if the Job uses another role than the engines.
   existingSecret: ""
+  key: postgres
   podAnnotations: {} # in the place of those of "engine"
 
 tls:

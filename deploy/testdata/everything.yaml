@@ -1,6 +1,7 @@
 image: {pullPolicy: Always}
 imagePullSecrets: [{name: registry}]
 schema: jobs
+postgres: {existingSecret: shop-app, key: uri}
 podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 engine: &pod
   replicas: 2
@@ -8,6 +9,7 @@ engine: &pod
   envFrom: [{configMapRef: {name: settings}}]
   volumes: [{name: ca, configMap: {name: postgres-ca}}]
   volumeMounts: [{name: ca, mountPath: /etc/postgres}]
+  sidecars: [{name: proxy, image: registry.example.com/proxy:2}]
   serviceAccountName: shop
   podAnnotations: {example.com/team: shop}
   podLabels: {team: shop, app.kubernetes.io/component: ignored}
@@ -25,6 +27,7 @@ worker:
   terminationGracePeriodSeconds: 85
 migrations:
   existingSecret: heddle-owner
+  key: url
   podAnnotations: {sidecar.istio.io/inject: "false"}
 tls: {existingSecret: heddle-tls}
 service:

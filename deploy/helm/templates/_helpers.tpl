@@ -51,6 +51,18 @@ spec:
   {{- dict $key $value | toYaml | nindent 2 }}
   {{- end }}
   {{- end }}
+  {{- with $values.sidecars }}
+  initContainers:
+    {{- range . }}
+    - {{ merge (dict "restartPolicy" "Always") . | toJson }}
+    {{- end }}
+  {{- end }}
+{{- end -}}
+
+{{/* The Secret and the key with the engines' URL of the database. After --reuse-values, the value postgres may be missing. */}}
+{{- define "heddle.postgres" -}}
+{{- $postgres := .Values.postgres | default dict -}}
+{{ dict "name" ($postgres.existingSecret | default .Values.existingSecret) "key" ($postgres.key | default "postgres") | toJson }}
 {{- end -}}
 
 {{/* What all containers have. It takes a list: the root, and the values of the component. */}}

@@ -39,7 +39,7 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: HEDDLE_POSTGRES
-              valueFrom: {secretKeyRef: {name: {{ .Values.existingSecret | quote }}, key: postgres}}
+              valueFrom: {secretKeyRef: {{ include "heddle.postgres" . }}}
             {{- $named := list }}
             {{- range .Values.engine.env }}{{ $named = append $named .name }}{{ end }}
             {{- if and .Values.ingress.enabled (not (has "HEDDLE_PUBLIC_URL" $named)) }}

@@ -27,7 +27,11 @@ spec:
           args: [{{ printf "--schema=%s" .Values.schema | quote }}]
           env:
             - name: HEDDLE_POSTGRES
-              valueFrom: {secretKeyRef: {name: {{ .Values.migrations.existingSecret | default .Values.existingSecret | quote }}, key: postgres}}
+              {{- if .Values.migrations.existingSecret }}
+              valueFrom: {secretKeyRef: {name: {{ .Values.migrations.existingSecret | quote }}, key: {{ .Values.migrations.key | default "postgres" | quote }}}}
+              {{- else }}
+              valueFrom: {secretKeyRef: {{ include "heddle.postgres" . }}}
+              {{- end }}
             {{- with .Values.engine.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
