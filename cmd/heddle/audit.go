@@ -24,7 +24,7 @@ func (p *program) audit() *cobra.Command {
 and who logged in. With --by, --action or --run, all types are searched.`,
 		Example: `heddle audit -n 10
 heddle audit --type refusal --since 1h
-heddle audit --run order-7
+heddle audit --action cancel
 heddle audit --by ada --type read`,
 		Annotations: withRows,
 		Args:        takes(),

@@ -33,7 +33,7 @@ func TestCells(t *testing.T) {
 	if send("acme").ID() != acme.ID() {
 		t.Error("a unique key does not hold within its cell")
 	}
-	if _, err := cells.Clients["us"].Run(acme.ID()).Status(ctx); !errors.Is(err, heddle.ErrNotFound) {
+	if _, err := cells.Clients["us"].Run(acme.ID()).Get(ctx); !errors.Is(err, heddle.ErrNotFound) {
 		t.Errorf("a run in another cell: %v", err)
 	}
 	if _, err := SendInvoice(ctx, cells, "unknown", "order-7"); err == nil {
@@ -53,7 +53,7 @@ func TestCells(t *testing.T) {
 		})
 	})
 	for _, run := range []*heddle.Run{acme, globex, movedTooEarly} {
-		if err := run.Wait(ctx); err != nil {
+		if _, err := run.Wait(ctx); err != nil {
 			t.Error(err)
 		}
 	}
