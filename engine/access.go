@@ -30,6 +30,10 @@ const (
 	RoleAdmin = access.Admin
 	// RoleWorker runs jobs, and nothing else.
 	RoleWorker = access.Worker
+	// RoleSubmitter submits runs, and posts to and waits for those that were submitted under its name.
+	RoleSubmitter = access.Submitter
+	// RoleSubmittingWorker may do what RoleWorker and RoleSubmitter may.
+	RoleSubmittingWorker = access.SubmittingWorker
 )
 
 // NewToken creates a token. It returns the secret for its holder, and the line

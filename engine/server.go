@@ -132,6 +132,7 @@ func (s *server) openAPI() error {
 		Cluster:    e.cluster,
 		Metrics:    e.metrics.handler(),
 		Audit:      e.audit,
+		Claims:     e.store,
 		Parts:      e.store,
 		Ends:       e.leader.Ends(),
 		Backlogs:   backlogReader{e.views, e.pages, e.node},

@@ -169,6 +169,7 @@ var contents = map[string]string{
 	"job_logs":            "pieces of logs",
 	"job_progress":        "reports of progress",
 	"left_out":            "people who are left out of runs, and whom an earlier release would mail",
+	"run_owners":          "records of which submitter owns which run",
 	"read_tokens":         "read tokens",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",

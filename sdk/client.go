@@ -32,7 +32,8 @@ type ClientConfig struct {
 	// Token is sent as a bearer token. Leave it empty if the engines need none.
 	// It must not contain line breaks, such as the one at the end of a file. A
 	// worker needs a token with the role worker. A handler that submits work
-	// needs a client whose token has the role operator.
+	// needs the role worker+submitter, and a program that only submits, posts
+	// and waits needs the role submitter.
 	Token string
 	// TLS configures https addresses. If nil, the system's root certificates are
 	// used.

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -11,7 +9,6 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/enginecmd"
-	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -122,57 +119,4 @@ func (p *program) clusterAdopt() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&owner, "owner", "", "`id` of the cluster that owns the database")
 	return cmd
-}
-
-func (p *program) token() *cobra.Command {
-	var file string
-	create := &cobra.Command{
-		Use:   "create NAME ROLE",
-		Short: "print a new token; needs no engine",
-		Long: `Creates a token with one of these roles:
-
-  viewer    sees everything
-  operator  also submits and manages jobs, workflows, queues and workers
-  admin     also changes the cluster
-  worker    runs jobs
-
-The token is printed once. The file that the engine reads with --tokens gets only its hash.`,
-		Example:    "heddle token create ada operator --file tokens\nheddle token create mailer worker --file tokens -q",
-		SuggestFor: []string{"new", "add"},
-		Args:       takes("NAME", "ROLE"),
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			if len(args) != 1 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return []cobra.Completion{"viewer", "operator", "admin", "worker"}, cobra.ShellCompDirectiveNoFileComp
-		},
-		RunE: func(_ *cobra.Command, args []string) error { return p.createToken(args[0], args[1], file) },
-	}
-	create.Flags().StringVar(&file, "file", "", "token `file` to append the token to; created if it does not exist")
-	noun := &cobra.Command{Use: "token COMMAND", Short: "tokens for people, programs and workers", Example: "heddle token create grace viewer"}
-	group(noun, create)
-	return noun
-}
-
-func (p *program) createToken(name, roleName, file string) error {
-	role, err := access.ParseRole(roleName)
-	if err != nil {
-		return usage("role %w", err)
-	}
-	if p.quiet && file == "" {
-		return usage("with --quiet, the line for the token file is not printed; add --file")
-	}
-	secret, line, err := enginecmd.CreateToken(name, role, file)
-	switch {
-	case err != nil:
-		return err
-	case p.quiet:
-		return p.out.Line("%s", secret)
-	case p.format == output.JSON:
-		return json.NewEncoder(p.out).Encode(map[string]string{"token": secret, "line": line})
-	case file == "":
-		_, err = fmt.Fprintf(p.out, "token: %s\nline of the token file: %s\n", secret, line)
-		return err
-	}
-	return p.out.Line("token: %s", secret)
 }

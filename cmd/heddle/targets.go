@@ -119,14 +119,22 @@ func (p *program) runsOfKeys(ctx context.Context, e *dial.Engine, keys []string)
 // isKindOfJobs reports whether the engine may have jobs of a kind. It answers at once for one that it has never seen.
 func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error) {
 	jobs, next, err := jobPages(ctx, e, &heddlev1.JobFilter{Kind: &kind}, false)(1, "")
+	if isDenied(err) { // a token with a scope cannot change jobs by their kind anyway
+		return false, nil
+	}
 	return len(jobs) > 0 || next != "", err
 }
 
 // keyHadOtherRuns reports whether runs outside the chain of a run have had its unique key.
 func keyHadOtherRuns(ctx context.Context, e *dial.Engine, run *heddlev1.Workflow) (bool, error) {
 	res, err := e.Workflows.List(ctx, connect.NewRequest(&heddlev1.ListRequest{Unique: run.GetUnique(), WholeFlows: true, PageSize: 2}))
+	if isDenied(err) { // a token with a scope cannot list runs
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
 	return slices.ContainsFunc(res.Msg.GetWorkflows(), func(other *heddlev1.Workflow) bool { return other.GetId() != run.GetId() }), nil
 }
+
+func isDenied(err error) bool { return connect.CodeOf(err) == connect.CodePermissionDenied }

@@ -3,7 +3,7 @@
 // page made a browser send, and hands the Caller on in the request's context.
 // What a role may call is decided where the calls are known, in engine/api.
 //
-// The package starts no goroutine; everything in it is safe for concurrent use.
+// Only Gate.WhileValid starts a goroutine. Everything in the package is safe for concurrent use.
 package access
 
 import (
@@ -16,7 +16,7 @@ import (
 type Role uint8
 
 // The roles. Viewer, Operator and Admin include each other in this order; an
-// operator may also do what a worker does.
+// operator may also do what a worker or a submitter does.
 const (
 	// Nobody may call nothing but what is open to all.
 	Nobody Role = iota
@@ -28,9 +28,16 @@ const (
 	Admin
 	// Worker speaks the worker protocol, and nothing else.
 	Worker
+	// Submitter submits runs, and posts to and waits for those that it has submitted.
+	Submitter
+	// SubmittingWorker is both Worker and Submitter. Its word is "worker+submitter".
+	SubmittingWorker
 )
 
-var roleNames = [...]string{Nobody: "nobody", Viewer: "viewer", Operator: "operator", Admin: "admin", Worker: "worker"}
+var roleNames = [...]string{
+	Nobody: "nobody", Viewer: "viewer", Operator: "operator", Admin: "admin", Worker: "worker",
+	Submitter: "submitter", SubmittingWorker: "worker+submitter",
+}
 
 // String gives the role's word.
 func (r Role) String() string {
@@ -42,7 +49,7 @@ func (r Role) String() string {
 
 // ParseRole reads a role's word. Nobody is none that could be given.
 func ParseRole(word string) (Role, error) {
-	for r := Viewer; r <= Worker; r++ {
+	for r := Viewer; r <= SubmittingWorker; r++ {
 		if roleNames[r] == word {
 			return r, nil
 		}
@@ -55,12 +62,12 @@ func (r Role) Includes(other Role) bool {
 	switch {
 	case other == Nobody || r == other:
 		return true
-	case other == Worker:
-		return r == Operator || r == Admin
-	case r == Worker:
-		return false
+	case r == SubmittingWorker:
+		return other == Worker || other == Submitter
+	case r == Operator:
+		return other != Admin
 	}
-	return r > other
+	return r == Admin
 }
 
 // Anonymous is the name of callers that gave none.
@@ -74,6 +81,13 @@ type Caller struct {
 	// Peer: another node of the cluster sent it, perhaps on behalf of the one
 	// named.
 	Peer bool
+	// Scope is that of their token.
+	Scope Scope
+}
+
+// IsRestricted reports whether the caller is kept to the runs that it has submitted, or to a scope.
+func (c Caller) IsRestricted() bool {
+	return c.Role == Submitter || c.Role == SubmittingWorker || !c.Scope.IsZero()
 }
 
 // identity is a Caller, or why there is none.

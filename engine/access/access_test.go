@@ -75,12 +75,12 @@ func TestTokens(t *testing.T) {
 	path, secrets := tokenFile(t)
 	tokens := tokensOf(t, path)
 	for role, secret := range secrets {
-		if c, ok := tokens.find(secret); !ok || c.Role != role || c.Name != "the-"+role.String() {
-			t.Errorf("%s: %+v, %t", role, c, ok)
+		if c, err := tokens.find(secret); err != nil || c.Role != role || c.Name != "the-"+role.String() {
+			t.Errorf("%s: %+v, %t", role, c, err)
 		}
 	}
 	for _, wrong := range []string{"", "heddle_", secrets[Admin] + "x", secrets[Admin][1:]} {
-		if c, ok := tokens.find(wrong); ok {
+		if c, err := tokens.find(wrong); err == nil {
 			t.Errorf("%q is %+v", wrong, c)
 		}
 	}
@@ -129,7 +129,7 @@ func TestTokensReload(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		known := func(secret string) bool { _, ok := tokens.find(secret); return ok }
+		known := func(secret string) bool { _, err := tokens.find(secret); return err == nil }
 		write("broken")
 		time.Sleep(2 * reloadEvery)
 		if !known(secrets[Admin]) {
@@ -205,57 +205,57 @@ func TestIdentify(t *testing.T) {
 		want Caller
 		err  bool
 	}{
-		{"this machine", none, request(), Caller{Anonymous, Admin, true}, false},
-		{"this machine by its name", none, request(host("localhost:7400")), Caller{Anonymous, Admin, true}, false},
-		{"this machine, IPv6", none, request(from("[::1]:4000"), host("[::1]:7400")), Caller{Anonymous, Admin, true}, false},
-		{"this machine, IPv4 in IPv6", none, request(from("[::ffff:127.0.0.1]:4000")), Caller{Anonymous, Admin, true}, false},
-		{"a token where there are none", none, request(bearer(Viewer)), Caller{Anonymous, Admin, true}, false},
-		{"another machine", none, request(away), Caller{Anonymous, Nobody, false}, true},
-		{"another machine that calls us by loopback", none, request(away, host("localhost")), Caller{Anonymous, Nobody, false}, true},
-		{"a name that was made to point here", none, request(host("evil.example:7400")), Caller{Anonymous, Nobody, false}, true},
-		{"a name that begins like loopback", none, request(host("127.0.0.1.evil.example")), Caller{Anonymous, Nobody, false}, true},
-		{"no host", none, request(host("")), Caller{Anonymous, Nobody, false}, true},
-		{"a program that the kernel does not vouch for", unknown, request(), Caller{Anonymous, Nobody, false}, true},
-		{"a program that the kernel does not vouch for, where all may look", unknownViewer, request(), Caller{Anonymous, Viewer, false}, false},
-		{"HTTP/1.0, as nginx speaks it", none, request(func(r *http.Request) { r.ProtoMinor = 0 }), Caller{Anonymous, Nobody, false}, true},
-		{"a page that a proxy shows", none, request(withHeader("Origin", "https://heddle.example")), Caller{Anonymous, Nobody, false}, true},
-		{"a page of this machine", none, request(withHeader("Origin", "http://localhost:8000")), Caller{Anonymous, Admin, true}, false},
-		{"a proxy here", none, request(withHeader("X-Forwarded-For", "1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
-		{"another proxy here", none, request(withHeader("Forwarded", "for=1.2.3.4")), Caller{Anonymous, Nobody, false}, true},
-		{"a third proxy here", none, request(withHeader("Via", "1.1 squid")), Caller{Anonymous, Nobody, false}, true},
-		{"a proxy that says nothing of the client", none, request(withHeader("X-Forwarded-Server", "www")), Caller{Anonymous, Nobody, false}, true},
-		{"somebody who says a node sent it", none, request(away, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
-		{"a proxy that passes on who says so", none, request(withHeader("X-Forwarded-For", "1.2.3.4"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, true},
-		{"a node on this machine", none, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{"ada", Viewer, true}, false},
-		{"open to viewers", open, request(away), Caller{Anonymous, Viewer, false}, false},
-		{"open to viewers, this machine", open, request(), Caller{Anonymous, Admin, true}, false},
+		{"this machine", none, request(), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"this machine by its name", none, request(host("localhost:7400")), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"this machine, IPv6", none, request(from("[::1]:4000"), host("[::1]:7400")), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"this machine, IPv4 in IPv6", none, request(from("[::ffff:127.0.0.1]:4000")), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"a token where there are none", none, request(bearer(Viewer)), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"another machine", none, request(away), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"another machine that calls us by loopback", none, request(away, host("localhost")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a name that was made to point here", none, request(host("evil.example:7400")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a name that begins like loopback", none, request(host("127.0.0.1.evil.example")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"no host", none, request(host("")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a program that the kernel does not vouch for", unknown, request(), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a program that the kernel does not vouch for, where all may look", unknownViewer, request(), Caller{Anonymous, Viewer, false, Scope{}}, false},
+		{"HTTP/1.0, as nginx speaks it", none, request(func(r *http.Request) { r.ProtoMinor = 0 }), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a page that a proxy shows", none, request(withHeader("Origin", "https://heddle.example")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a page of this machine", none, request(withHeader("Origin", "http://localhost:8000")), Caller{Anonymous, Admin, true, Scope{}}, false},
+		{"a proxy here", none, request(withHeader("X-Forwarded-For", "1.2.3.4")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"another proxy here", none, request(withHeader("Forwarded", "for=1.2.3.4")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a third proxy here", none, request(withHeader("Via", "1.1 squid")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a proxy that says nothing of the client", none, request(withHeader("X-Forwarded-Server", "www")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"somebody who says a node sent it", none, request(away, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a proxy that passes on who says so", none, request(withHeader("X-Forwarded-For", "1.2.3.4"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a node on this machine", none, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{"ada", Viewer, true, Scope{}}, false},
+		{"open to viewers", open, request(away), Caller{Anonymous, Viewer, false, Scope{}}, false},
+		{"open to viewers, this machine", open, request(), Caller{Anonymous, Admin, true, Scope{}}, false},
 
-		{"no token", tokens, request(), Caller{Anonymous, Nobody, false}, false},
-		{"a wrong token", tokens, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
-		{"another scheme", tokens, request(withHeader("Authorization", "Basic "+secrets[Admin])), Caller{Anonymous, Nobody, false}, false},
-		{"a viewer's token", tokens, request(away, bearer(Viewer)), Caller{"the-viewer", Viewer, false}, false},
-		{"a worker's token", tokens, request(away, bearer(Worker)), Caller{"the-worker", Worker, false}, false},
-		{"small letters", tokens, request(away, withHeader("Authorization", "bearer "+secrets[Admin])), Caller{"the-admin", Admin, false}, false},
-		{"a cookie", tokens, request(away, withCookie(session)), Caller{"the-operator", Operator, false}, false},
-		{"a broken cookie", tokens, request(withCookie(&http.Cookie{Name: cookieName, Value: "?"})), Caller{Anonymous, Nobody, false}, false},
-		{"an old cookie", mixed, request(withCookie(&http.Cookie{Name: cookieName, Value: "b2xk"})), Caller{Anonymous, Viewer, false}, false},
-		{"a wrong token where all may look", mixed, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false}, true},
-		{"somebody with tokens who says a node sent it", tokens, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve"), bearer(Viewer)), Caller{"the-viewer", Viewer, false}, false},
+		{"no token", tokens, request(), Caller{Anonymous, Nobody, false, Scope{}}, false},
+		{"a wrong token", tokens, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"another scheme", tokens, request(withHeader("Authorization", "Basic "+secrets[Admin])), Caller{Anonymous, Nobody, false, Scope{}}, false},
+		{"a viewer's token", tokens, request(away, bearer(Viewer)), Caller{"the-viewer", Viewer, false, Scope{}}, false},
+		{"a worker's token", tokens, request(away, bearer(Worker)), Caller{"the-worker", Worker, false, Scope{}}, false},
+		{"small letters", tokens, request(away, withHeader("Authorization", "bearer "+secrets[Admin])), Caller{"the-admin", Admin, false, Scope{}}, false},
+		{"a cookie", tokens, request(away, withCookie(session)), Caller{"the-operator", Operator, false, Scope{}}, false},
+		{"a broken cookie", tokens, request(withCookie(&http.Cookie{Name: cookieName, Value: "?"})), Caller{Anonymous, Nobody, false, Scope{}}, false},
+		{"an old cookie", mixed, request(withCookie(&http.Cookie{Name: cookieName, Value: "b2xk"})), Caller{Anonymous, Viewer, false, Scope{}}, false},
+		{"a wrong token where all may look", mixed, request(withHeader("Authorization", "Bearer nonsense")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"somebody with tokens who says a node sent it", tokens, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve"), bearer(Viewer)), Caller{"the-viewer", Viewer, false, Scope{}}, false},
 
-		{"a node by the secret", secret, request(away, withHeader(SecretHeader, "between us nodes")), Caller{"cluster", Admin, true}, false},
-		{"a node by the secret for a viewer", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada+lovelace")), Caller{"ada lovelace", Viewer, true}, false},
-		{"a node by the secret for nobody", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "nobody anonymous")), Caller{Anonymous, Nobody, true}, false},
-		{"a node of before, with the caller's token", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), bearer(Operator)), Caller{"the-operator", Operator, true}, false},
-		{"a wrong secret", secret, request(away, withHeader(SecretHeader, "between us node"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false}, false},
-		{"an empty secret", tokens, request(away, withHeader(SecretHeader, "")), Caller{Anonymous, Nobody, false}, false},
-		{"a certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "operator ada")), Caller{"ada", Operator, true}, false},
-		{"another node's certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n3"), withHeader(callerHeader, "operator ada")), Caller{Anonymous, Nobody, false}, true},
-		{"a certificate is no admin", certs, request(away, overTLS), Caller{Anonymous, Nobody, true}, true},
-		{"no certificate", certs, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{Anonymous, Admin, false}, false},
+		{"a node by the secret", secret, request(away, withHeader(SecretHeader, "between us nodes")), Caller{"cluster", Admin, true, Scope{}}, false},
+		{"a node by the secret for a viewer", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada+lovelace")), Caller{"ada lovelace", Viewer, true, Scope{}}, false},
+		{"a node by the secret for nobody", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "nobody anonymous")), Caller{Anonymous, Nobody, true, Scope{}}, false},
+		{"a node of before, with the caller's token", secret, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), bearer(Operator)), Caller{"the-operator", Operator, true, Scope{}}, false},
+		{"a wrong secret", secret, request(away, withHeader(SecretHeader, "between us node"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "admin eve")), Caller{Anonymous, Nobody, false, Scope{}}, false},
+		{"an empty secret", tokens, request(away, withHeader(SecretHeader, "")), Caller{Anonymous, Nobody, false, Scope{}}, false},
+		{"a certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "operator ada")), Caller{"ada", Operator, true, Scope{}}, false},
+		{"another node's certificate", certs, request(away, overTLS, withHeader(header.Forwarded, "n3"), withHeader(callerHeader, "operator ada")), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"a certificate is no admin", certs, request(away, overTLS), Caller{Anonymous, Nobody, true, Scope{}}, true},
+		{"no certificate", certs, request(withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer ada")), Caller{Anonymous, Admin, false, Scope{}}, false},
 
-		{"own rights", own, request(away, withHeader("X-User", "ada")), Caller{"ada", Operator, false}, false},
-		{"own rights refuse", own, request(), Caller{Anonymous, Nobody, false}, true},
-		{"own rights behind a node", own, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer bob")), Caller{"bob", Viewer, true}, false},
+		{"own rights", own, request(away, withHeader("X-User", "ada")), Caller{"ada", Operator, false, Scope{}}, false},
+		{"own rights refuse", own, request(), Caller{Anonymous, Nobody, false, Scope{}}, true},
+		{"own rights behind a node", own, request(away, withHeader(SecretHeader, "between us nodes"), withHeader(header.Forwarded, "n2"), withHeader(callerHeader, "viewer bob")), Caller{"bob", Viewer, true, Scope{}}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := c.gate.identify(c.req)
@@ -276,7 +276,7 @@ func TestVouch(t *testing.T) {
 				withHeader(SecretHeader, "guessed"), withHeader("X-Forwarded-For", "127.0.0.1"), withHeader("Cookie", "a=b"))
 			g.Vouch(With(context.Background(), Caller{Name: "ada / lovelace", Role: Operator}), out.Header)
 			out.Header.Set(header.Forwarded, "n1")
-			if got, err := g.identify(out); err != nil || got != (Caller{"ada / lovelace", Operator, true}) {
+			if got, err := g.identify(out); err != nil || got != (Caller{"ada / lovelace", Operator, true, Scope{}}) {
 				t.Errorf("%+v, %v", got, err)
 			}
 			for _, gone := range []string{"Origin", "Sec-Fetch-Site"} {

@@ -71,7 +71,9 @@ func NewGate(cfg Config) *Gate {
 func (g *Gate) ReadOnly() bool { return g.cfg.ReadOnly }
 
 // Masks reports whether arguments and results are kept from a caller.
-func (g *Gate) Masks(c Caller) bool { return g.cfg.HidePayloads && !c.Role.Includes(Worker) }
+func (g *Gate) Masks(c Caller) bool {
+	return g.cfg.HidePayloads && !c.Role.Includes(Worker) && c.Role != Submitter
+}
 
 // Wrap stands before a handler. It refuses what a page of another origin made a
 // browser send, and else hands on who sent a request: who may do what is the
@@ -101,11 +103,13 @@ func asked(r *http.Request) bool {
 }
 
 // Require stands before a handler that is no service, behind Wrap: callers
-// without the role are refused.
+// without the role are refused, and so are those with a scope.
 func Require(role Role, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := From(r.Context())
 		switch err := Refusal(r.Context()); {
+		case !caller.Scope.IsZero():
+			http.Error(w, fmt.Sprintf("this call needs a token without a scope, but %s is limited to %s", caller.Name, caller.Scope), http.StatusForbidden)
 		case caller.Role.Includes(role):
 			next.ServeHTTP(w, r)
 		case err != nil:
@@ -141,7 +145,7 @@ func (g *Gate) identify(r *http.Request) (Caller, error) {
 		proof = bySecret
 	}
 	if said := r.Header.Get(callerHeader); proof != unproven && node != "" && said != "" {
-		return vouched(said), nil
+		return g.narrowedByOwnFile(r, vouched(said)), nil
 	}
 	if proof == bySecret && node == "" {
 		return Caller{Name: "cluster", Role: Admin, Peer: true}, nil
@@ -167,13 +171,10 @@ func (g *Gate) own(r *http.Request, stranger error) (Caller, error) {
 		return Caller{Name: name, Role: role}, nil
 	case g.cfg.Tokens != nil:
 		if secret, ok := bearer(r); ok {
-			if c, known := g.cfg.Tokens.find(secret); known {
-				return c, nil
-			}
-			return Caller{Name: Anonymous}, errToken
+			return g.cfg.Tokens.find(secret)
 		}
 		if secret, ok := cookie(r); ok {
-			if c, known := g.cfg.Tokens.find(secret); known {
+			if c, err := g.cfg.Tokens.find(secret); err == nil {
 				return c, nil
 			}
 		}
@@ -223,7 +224,7 @@ func (g *Gate) Vouch(ctx context.Context, h http.Header) {
 		h.Del(name)
 	}
 	c := From(ctx)
-	h.Set(callerHeader, c.Role.String()+" "+url.QueryEscape(c.Name))
+	h.Set(callerHeader, rightsWord(c)+" "+url.QueryEscape(c.Name))
 	if g.cfg.Secret != "" {
 		h.Set(SecretHeader, g.cfg.Secret)
 	}
@@ -241,11 +242,20 @@ func (g *Gate) Vouch(ctx context.Context, h http.Header) {
 func vouched(said string) Caller {
 	word, name, _ := strings.Cut(said, " ")
 	c := Caller{Name: Anonymous, Peer: true}
-	if role, err := ParseRole(word); err == nil {
-		c.Role = role
-	}
+	c.Role, c.Scope = parseRightsWord(word)
 	if name, err := url.QueryUnescape(name); err == nil && name != "" {
 		c.Name = name
+	}
+	return c
+}
+
+// narrowedByOwnFile corrects what an engine of an earlier release says of a caller. Such an engine cannot read a token
+// file once that has a scope or an expiry, and goes on with what it has read before.
+func (g *Gate) narrowedByOwnFile(r *http.Request, c Caller) Caller {
+	_, owner, hasToken := g.shownToken(r)
+	hasExpired := owner.Role == Nobody
+	if hasToken && owner.Name == c.Name && !c.IsRestricted() && (owner.IsRestricted() || hasExpired) {
+		c.Role, c.Scope = owner.Role, owner.Scope
 	}
 	return c
 }
@@ -283,9 +293,9 @@ func (g *Gate) Login(secret, base string, secure bool) (Caller, *http.Cookie, er
 	case g.cfg.Tokens == nil:
 		return Caller{}, nil, errors.New("this engine has no tokens to log in with" + toLetIn)
 	}
-	c, ok := g.cfg.Tokens.find(secret)
-	if !ok {
-		return Caller{}, nil, errToken
+	c, err := g.cfg.Tokens.find(secret)
+	if err != nil {
+		return Caller{}, nil, err
 	}
 	set := g.Logout(base, secure)
 	set.Value, set.MaxAge = base64.RawURLEncoding.EncodeToString([]byte(secret)), 0

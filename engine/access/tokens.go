@@ -1,109 +1,14 @@
 package access
 
 import (
-	"bufio"
-	"bytes"
-	"crypto/sha256"
 	"crypto/subtle"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 )
-
-// hashPrefix marks a hash in a token file.
-const hashPrefix = "sha256:"
-
-// maxName is the longest name of a token, in bytes.
-const maxName = 100
-
-// token is a line of a token file.
-type token struct {
-	name string
-	role Role
-	hash [sha256.Size]byte
-}
-
-// NewToken makes a token and the line of a token file that stands for it. The
-// line does not betray the token.
-func NewToken(name string, role Role) (secret, line string, err error) {
-	if err := checkName(name); err != nil {
-		return "", "", err
-	}
-	secret, hash := NewSecret("heddle_")
-	return secret, fmt.Sprintf("%s %s %s%x", name, role, hashPrefix, hash), nil
-}
-
-func checkName(name string) error {
-	if name == "" || len(name) > maxName {
-		return fmt.Errorf("name %q: must have 1 to %d bytes", name, maxName)
-	}
-	for _, c := range name {
-		if c < '!' || c > '~' || c == '#' {
-			return fmt.Errorf("name %q: use only printable ASCII characters, without spaces or #", name)
-		}
-	}
-	return nil
-}
-
-// parseTokens reads a token file: a line for each token with its name, its role
-// and the hash of it; empty lines and what follows a # do not count. It tells of
-// all faults at once.
-func parseTokens(text []byte) ([]token, error) {
-	var list []token
-	var faults []error
-	known := map[string]bool{}
-	lines := bufio.NewScanner(bytes.NewReader(text))
-	for n := 1; lines.Scan(); n++ {
-		line, _, _ := strings.Cut(lines.Text(), "#")
-		fields := strings.Fields(line)
-		if len(fields) == 0 {
-			continue
-		}
-		t, err := parseToken(fields)
-		switch {
-		case err != nil:
-			faults = append(faults, fmt.Errorf("line %d: %w", n, err))
-		case known[t.name]:
-			faults = append(faults, fmt.Errorf("line %d: the name %q is already in the file; choose another one", n, t.name))
-		default:
-			known[t.name] = true
-			list = append(list, t)
-		}
-	}
-	return list, errors.Join(append(faults, lines.Err())...)
-}
-
-// CheckTokens tells all faults of the text of a token file.
-func CheckTokens(text []byte) error {
-	_, err := parseTokens(text)
-	return err
-}
-
-func parseToken(fields []string) (t token, err error) {
-	if len(fields) != 3 {
-		return t, errors.New(`must be "name role sha256:hash"`)
-	}
-	t.name = fields[0]
-	if err := checkName(t.name); err != nil {
-		return t, err
-	}
-	t.role, err = ParseRole(fields[1])
-	if err != nil {
-		return t, fmt.Errorf("role %w", err)
-	}
-	digits, ok := strings.CutPrefix(fields[2], hashPrefix)
-	if n, err := hex.Decode(t.hash[:], []byte(digits[:min(len(digits), 2*sha256.Size)])); !ok || err != nil || n != sha256.Size || len(digits) != 2*sha256.Size {
-		// What stands there may be a token somebody forgot to hash: not shown.
-		return t, fmt.Errorf("the third word must be %q followed by 64 hexadecimal digits; \"engine token\" creates such a line", hashPrefix)
-	}
-	return t, nil
-}
 
 // reloadEvery is how often a token file is looked at, at most.
 const reloadEvery = time.Second
@@ -112,7 +17,7 @@ const reloadEvery = time.Second
 type Tokens struct {
 	path string
 	log  *slog.Logger
-	list atomic.Pointer[[]token]
+	list atomic.Pointer[[]Token]
 
 	mu      sync.Mutex // held by who looks at the file
 	checked time.Time
@@ -152,7 +57,7 @@ func (t *Tokens) read() error {
 		return fmt.Errorf("tokens: %w", err)
 	}
 	t.seen = mark
-	list, err := parseTokens(text)
+	list, err := ParseTokens(text)
 	if err != nil {
 		return fmt.Errorf("tokens: %s: %w", t.path, err)
 	}
@@ -183,19 +88,23 @@ func (t *Tokens) renew() {
 }
 
 // find gives the caller who has a token. Every line is compared in full: the
-// time it takes says nothing.
-func (t *Tokens) find(secret string) (Caller, bool) {
+// time it takes says nothing. With an error, the caller has no role, and a name
+// only if the token has expired.
+func (t *Tokens) find(secret string) (Caller, error) {
 	t.renew()
 	hash := Hash(secret)
-	var found *token
+	var found *Token
 	list := *t.list.Load()
 	for i := range list {
 		if subtle.ConstantTimeCompare(list[i].hash[:], hash) == 1 {
 			found = &list[i]
 		}
 	}
-	if found == nil {
-		return Caller{}, false
+	switch {
+	case found == nil:
+		return Caller{Name: Anonymous}, errToken
+	case found.HasExpired(time.Now()):
+		return Caller{Name: found.Name}, fmt.Errorf("this token of %s expired at %s; \"heddle token rotate\" makes a new one", found.Name, found.Expires.UTC().Format(time.RFC3339))
 	}
-	return Caller{Name: found.name, Role: found.role}, true
+	return Caller{Name: found.Name, Role: found.Role, Scope: found.Scope}, nil
 }

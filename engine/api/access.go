@@ -24,6 +24,7 @@ var _ heddlev1connect.AccessServiceHandler = (*accessService)(nil)
 var wireRoles = map[access.Role]heddlev1.Role{
 	access.Viewer: heddlev1.Role_ROLE_VIEWER, access.Operator: heddlev1.Role_ROLE_OPERATOR,
 	access.Admin: heddlev1.Role_ROLE_ADMIN, access.Worker: heddlev1.Role_ROLE_WORKER,
+	access.Submitter: heddlev1.Role_ROLE_SUBMITTER, access.SubmittingWorker: heddlev1.Role_ROLE_SUBMITTING_WORKER,
 }
 
 // WhoAmI returns the name and role of the caller, and the settings that the admin page needs.

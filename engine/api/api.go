@@ -53,7 +53,7 @@ func withMiddleware(services http.Handler, config Config, deps Deps) http.Handle
 	handler = withAuditedCaller(handler)
 	withGate := handler
 	if config.Gate != nil {
-		withGate = config.Gate.Wrap(handler)
+		withGate = config.Gate.Wrap(endWithToken(handler, config.Gate))
 	}
 	handler = &readTokenHandler{
 		withGate:       withGate,
@@ -77,10 +77,11 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	if config.Gate != nil {
 		outerInterceptors = append(outerInterceptors, authorizer{config.Gate})
 	}
+	reach := reachGuard{claims: deps.Claims, reader: deps.Reader, owners: deps.Owners}
 	common := connect.WithHandlerOptions(
 		connect.WithRecover(panicHandler(config.Logger)),
 		connect.WithInterceptors(outerInterceptors...),
-		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}),
+		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}, reach),
 		connect.WithReadMaxBytes(config.MaxRequest),
 		connect.WithCodec(strictJSONCodec{"json"}),
 		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
@@ -94,6 +95,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	workflows := &workflowService{
 		limits:    config.Limits,
 		ownership: ownership,
+		reach:     reach,
 		errors:    errorInterceptor{config.Logger},
 		scheduler: deps.Scheduler,
 		reader:    deps.Reader,

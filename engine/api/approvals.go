@@ -72,8 +72,11 @@ func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	if err := s.ownership.checkWorkflow(ctx, "Link", id); err != nil {
-		return nil, err
+	mayDecide := access.From(ctx).Role.Includes(access.Operator) && s.reach.checkRuns(ctx, forOperators, id) == nil
+	if !mayDecide {
+		if err := s.ownership.checkWorkflow(ctx, "Link", id); err != nil {
+			return nil, err
+		}
 	}
 	secret, hash := access.NewSecret("")
 	err = s.commander.Link(ctx, uid.Job{Workflow: id, Node: int32(node)}, hash, nameOnBehalfOf(ctx, req.Msg.GetBy()))

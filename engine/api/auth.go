@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,8 @@ func (a authorizer) check(ctx context.Context, procedure string) error {
 	required := permissionFor(procedure)
 	caller := access.From(ctx)
 	hasRole := required.role != access.Nobody && caller.Role.Includes(required.role)
-	isAllowedWorker := required.workersToo && caller.Role == access.Worker
+	isAllowedWorker := required.workersToo && caller.Role.Includes(access.Worker)
+	isAllowedSubmitter := required.submittersToo && caller.Role.Includes(access.Submitter)
 	switch {
 	case required.public:
 		return a.checkReadOnly(required)
@@ -33,15 +35,37 @@ func (a authorizer) check(ctx context.Context, procedure string) error {
 		return nil
 	case required.peersOnly:
 		return connect.NewError(connect.CodePermissionDenied, errors.New("only nodes of the cluster may make this call; they need a certificate or the cluster's secret"))
-	case hasRole, isAllowedWorker:
-		return a.checkReadOnly(required)
+	case hasRole, isAllowedWorker, isAllowedSubmitter:
+		return cmp.Or(checkCanBeLimited(caller, procedure), a.checkReadOnly(required))
 	case access.Refusal(ctx) != nil:
 		return connect.NewError(connect.CodeUnauthenticated, access.Refusal(ctx))
 	case caller.Role == access.Nobody:
 		return connect.NewError(connect.CodeUnauthenticated, access.ErrLogin)
 	}
 	method := procedure[strings.LastIndexByte(procedure, '/')+1:]
-	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs the role %s, but %s has the role %s", method, required.role, caller.Name, caller.Role))
+	needed := required.role.String()
+	if required.submittersToo {
+		needed += " or submitter"
+	}
+	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs the role %s, but %s has the role %s", method, needed, caller.Name, caller.Role))
+}
+
+// checkCanBeLimited refuses a caller with a scope, if a procedure cannot be limited to that.
+func checkCanBeLimited(caller access.Caller, procedure string) error {
+	if caller.Scope.IsZero() {
+		return nil
+	}
+	var obstacle string
+	switch limitedBy := methods[procedure].limitedBy; {
+	case limitedBy == unscopedOnly:
+		obstacle = "a scope"
+	case limitedBy == byQueue && caller.Scope.Tenant() != "":
+		obstacle = "a tenant"
+	default:
+		return nil
+	}
+	method := strings.TrimPrefix(procedure, "/heddle.v1.")
+	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs a token without %s, but %s is limited to %s", method, obstacle, caller.Name, caller.Scope))
 }
 
 // checkReadOnly refuses a method that changes something if the engine is read-only.
@@ -69,7 +93,7 @@ func (a authorizer) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if err == nil && hidesPayloads {
 			maskInPlace(res.Any()) // no other call shares a unary response
 		}
-		return res, err
+		return res, explainTokenEnd(ctx, err)
 	}
 }
 
@@ -87,6 +111,6 @@ func (a authorizer) WrapStreamingHandler(next connect.StreamingHandlerFunc) conn
 		if a.gate.Masks(access.From(ctx)) {
 			conn = maskedConn{conn}
 		}
-		return next(ctx, conn)
+		return explainTokenEnd(ctx, next(ctx, conn))
 	}
 }

@@ -29,14 +29,14 @@ type Owners interface {
 }
 
 // ownershipGuard restricts callers with the role worker to their own sessions, and to the
-// workflows in which they have or had a lease. Operators are not restricted, since they may
-// control all work anyway. If owners is nil, nobody is restricted.
+// workflows in which they have or had a lease. Operators without a scope are not restricted, since
+// they may control all work anyway. If owners is nil, nobody is restricted.
 type ownershipGuard struct{ owners Owners }
 
 // restrictedCaller returns the name of the caller, and whether it is restricted to its own work.
 func (g ownershipGuard) restrictedCaller(ctx context.Context) (name string, isRestricted bool) {
 	caller := access.From(ctx)
-	return caller.Name, g.owners != nil && caller.Role == access.Worker
+	return caller.Name, g.owners != nil && (caller.Role == access.Worker || caller.IsRestricted())
 }
 
 // isForeignSession reports whether the caller may not use a session, because it belongs to another
@@ -107,5 +107,5 @@ func (g ownershipGuard) filterWorkflowIDs(ctx context.Context, ids [][]byte) [][
 
 func foreignWorkflowError(method, caller string, id uid.Workflow) error {
 	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
-		"%s has the role worker, and has run no job of workflow %s; call %s from a job of that workflow, or with the role operator", caller, id, method))
+		"%s has run no job of workflow %s; call %s from a job of that workflow, or with the role operator and no scope", caller, id, method))
 }

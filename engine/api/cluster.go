@@ -2,10 +2,13 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -58,13 +61,28 @@ type clusterService struct{ cluster Cluster }
 
 var _ heddlev1connect.ClusterServiceHandler = (*clusterService)(nil)
 
-// Status returns the members of the cluster and their health.
+// Status returns the members of the cluster and their health. A restricted caller gets only the
+// features, which clients read before they rely on one.
 func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
+	if caller := access.From(ctx); caller.IsRestricted() {
+		if !req.Msg.GetHere() {
+			return nil, fmt.Errorf("%w: the health of the cluster needs the role viewer without a scope, which %s does not have", model.ErrDenied, caller.Name)
+		}
+		return connect.NewResponse(featuresOnly(s.cluster.Here())), nil
+	}
 	if req.Msg.GetHere() {
 		s.cluster.Examine(ctx)
 		return connect.NewResponse(s.cluster.Here()), nil
 	}
 	return connect.NewResponse(s.cluster.Status(ctx)), nil
+}
+
+func featuresOnly(status *heddlev1.ClusterServiceStatusResponse) *heddlev1.ClusterServiceStatusResponse {
+	short := &heddlev1.ClusterServiceStatusResponse{Features: status.GetFeatures()}
+	for _, m := range status.GetMembers() {
+		short.Members = append(short.Members, &heddlev1.Member{Id: m.GetId(), Version: m.GetVersion(), Features: m.GetFeatures()})
+	}
+	return short
 }
 
 // Remove takes a member out of the cluster.

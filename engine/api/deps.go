@@ -36,6 +36,7 @@ type Deps struct {
 	Reader     Reader
 	Views      Views
 	IDs        IDs
+	Claims     Claims
 	Live       Live
 	Backlogs   Backlogs
 	Sessions   Sessions

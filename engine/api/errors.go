@@ -41,6 +41,7 @@ var errorMappings = []errorMapping{
 	{ErrUnknownSession, connect.CodeNotFound, 0},
 	{model.ErrNotFound, connect.CodeNotFound, 0},
 	{model.ErrAlreadyExists, connect.CodeAlreadyExists, 0},
+	{model.ErrDenied, connect.CodePermissionDenied, 0},
 	{model.ErrChanged, connect.CodeAborted, 0},
 	{ErrStaleLease, connect.CodeAborted, 0},
 	{model.ErrStale, connect.CodeAborted, 0},

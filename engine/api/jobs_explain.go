@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -127,9 +128,13 @@ func (s *jobService) explainLimits(ctx context.Context, id uid.Job, job *heddlev
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		return err
 	}
-	causes := readClosingCauses(ctx, s.backlogs, anyClosed(blocking))
+	seesOtherJobs := !access.From(ctx).IsRestricted()
+	causes := readClosingCauses(ctx, s.backlogs, seesOtherJobs && anyClosed(blocking))
 	for _, limited := range blocking {
 		addReason(res, "limit", "%s", causes.explainResource(limited, time.Now()))
+		if !seesOtherJobs {
+			continue
+		}
 		if err := s.explainHolders(id, limited, res); err != nil {
 			return err
 		}

@@ -1,7 +1,11 @@
 package api
 
 import (
+	"context"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -13,144 +17,144 @@ import (
 )
 
 // methods has a row for every method of the API, by its path. A row says who may call the method,
-// which engine answers it, whether it waits for events, and which runs of a flow it is about.
-// Nobody may call a method that has no row.
+// which engine answers it, whether it waits for events, which runs of a flow it is about, and how
+// it is limited for restricted callers. Nobody may call a method that has no row.
 var methods = map[string]methodInfo{
-	rpc.WorkflowServiceSubmitProcedure:       {forOperators, anyNode, brief, noRun},
-	rpc.WorkflowServiceSubmitStreamProcedure: {forOperators, anyNode, brief, noRun},
-	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler needs a lease; see Append
-	rpc.WorkflowServiceGetProcedure:          {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceFindProcedure:         {forViewers, needsLeases, brief, liveRun},
-	rpc.WorkflowServiceFindIdsProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns},
-	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceNodesProcedure:        {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceWatchProcedure:        {forViewers, preferLeader, long, namedRun},
-	rpc.WorkflowServiceWaitProcedure:         {forViewers, preferLeader, long, liveRun},
-	rpc.WorkflowServiceWaitManyProcedure:     {forViewers, preferLeader, long, liveRun},
-	rpc.WorkflowServiceResultsProcedure:      {forViewersAndHandlers, anyNode, brief, namedRun}, // results exist only after the end, so leases do not matter
-	rpc.WorkflowServiceCancelProcedure:       {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceRetryProcedure:        {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceDismissProcedure:      {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceSignalProcedure:       {forOperators, leaderOnly, brief, namedRun},
-	rpc.WorkflowServicePostProcedure:         {forOperators, leaderOnly, long, liveRun},
-	rpc.WorkflowServicePublishedProcedure:    {forViewers, anyNode, brief, liveRun},
-	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, leaderOnly, brief, namedRun},
-	rpc.WorkflowServiceLeaveOutProcedure:     {forOperators, leaderOnly, brief, namedRun},
-	rpc.WorkflowServiceSealProcedure:         {forOperators, leaderOnly, brief, namedRun},
-	rpc.WorkflowServicePauseProcedure:        {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceResumeProcedure:       {forOperators, leaderOnly, brief, liveRun},
-	rpc.WorkflowServiceDeleteProcedure:       {forOperators, anyNode, brief, allRuns},
-	rpc.WorkflowServiceMosaicProcedure:       {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceMembersProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceLineageProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceTimelineProcedure:     {forViewers, needsLeases, brief, namedRun},
-	rpc.WorkflowServiceEventsProcedure:       {forViewers, needsLeases, brief, namedRun},
+	rpc.WorkflowServiceSubmitProcedure:       {forOperatorsAndSubmitters, anyNode, brief, noRun, byHandler},
+	rpc.WorkflowServiceSubmitStreamProcedure: {forOperatorsAndSubmitters, anyNode, brief, noRun, byHandler},
+	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byHandler}, // a handler needs a lease; see Append
+	rpc.WorkflowServiceGetProcedure:          {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceFindProcedure:         {forViewersAndSubmitters, needsLeases, brief, liveRun, byHandler},
+	rpc.WorkflowServiceFindIdsProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byHandler},
+	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns, unscopedOnly},
+	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceNodesProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceWatchProcedure:        {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
+	rpc.WorkflowServiceWaitProcedure:         {forViewersAndSubmitters, preferLeader, long, liveRun, byRun},
+	rpc.WorkflowServiceWaitManyProcedure:     {forViewersAndSubmitters, preferLeader, long, liveRun, byHandler},
+	rpc.WorkflowServiceResultsProcedure:      {forAllRoles, anyNode, brief, namedRun, byRun}, // results exist only after the end, so leases do not matter
+	rpc.WorkflowServiceCancelProcedure:       {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceRetryProcedure:        {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceDismissProcedure:      {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceSignalProcedure:       {forOperatorsAndSubmitters, leaderOnly, brief, namedRun, byRun},
+	rpc.WorkflowServicePostProcedure:         {forOperatorsAndSubmitters, leaderOnly, long, liveRun, byHandler},
+	rpc.WorkflowServicePublishedProcedure:    {forViewersAndSubmitters, anyNode, brief, liveRun, byHandler},
+	rpc.WorkflowServiceGiveUpProcedure:       {forOperators, leaderOnly, brief, namedRun, byRun},
+	rpc.WorkflowServiceLeaveOutProcedure:     {forOperators, leaderOnly, brief, namedRun, byRun},
+	rpc.WorkflowServiceSealProcedure:         {forOperators, leaderOnly, brief, namedRun, byRun},
+	rpc.WorkflowServicePauseProcedure:        {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceResumeProcedure:       {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceDeleteProcedure:       {forOperators, anyNode, brief, allRuns, byRun},
+	rpc.WorkflowServiceMosaicProcedure:       {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceMembersProcedure:      {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceLineageProcedure:      {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceCriticalPathProcedure: {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceTimelineProcedure:     {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceEventsProcedure:       {forViewers, needsLeases, brief, namedRun, byRun},
 
-	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServicePollProcedure:         {forWorkers, leaderRepeatable, long, noRun},
-	rpc.WorkerServiceReportProcedure:       {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, leaderRepeatable, long, noRun},
-	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, leaderRepeatable, brief, noRun},
-	rpc.WorkerServiceTellProcedure:         {forWorkers, leaderRepeatable, brief, noRun},
+	rpc.WorkerServiceOpenSessionProcedure:  {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServicePollProcedure:         {forWorkers, leaderRepeatable, long, noRun, byQueue},
+	rpc.WorkerServiceReportProcedure:       {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, leaderRepeatable, long, noRun, byQueue},
+	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceTellProcedure:         {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 
-	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief, noRun},
-	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun},
-	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun},
+	rpc.AccessServiceWhoAmIProcedure: {forAnybody, anyNode, brief, noRun, sameForAll},
+	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun, sameForAll},
+	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun, sameForAll},
 
-	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun},
-	rpc.ApprovalServiceDecideProcedure: {forOperators, leaderOnly, brief, namedRun},
-	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun}, // a handler may link only its own workflow; see ownershipGuard
-	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun},                    // the method checks the link
-	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, leaderOnly, brief, noRun},
+	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ApprovalServiceDecideProcedure: {forOperators, leaderOnly, brief, namedRun, byRun},
+	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byRun}, // a handler may link only its own workflow; see ownershipGuard
+	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun, sameForAll},               // the method checks the link
+	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, leaderOnly, brief, noRun, sameForAll},
 
-	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun},
-	rpc.BatchServiceGetProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun},
+	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun, unscopedOnly},
+	rpc.BatchServiceGetProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun, unscopedOnly},
 
-	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, noRun},
+	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
 
-	rpc.ClusterServiceStatusProcedure:   {forViewers, anyNode, brief, noRun},
-	rpc.ClusterServiceRemoveProcedure:   {forAdmins, leaderOnly, brief, noRun},
-	rpc.ClusterServiceTransferProcedure: {forAdmins, leaderOnly, brief, noRun},
-	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief, noRun},
+	rpc.ClusterServiceStatusProcedure:   {forViewersAndSubmitters, anyNode, brief, noRun, byHandler},
+	rpc.ClusterServiceRemoveProcedure:   {forAdmins, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ClusterServiceTransferProcedure: {forAdmins, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ClusterServiceAdoptProcedure:    {forAdmins, anyNode, brief, noRun, unscopedOnly},
 
-	rpc.FlowServiceGetProcedure:              {forViewers, needsLeases, brief, namedRun},
-	rpc.FlowServiceDropMessagesProcedure:     {forOperators, leaderOnly, brief, liveRun},
-	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, leaderOnly, brief, liveRun},
-	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun}, // refused if payloads are hidden; see authorizer
-	rpc.FlowServiceRunsProcedure:             {forViewers, needsLeases, brief, allRuns},
+	rpc.FlowServiceGetProcedure:              {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.FlowServiceDropMessagesProcedure:     {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun, unscopedOnly}, // refused if payloads are hidden; see authorizer
+	rpc.FlowServiceRunsProcedure:             {forViewersAndSubmitters, needsLeases, brief, allRuns, byRun},
 
-	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun},
+	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun, unscopedOnly},
 
-	rpc.JobServiceGetProcedure:       {forViewers, needsLeases, brief, namedRun},
-	rpc.JobServiceListProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.JobServiceExplainProcedure:   {forViewers, preferLeader, brief, namedRun},
-	rpc.JobServiceGroupsProcedure:    {forViewers, needsLeases, brief, namedRun},
-	rpc.JobServiceKeysProcedure:      {forViewers, needsLeases, brief, namedRun},
-	rpc.JobServiceRelativesProcedure: {forViewers, needsLeases, brief, namedRun},
-	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun},
-	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun},
+	rpc.JobServiceGetProcedure:       {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.JobServiceListProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.JobServiceExplainProcedure:   {forViewersAndSubmitters, preferLeader, brief, namedRun, byRun},
+	rpc.JobServiceGroupsProcedure:    {forViewers, needsLeases, brief, namedRun, unscopedOnly},
+	rpc.JobServiceKeysProcedure:      {forViewers, needsLeases, brief, namedRun, unscopedOnly},
+	rpc.JobServiceRelativesProcedure: {forViewers, needsLeases, brief, namedRun, byRun},
+	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun, byRun},
 
-	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun}, // the job that runs a workflow file reads the limits
-	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun},
-	rpc.LimitServiceDeleteProcedure:    {forOperators, leaderOnly, brief, noRun},
-	rpc.LimitServiceCloseProcedure:     {forOperators, leaderOnly, brief, noRun},
-	rpc.LimitServiceOpenProcedure:      {forOperators, leaderOnly, brief, noRun},
-	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief, noRun},
+	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun, byQueue}, // the job that runs a workflow file reads the limits
+	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.LimitServiceDeleteProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.LimitServiceCloseProcedure:     {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.LimitServiceOpenProcedure:      {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief, noRun, unscopedOnly},
 
-	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun},
-	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun},
+	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun, unscopedOnly},
+	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun, unscopedOnly},
 
-	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun},
-	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun}, // it has the scope of the commands that it plans
-	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun},
-	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun},
-	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun},
-	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun},
+	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun, unscopedOnly},
+	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun, byRun}, // it has the scope of the commands that it plans
+	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun, unscopedOnly},
+	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun, unscopedOnly},
+	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun, unscopedOnly},
+	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 
-	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief, noRun},
-	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief, noRun},
-	rpc.PeerServiceHintProcedure:     {forPeers, anyNode, brief, noRun},
-	rpc.PeerServiceDescribeProcedure: {forPeers, anyNode, brief, noRun},
-	rpc.PeerServiceReachProcedure:    {forPeers, anyNode, brief, noRun},
-	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief, noRun},
+	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceHintProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceDescribeProcedure: {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceReachProcedure:    {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief, noRun, unscopedOnly},
 
-	rpc.ProgressServiceGetProcedure:         {forViewers, preferLeader, long, namedRun},
-	rpc.ProgressServiceLogsProcedure:        {forViewers, preferLeader, long, namedRun},
-	rpc.ProgressServiceCreateTokenProcedure: {forOperators, anyNode, brief, namedRun},
+	rpc.ProgressServiceGetProcedure:         {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
+	rpc.ProgressServiceLogsProcedure:        {forViewers, preferLeader, long, namedRun, byRun},
+	rpc.ProgressServiceCreateTokenProcedure: {forOperatorsAndSubmitters, anyNode, brief, namedRun, byRun},
 
-	rpc.QueueServiceListProcedure:   {forViewers, preferLeader, brief, noRun},
-	rpc.QueueServicePauseProcedure:  {forOperators, leaderOnly, brief, noRun},
-	rpc.QueueServiceResumeProcedure: {forOperators, leaderOnly, brief, noRun},
+	rpc.QueueServiceListProcedure:   {forViewers, preferLeader, brief, noRun, byQueue},
+	rpc.QueueServicePauseProcedure:  {forOperators, leaderOnly, brief, noRun, byQueue},
+	rpc.QueueServiceResumeProcedure: {forOperators, leaderOnly, brief, noRun, byQueue},
 
-	rpc.ScheduleServicePutProcedure:      {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServiceApplyProcedure:    {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun},
-	rpc.ScheduleServiceTriggerProcedure:  {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServicePauseProcedure:    {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServiceResumeProcedure:   {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServiceDeleteProcedure:   {forOperators, leaderOnly, brief, noRun},
-	rpc.ScheduleServiceBackfillProcedure: {forOperators, leaderOnly, brief, noRun},
+	rpc.ScheduleServicePutProcedure:      {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceApplyProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceTriggerProcedure:  {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServicePauseProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceResumeProcedure:   {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceDeleteProcedure:   {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServiceBackfillProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 
-	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun},
-	rpc.SessionServiceDrainProcedure: {forOperators, leaderOnly, brief, noRun},
+	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun, unscopedOnly},
+	rpc.SessionServiceDrainProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 
-	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun},
-	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun},
-	rpc.StatsServiceDatabaseProcedure: {forViewers, anyNode, brief, noRun},
-	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun},
+	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.StatsServiceDatabaseProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
 }
 
 // methodInfo is a row of the table of methods.
@@ -159,15 +163,34 @@ type methodInfo struct {
 	servedBy   forward.ServedBy
 	duration   callDuration
 	scope      runScope
+	limitedBy  limitation
 }
+
+// limitation says how a method is kept to the work of a restricted caller, which is a submitter or has a scope.
+type limitation uint8
+
+const (
+	// unscopedOnly means that the method cannot be limited, so every caller with a scope is refused.
+	unscopedOnly limitation = iota
+	// byRun means that the runs in the request must be in the caller's reach. reachGuard checks that.
+	byRun
+	// byQueue means that the queues in the request, if any, must be in the caller's scope. A queue has the jobs of all
+	// tenants, so a caller with a tenant is refused. ownershipGuard keeps workers to their own sessions.
+	byQueue
+	// byHandler means that the handler checks the request, with scopedCaller and reachGuard, or shortens its response.
+	byHandler
+	// sameForAll means that the method is public, so a token makes no difference.
+	sameForAll
+)
 
 // permission says who may call a method. With the zero value, nobody may.
 type permission struct {
-	public       bool        // anybody may call it, even without a token
-	peersOnly    bool        // only other engines of the cluster may call it
-	role         access.Role // callers whose role includes this one may call it
-	workersToo   bool        // callers with the role worker may call it as well
-	changesState bool        // a read-only engine refuses the call
+	public        bool        // anybody may call it, even without a token
+	peersOnly     bool        // only other engines of the cluster may call it
+	role          access.Role // callers whose role includes this one may call it
+	workersToo    bool        // callers with the role worker may call it as well
+	submittersToo bool        // so may callers with the role submitter
+	changesState  bool        // a read-only engine refuses the call
 }
 
 var (
@@ -183,6 +206,10 @@ var (
 	// Running handlers read the results of other jobs, and add nodes to their own workflow.
 	forViewersAndHandlers   = permission{role: access.Viewer, workersToo: true}
 	forOperatorsAndHandlers = permission{role: access.Operator, workersToo: true, changesState: true}
+	// Submitters start runs, send them messages and signals, and find out what becomes of them.
+	forViewersAndSubmitters   = permission{role: access.Viewer, submittersToo: true}
+	forOperatorsAndSubmitters = permission{role: access.Operator, submittersToo: true, changesState: true}
+	forAllRoles               = permission{role: access.Viewer, workersToo: true, submittersToo: true}
 )
 
 // These short names keep the table of methods narrow. Package forward explains each of them.
@@ -222,6 +249,19 @@ const (
 // IsAboutRuns reports whether the requests of a method name a run. Tests use it to check that
 // each such method keeps to its scope.
 func IsAboutRuns(path string) bool { return methods[path].scope != noRun }
+
+// MethodsFor yields the path of each method, and whether its row lets a caller in. Tests use it to walk the table.
+func MethodsFor(caller access.Caller) iter.Seq2[string, bool] {
+	ctx := access.With(context.Background(), caller)
+	a := authorizer{access.NewGate(access.Config{})}
+	return func(yield func(string, bool) bool) {
+		for _, path := range slices.Sorted(maps.Keys(methods)) {
+			if !yield(path, a.check(ctx, path) == nil) {
+				return
+			}
+		}
+	}
+}
 
 // IsLong reports whether the method with that path waits for events, such as a job for a poll.
 // The path may begin with the prefix under which the API is served.

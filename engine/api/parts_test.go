@@ -110,6 +110,10 @@ func TestRequestInParts(t *testing.T) {
 	}
 
 	want("missing", part(t, url, id+"/2", `"k"}}]}`, true), "parts of this request are missing")
+	want("first of another", part(t, url, id+"/0", `{"submissions":[{"job":{"kind":`, false), "204")
+	role = access.Submitter
+	want("a submitter completes it", part(t, url, id+"/1", `"k"}}]}`, true), "parts of this request are missing")
+	role = access.Operator
 	s.holey = true
 	want("missing in the middle", part(t, url, id+"/2", `"k"}}]}`, true), "parts of this request are missing")
 	want("no place", part(t, url, id, `{`, false), `400 {"code":"invalid_argument"`)

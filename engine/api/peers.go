@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -88,6 +89,9 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 	}
 	if sub.Unique == nil {
 		return nil, wire.Invalid("submission.unique", "is empty")
+	}
+	if req.Msg.GetRestricted() {
+		sub.By = &model.Restriction{Caller: req.Msg.GetAuthor()}
 	}
 	caller := access.From(ctx)
 	caller.Name = req.Msg.GetAuthor()

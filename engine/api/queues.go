@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -21,12 +22,14 @@ type queueService struct {
 
 var _ heddlev1connect.QueueServiceHandler = (*queueService)(nil)
 
-// List returns all queues, sorted by name.
+// List returns all queues in the caller's scope, sorted by name.
 func (s *queueService) List(ctx context.Context, _ *connect.Request[heddlev1.QueueServiceListRequest]) (*connect.Response[heddlev1.QueueServiceListResponse], error) {
 	all, err := s.reader.Queues(ctx)
 	if err != nil {
 		return nil, err
 	}
+	scope := access.From(ctx).Scope
+	all = slices.DeleteFunc(all, func(q *heddlev1.Queue) bool { return !scope.HasQueue(q.GetName()) })
 	running := s.scheduler.Running()
 	for _, q := range all {
 		q.Running = int64(running[q.GetName()])

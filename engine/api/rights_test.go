@@ -140,6 +140,10 @@ var (
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.
 	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/Append LimitService/List`)
+	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
+	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
+		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/Published
+		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/CreateToken`)
 )
 
 func words(list string) map[string]bool {
@@ -154,7 +158,7 @@ func words(list string) map[string]bool {
 func TestEveryRoleTriesEveryMethod(t *testing.T) {
 	secrets := map[access.Role]string{}
 	var lines []string
-	for _, r := range []access.Role{access.Viewer, access.Operator, access.Admin, access.Worker} {
+	for _, r := range []access.Role{access.Viewer, access.Operator, access.Admin, access.Worker, access.Submitter, access.SubmittingWorker} {
 		secret, line, err := access.NewToken(r.String(), r)
 		if err != nil {
 			t.Fatal(err)
@@ -195,6 +199,8 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 			access.Admin:    anybody[name] || viewers[name] || operators[name] || workers[name] || admins[name],
 			access.Worker:   anybody[name] || workers[name] || forHandlers[name] && name != "WorkflowService/Append",
 		}
+		may[access.Submitter] = anybody[name] || submitters[name]
+		may[access.SubmittingWorker] = may[access.Submitter] || may[access.Worker]
 		for role, want := range may {
 			headers := map[string]string{}
 			if role != access.Nobody {
@@ -204,7 +210,7 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 			if name == "AccessService/Login" {
 				code = "" // it refuses the empty token
 			}
-			if name == "WorkflowService/Append" && role == access.Worker {
+			if name == "WorkflowService/Append" && (role == access.Worker || role == access.SubmittingWorker) {
 				continue // it goes by the lease: TestAppendOfWorkers
 			}
 			if allowed(code) != want {

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -112,6 +113,9 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 	}
 	if m.GetRound() == nil {
 		return model.Report{}, wire.Invalid("round", "is not set")
+	}
+	if err := scopedCaller(access.From(ctx)).confineRound(m.GetRound()); err != nil {
+		return model.Report{}, err
 	}
 	round, err := s.limits.Round(m.GetRound())
 	return model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored, Round: round}, err

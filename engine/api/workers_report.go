@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -63,8 +64,14 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 	valid = make([]model.Report, 0, len(reports))
 	parents := &parentResolver{reader: s.reader}
 	resolve := func(id uid.Workflow, path string) (dag.ID, error) { return parents.resolve(ctx, id, path) }
+	caller := scopedCaller(access.From(ctx))
 	for i, message := range reports {
-		report, fault := s.limits.ReportWithPaths(message, resolve)
+		var report model.Report
+		fault := caller.confineReport(message)
+		if fault == nil {
+			report, fault = s.limits.ReportWithPaths(message, resolve)
+			report.KeepsResourceOpen = !caller.mayClose(report.ThrottledBy)
+		}
 		if parents.readErr != nil {
 			return nil, nil, parents.readErr
 		}

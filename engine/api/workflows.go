@@ -17,6 +17,7 @@ import (
 type workflowService struct {
 	limits          wire.Limits
 	ownership       ownershipGuard
+	reach           reachGuard
 	errors          errorInterceptor // for the errors that a handler converts or logs itself
 	waitingHandlers waitingHandlers
 	scheduler       Scheduler

@@ -28,11 +28,11 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	if lease == nil && access.From(ctx).Role == access.Worker {
-		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("Append needs the role operator; with the role worker, only a running job can add nodes, under its lease"))
+	if err := scopedCaller(access.From(ctx)).confineGraph(m.GetGraph()); err != nil {
+		return nil, err
 	}
-	if lease != nil && s.ownership.isForeignSession(ctx, lease.Session) {
-		return nil, ErrStaleLease
+	if err := s.checkMayAppend(ctx, id, lease); err != nil {
+		return nil, err
 	}
 	if lease != nil && m.GetKey() == "" {
 		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, or its next attempt would add them again")
@@ -53,6 +53,19 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: nodeCount, Created: created}), nil
+}
+
+// checkMayAppend refuses a caller that neither controls a workflow nor names a lease in a session of its own.
+func (s *workflowService) checkMayAppend(ctx context.Context, id uid.Workflow, lease *LeaseRef) error {
+	switch role := access.From(ctx).Role; {
+	case lease == nil && (role == access.Worker || role == access.SubmittingWorker):
+		return connect.NewError(connect.CodePermissionDenied, errors.New("Append needs the role operator; with the role worker, only a running job can add nodes, under its lease"))
+	case lease == nil:
+		return s.reach.checkRuns(ctx, forOperators, id)
+	case s.ownership.isForeignSession(ctx, lease.Session):
+		return ErrStaleLease
+	}
+	return s.reach.checkRuns(ctx, forOperatorsAndHandlers, id) // the lease itself is only checked after paths have been read
 }
 
 // batchToAppendTo returns the batch that gets appended nodes. That is the batch at path if there is

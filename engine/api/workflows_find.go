@@ -14,7 +14,7 @@ func (s *workflowService) Find(ctx context.Context, req *connect.Request[heddlev
 	if err := wire.RequiredText("unique", req.Msg.GetUnique()); err != nil {
 		return nil, err
 	}
-	run, holds, err := s.reader.Find(ctx, req.Msg.GetUnique())
+	run, holds, err := s.reach.findRun(ctx, req.Msg.GetUnique())
 	if err != nil {
 		return nil, err
 	}

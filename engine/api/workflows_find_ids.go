@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -36,7 +37,7 @@ func (s *workflowService) FindIds(ctx context.Context, req *connect.Request[hedd
 	if err := wire.Path("prefix", path); err != nil {
 		return nil, err
 	}
-	found, err := s.ids.Find(ctx, prefix, int(limit))
+	found, err := s.findIDsInReach(ctx, prefix, int(limit))
 	if err != nil {
 		return nil, err
 	}
@@ -52,6 +53,33 @@ func (s *workflowService) FindIds(ctx context.Context, req *connect.Request[hedd
 		res.Ids[0] += "/" + number
 	}
 	return connect.NewResponse(res), nil
+}
+
+// findIDsInReach is IDs.Find without the runs that are out of the caller's reach.
+func (s *workflowService) findIDsInReach(ctx context.Context, prefix string, limit int) ([]uid.Workflow, error) {
+	by := restrictionOf(ctx)
+	if by == nil {
+		return s.ids.Find(ctx, prefix, limit)
+	}
+	found, err := s.ids.Find(ctx, prefix, maxFoundIDs)
+	if err != nil {
+		return nil, err
+	}
+	if len(found) == maxFoundIDs { // one id of the caller's among these would wrongly look like the only one
+		return nil, wire.Invalid("prefix", "too many ids begin with %q; give more of the id", prefix)
+	}
+	var claims []model.Claim
+	for _, id := range found {
+		claims = append(claims, model.Claim{By: by, Run: id})
+	}
+	answers, err := s.reach.decideAfterImport(ctx, claims)
+	var inReach []uid.Workflow
+	for i, answer := range answers {
+		if answer == model.InReach && len(inReach) < limit {
+			inReach = append(inReach, found[i])
+		}
+	}
+	return inReach, err
 }
 
 // nodeNumberText returns the number of a node in decimal. If pathOrNumber is a number already, it is not checked.

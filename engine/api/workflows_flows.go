@@ -59,7 +59,7 @@ func (s *workflowService) addAwaitingChild(ctx context.Context, outer uid.Job, s
 
 // convertPost checks and converts a message, and finds out which flow it is for.
 func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostRequest) (post model.Post, err error) {
-	post = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name}
+	post = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name, Sender: restrictionOf(ctx)}
 	post.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
 	if err != nil {
 		return post, err
@@ -87,7 +87,10 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	case start != nil && (m.GetWorkflowId() != "" || post.Key != "" || namesInnerFlow):
 		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
 	case start != nil:
-		post.Start, err = s.convertStart(start)
+		if err := scopedCaller(access.From(ctx)).confineSubmission(start); err != nil {
+			return err
+		}
+		post.Start, err = s.convertStart(start, post.Sender)
 		post.Key = start.GetUnique()
 		return wire.Within("start", err)
 	case post.Key != "" && m.GetWorkflowId() != "":
@@ -96,7 +99,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 		return nil // the store finds the run when it stores the message
 	case post.Key != "":
 		// A path can only be resolved in a known run, so the key is replaced by that run's id.
-		run, _, err := s.reader.Find(ctx, post.Key)
+		run, _, err := s.reach.findRun(ctx, post.Key)
 		if err != nil {
 			return err
 		}
@@ -105,7 +108,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	case m.GetWorkflowId() == "":
 		return wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
 	}
-	id, node, err := s.resolveTarget(ctx, m)
+	id, node, err := s.resolveTargetInReach(ctx, forOperatorsAndSubmitters, m)
 	if errors.Is(err, model.ErrNotFound) {
 		err = fmt.Errorf("%w; a child flow has a mailbox only once its parent has started it, so check the path, post again later, or post to the parent", err)
 	}
@@ -114,7 +117,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 }
 
 // convertStart checks and converts the flow that a message starts if no run holds its unique key.
-func (s *workflowService) convertStart(m *heddlev1.Submission) (*model.Submission, error) {
+func (s *workflowService) convertStart(m *heddlev1.Submission, by *model.Restriction) (*model.Submission, error) {
 	switch {
 	case m.GetFlow() == nil:
 		return nil, wire.Invalid("flow", "is not set; only a flow has a mailbox")
@@ -124,6 +127,7 @@ func (s *workflowService) convertStart(m *heddlev1.Submission) (*model.Submissio
 		return nil, wire.Invalid("on_conflict", "is %s, but the message goes to the run that holds the key; leave it out", m.GetOnConflict())
 	}
 	sub, err := s.limits.Submission(m)
+	sub.By = by
 	return &sub, err
 }
 
@@ -174,13 +178,13 @@ func (s *workflowService) Published(ctx context.Context, req *connect.Request[he
 		if m.GetWorkflowId() != "" {
 			return nil, wire.Invalid("unique", "%q is set, but so is workflow_id; set only one of them", key)
 		}
-		run, _, err := s.reader.Find(ctx, key)
+		run, _, err := s.reach.findRun(ctx, key)
 		if err != nil {
 			return nil, err
 		}
 		target.WorkflowId = run.String()
 	}
-	id, node, err := s.resolveTarget(ctx, target)
+	id, node, err := s.resolveTargetInReach(ctx, forViewersAndSubmitters, target)
 	if err == nil && node == dag.Root {
 		id, err = s.flows.LastRun(ctx, id)
 	}

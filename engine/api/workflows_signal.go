@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -33,6 +34,9 @@ func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddl
 		return nil, s.explainSignalError(ctx, m, err)
 	}
 	target := uid.Job{Workflow: id, Node: int32(node)}
+	if err := s.checkMayReject(ctx, target, signal); err != nil {
+		return nil, err
+	}
 	result, err := s.commander.Signal(ctx, target, signal)
 	if errors.Is(err, model.ErrRefused) {
 		if job, readErr := s.reader.Job(ctx, target); readErr == nil && strings.HasPrefix(job.GetKind(), flow.Prefix) {
@@ -40,6 +44,19 @@ func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddl
 		}
 	}
 	return respond(&heddlev1.SignalResponse{State: result.State, Error: result.Error, NotTaken: result.NotTaken}, err)
+}
+
+// checkMayReject keeps a submitter from deciding an approval, which a signal that rejects would do.
+func (s *workflowService) checkMayReject(ctx context.Context, target uid.Job, signal model.Signal) error {
+	caller := access.From(ctx)
+	if signal.Reject == "" || !caller.IsRestricted() || caller.Role.Includes(access.Operator) {
+		return nil
+	}
+	job, err := s.reader.Job(ctx, target)
+	if job.GetKind() == model.KindApproval {
+		return fmt.Errorf("%w: rejecting an approval needs the role operator, but %s has the role %s", model.ErrDenied, caller.Name, caller.Role)
+	}
+	return err
 }
 
 func (s *workflowService) convertSignal(m *heddlev1.SignalRequest) (model.Signal, error) {

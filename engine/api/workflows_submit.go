@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -27,15 +28,30 @@ func (s *workflowService) Submit(ctx context.Context, req *connect.Request[heddl
 	if len(messages) > maxSubmissions {
 		return nil, wire.Invalid("submissions", "%d submissions are over the limit of %d", len(messages), maxSubmissions)
 	}
+	caller := scopedCaller(access.From(ctx))
+	by := restrictionOf(ctx)
+	isForeign, err := s.reach.foreignIDs(ctx, by, messages...)
+	if err != nil {
+		return nil, err
+	}
 	results := make([]*heddlev1.SubmitResult, len(messages))
 	valid := make([]model.Submission, 0, len(messages))
 	requestIndexes := make([]int, 0, len(messages)) // where each valid submission is in the request
 	for i, m := range messages {
+		if err := caller.confineSubmission(m); err != nil {
+			results[i] = refusedResult(m.GetId(), toConnectError(err))
+			continue
+		}
 		sub, err := s.limits.Submission(m)
 		if err != nil {
 			results[i] = refusedResult(m.GetId(), toConnectError(wire.Within(fmt.Sprintf("submissions[%d]", i), err)))
 			continue
 		}
+		if isForeign[sub.ID] {
+			results[i] = refusedResult(m.GetId(), toConnectError(by.DenyRun(sub.ID)))
+			continue
+		}
+		sub.By = by
 		valid = append(valid, sub)
 		requestIndexes = append(requestIndexes, i)
 	}
@@ -93,6 +109,14 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 	if err != nil {
 		return nil, wire.Within("header", err)
 	}
+	sub.By = restrictionOf(ctx)
+	isForeign, err := s.reach.foreignIDs(ctx, sub.By, first.Header)
+	if err != nil {
+		return nil, err
+	}
+	if isForeign[sub.ID] {
+		return nil, sub.By.DenyRun(sub.ID)
+	}
 	var chunkErr error // it says more than the error that the submitter makes of it
 	gotLastChunk := false
 	submitted, err := s.submitter.SubmitStream(ctx, sub, func() (*model.Chunk, error) {
@@ -100,7 +124,7 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 			return nil, io.EOF
 		}
 		var chunk *model.Chunk
-		chunk, chunkErr = nextChunk(stream, decoder)
+		chunk, chunkErr = nextChunk(stream, decoder, scopedCaller(access.From(ctx)))
 		if chunkErr != nil {
 			return nil, chunkErr
 		}
@@ -122,7 +146,7 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 // nextChunk receives and converts the next chunk of a stream. It is an error if the stream ends
 // instead. Something such as a proxy has cut it off then, and a part of a graph must not be stored
 // as the whole (I8).
-func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts *wire.SubmissionDecoder) (*model.Chunk, error) {
+func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts *wire.SubmissionDecoder, caller scopedCaller) (*model.Chunk, error) {
 	if !stream.Receive() {
 		if err := stream.Err(); err != nil {
 			return nil, err
@@ -132,6 +156,9 @@ func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts
 	part, ok := stream.Msg().GetPart().(*heddlev1.SubmitStreamRequest_Chunk)
 	if !ok {
 		return nil, wire.Invalid("chunk", "is missing: only the first message is a header")
+	}
+	if err := caller.confineGraph(part.Chunk); err != nil {
+		return nil, err
 	}
 	chunk, err := parts.Chunk(part.Chunk)
 	return chunk, wire.Within("graph", err)

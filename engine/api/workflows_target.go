@@ -37,6 +37,18 @@ func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid
 	return id, node, err
 }
 
+// resolveTargetInReach is like resolveTarget, but first refuses a run that is out of the caller's reach.
+func (s *workflowService) resolveTargetInReach(ctx context.Context, required permission, m nodeRequest) (uid.Workflow, dag.ID, error) {
+	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
+	if err != nil {
+		return id, 0, err
+	}
+	if err := s.reach.checkRuns(ctx, required, id); err != nil {
+		return id, 0, err
+	}
+	return s.resolveTarget(ctx, m)
+}
+
 var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
 
 // resolveSingleNode is like resolveTarget, but refuses the whole workflow. A lone job must be named as node 1.

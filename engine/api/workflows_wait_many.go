@@ -49,6 +49,9 @@ func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[hed
 		runs[i] = job.Workflow
 		submittedAt[i] = sentAt.Add(-time.Duration(ageMicros) * time.Microsecond)
 	}
+	if err := s.reach.checkRuns(ctx, forViewersAndSubmitters, runs...); err != nil {
+		return nil, err
+	}
 	res := &heddlev1.WaitManyResponse{}
 	if _, leading := s.scheduler.Leader(); !leading || s.ends == nil {
 		// Only the leader sees runs end, so the caller has to call Wait for each.

@@ -144,9 +144,11 @@ func (p *Peers) Hint(ctx context.Context, leader string, hint api.Hint) error {
 // Replace asks the leader to let a submission take the place of a run.
 func (p *Peers) Replace(ctx context.Context, leader string, holder uid.Workflow, submission []byte, author string) (run uid.Workflow, err error) {
 	res, err := p.at(leader).Replace(ctx, connect.NewRequest(&heddlev1.PeerServiceReplaceRequest{
-		Holder: holder.String(), Submission: submission, Author: author,
+		Holder: holder.String(), Submission: submission, Author: author, Restricted: access.From(ctx).IsRestricted(),
 	}))
 	switch {
+	case connect.CodeOf(err) == connect.CodePermissionDenied && access.From(ctx).IsRestricted():
+		return run, err
 	case connect.CodeOf(err) == connect.CodeNotFound, connect.CodeOf(err) == connect.CodeFailedPrecondition:
 		return run, fmt.Errorf("%w: %w", model.ErrNotFound, err)
 	case err != nil:

@@ -19,6 +19,8 @@ type Plan struct {
 	Unique  *model.Unique // nil if it has no unique key
 	Digest  []byte        // nil for a lone job
 	Nodes   int32         // the number of nodes, without the root
+	// By is set if a restricted caller submits it.
+	By *model.Restriction
 
 	Batches  []BatchRow // the root comes first; a lone job has none
 	Jobs     []JobRow

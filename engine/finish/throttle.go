@@ -17,14 +17,16 @@ func (c *Completer) applyThrottle(ctx context.Context, it *item) error {
 	if end.ThrottledBy == "" || end.RetryDelay == nil {
 		return nil
 	}
-	used, err := c.cfg.CloseResource(ctx, it.lease.Job, it.job.lane, end.ThrottledBy, *end.RetryDelay-end.Ago)
-	if err != nil {
-		return fmt.Errorf("cannot close %s yet: %w", end.ThrottledBy, err)
+	if !end.KeepsResourceOpen {
+		used, err := c.cfg.CloseResource(ctx, it.lease.Job, it.job.lane, end.ThrottledBy, *end.RetryDelay-end.Ago)
+		if err != nil {
+			return fmt.Errorf("cannot close %s yet: %w", end.ThrottledBy, err)
+		}
+		if used {
+			end.RetryDelay = new(time.Duration) // the closed resource holds the job back, so it needs no delay of its own
+		}
 	}
 	end.Ending = model.EndThrottled
-	if used {
-		end.RetryDelay = new(time.Duration) // the closed resource holds the job back, so it needs no delay of its own
-	}
 	// Each refusal raises the turn. While the turn is low, the job cannot be at its limit, and the read is saved.
 	if it.lease.Turn < retry.ThrottledTimes-1 {
 		return nil

@@ -50,7 +50,7 @@ func (f *features) init() {
 // needsCheck reports whether a submission has to pass requireFeaturesOf. It is false for most, and does no I/O.
 func (f *features) needsCheck(sub *model.Submission) bool {
 	keyNeedsCheck := sub.Unique != nil && (!f.unique.inUse.Load() || sub.Unique.FreeOnFailure)
-	return sub.Tagged || keyNeedsCheck || f.nodesNeedCheck(sub.Nodes)
+	return sub.Tagged || sub.By != nil || keyNeedsCheck || f.nodesNeedCheck(sub.Nodes)
 }
 
 // requireFeaturesOf returns an error unless the cluster uses all features that a submission needs.
@@ -62,6 +62,11 @@ func (l *Leader) requireFeaturesOf(ctx context.Context, sub *model.Submission) e
 	}
 	if sub.Unique != nil && sub.Unique.FreeOnFailure {
 		if err := l.requireFirstLevel(ctx, freeOnFailureDescription); err != nil {
+			return err
+		}
+	}
+	if sub.By != nil {
+		if err := l.requireLevel(ctx, fsm.AbilitiesOwners, "submitters and tokens with a scope"); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,8 @@ var (
 	ErrInvalid = errors.New("invalid")
 	// ErrRefused means that the present state, such as that of the graph, does not allow the request.
 	ErrRefused = errors.New("refused")
+	// ErrDenied means that the request is about a run, a queue or a tenant that its caller may not use.
+	ErrDenied = errors.New("not allowed")
 	// ErrChanged means that somebody has changed the object since the caller read it.
 	ErrChanged = errors.New("changed meanwhile")
 	// ErrStale means that the request was made under a lease that no longer exists.

@@ -20,6 +20,8 @@ type Post struct {
 	ID     string // identifies the message, so that a repeated post stores nothing
 	Value  []byte
 	By     string // the name of the sender
+	// Sender is set if the sender is restricted.
+	Sender *Restriction
 	// Wait is how long the sender waits for a reply.
 	Wait time.Duration
 }

@@ -40,6 +40,8 @@ type Report struct {
 	Ago        time.Duration  // how long ago it ended
 	// ThrottledBy names the resource that has turned the job away, if any. The resource is closed for the delay above.
 	ThrottledBy string
+	// KeepsResourceOpen means that only this job waits, because the worker's scope does not allow it to close the resource.
+	KeepsResourceOpen bool
 	// UsesSteps is true if the attempt has read or stored steps.
 	UsesSteps bool
 	// MayBeDoneInTx is true if the handler may have finished the job in a database transaction of its own.

@@ -61,6 +61,8 @@ type Submission struct {
 	Nodes   []NewNode // in depth-first order, in which they are numbered from 1
 	Edges   []dag.Edge
 	Unique  *Unique // nil if the submission has no unique key
+	// By is set if a restricted caller submits it, and so comes to own the run.
+	By *Restriction
 }
 
 // Chunk is a part of a graph: a piece of a streamed submission, or the nodes that are added to a workflow.

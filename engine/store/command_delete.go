@@ -82,6 +82,9 @@ func deleteRun(ctx context.Context, tx pgx.Tx, id uid.Workflow, author string) (
 			return removed, err
 		}
 	}
+	if err := db.New(tx).RemoveOwners(ctx, id); err != nil {
+		return removed, err
+	}
 	hadKey, err := unique.Forget(ctx, tx, []uid.Workflow{id})
 	if err != nil || hadKey {
 		return removed, err

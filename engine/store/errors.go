@@ -78,5 +78,5 @@ func wrapIfFenced(err error) error {
 
 // Refused reports whether an error refuses a submission for good, so that repeating it cannot help.
 func Refused(err error) bool {
-	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists)
+	return errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrAlreadyExists) || errors.Is(err, model.ErrDenied)
 }

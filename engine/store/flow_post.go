@@ -57,6 +57,10 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	if err != nil {
 		return nil, model.Effects{}, err
 	}
+	todo, err = denyForeignAddressees(ctx, db.New(tx.conn), posts, results, todo)
+	if err != nil {
+		return nil, model.Effects{}, err
+	}
 	todo, err = s.suspectedRuns.skipStillLocked(ctx, tx, results, todo)
 	if err != nil {
 		return nil, model.Effects{}, err

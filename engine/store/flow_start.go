@@ -61,7 +61,7 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 				messages.add(&message, result, topLevelFlowNode)
 			}
 		}
-		if err := inheritUnreadMessages(ctx, db.New(tx), messages.WorkflowIds); err != nil {
+		if err := inheritUnreadMessages(ctx, db.New(tx), submissions, messages.WorkflowIds); err != nil {
 			return err
 		}
 		_, err = tx.Exec(ctx, db.PutMessagesSQL, messages.args()...)
@@ -78,14 +78,20 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 
 // inheritUnreadMessages is for new runs whose unique key a failed run had before. It gives them the messages which that
 // run has left unread and which follow the key. Otherwise later messages would overtake those.
-func inheritUnreadMessages(ctx context.Context, q *db.Queries, newRuns []uid.Workflow) error {
+func inheritUnreadMessages(ctx context.Context, q *db.Queries, submissions []model.Submission, newRuns []uid.Workflow) error {
 	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: newRuns, MaxMessages: flow.MaxUnreadMessages, MaxBytes: flow.MaxUnreadBytes})
 	if err != nil || len(rows) == 0 {
 		return err
 	}
 	var handOvers handOverParams
 	for _, row := range rows {
-		handOvers.add(row.Failed, row.ID, messagesToHandOver{followingKey: true})
+		allowed, err := mayInheritMessages(ctx, q, submissions, row.ID, row.Failed)
+		if err != nil {
+			return err
+		}
+		if allowed {
+			handOvers.add(row.Failed, row.ID, messagesToHandOver{followingKey: true})
+		}
 	}
 	return q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(handOvers))
 }

@@ -70,6 +70,7 @@ func (s *Store) removeOldRecords(ctx context.Context, cutoff time.Time) error {
 		s.queries.RemoveOperations(ctx, tables.TimeParam(cutoff)),
 		s.queries.RemoveOldAudit(ctx, tables.TimeParam(cutoff)),
 		s.Keys.Retain(ctx, tables.DayOf(cutoff).First()),
+		s.removeOwnersOfRemovedRuns(ctx, tables.DayOf(cutoff).First()),
 	)
 	if err != nil {
 		return fmt.Errorf("retention of operations: %w", err)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
@@ -46,8 +47,10 @@ func addSettleEffects(all []settleEffects) {
 // insertContents inserts lone jobs, and everything of graphs except their rows of workflows. It then settles the empty
 // batches of the graphs.
 func (s *Store) insertContents(ctx context.Context, tx pgx.Tx, graphs, lone []*create.Plan) ([]settleEffects, error) {
-	queueCards := func(q *db.Queries) error { return create.QueueCards(ctx, q, graphs) }
-	if err := create.RowsOf(graphs, lone).Write(ctx, tx, queueCards); err != nil {
+	queueCardsAndOwners := func(q *db.Queries) error {
+		return errors.Join(create.QueueCards(ctx, q, graphs), addOwners(ctx, q, graphs, lone))
+	}
+	if err := create.RowsOf(graphs, lone).Write(ctx, tx, queueCardsAndOwners); err != nil {
 		return nil, err
 	}
 	return s.settleEmptyBatches(ctx, tx, graphs)

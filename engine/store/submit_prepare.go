@@ -45,6 +45,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	}
 	p.RoutesEdition = edition
 	p.Unique = sub.Unique
+	p.By = sub.By
 	return p, nil
 }
 

@@ -94,6 +94,11 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 			return err
 		}
 	}
+	if owners := ownersOf(lone); len(owners.Ids) > 0 {
+		if err := db.New(pipe).AddOwnersOfLoneJobs(ctx, db.AddOwnersOfLoneJobsParams(owners)); err != nil {
+			return err
+		}
+	}
 	s.clock.Take(&pipe.Batch)            // the database's clock is read on the way, if that is due
 	pg.TakeWarning(conn.Conn().PgConn()) // drops an earlier warning, which would make this commit look doubtful
 	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close()); err != nil {
@@ -175,6 +180,9 @@ func (s *Store) writeMissing(ctx context.Context, tx pgx.Tx, group []*create.Pla
 		return nil, nil, err
 	}
 	if err := loneRows.Tags.Insert(ctx, db.New(tx)); err != nil {
+		return nil, nil, err
+	}
+	if err := addOwners(ctx, db.New(tx), newLone); err != nil {
 		return nil, nil, err
 	}
 	return created, effects, s.setResultsOfRepeats(ctx, db.New(tx), repeats)

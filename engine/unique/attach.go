@@ -75,6 +75,9 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 	if mustWait(&locked[0]) {
 		next := locked[0].NextID
 		if next != nil {
+			if err := checkOwnsWaitingRun(ctx, q, sub, holder, *next); err != nil {
+				return result, err
+			}
 			result.Run = *next
 			err = checkSameWork(ctx, q, u, *next)
 		} else {
@@ -92,7 +95,7 @@ func attach(ctx context.Context, q *db.Queries, sub *model.Submission, holder ui
 		}
 		if err == nil && (next == nil || replacesContent) {
 			result.How = model.HowWaits
-			err = setNext(ctx, q, u, holder, result.Run)
+			err = setNext(ctx, q, sub, holder, result.Run)
 		}
 		if err != nil {
 			return result, err
@@ -118,11 +121,15 @@ func checkSameWork(ctx context.Context, q *db.Queries, u *model.Unique, next uid
 	return err
 }
 
-// setNext stores run as the one that waits for the key, with the content of the submission u. That replaces the
+// setNext stores run as the one that waits for the key, with the content of sub. That replaces the
 // content of an earlier submission.
-func setNext(ctx context.Context, q *db.Queries, u *model.Unique, holder, run uid.Workflow) error {
+func setNext(ctx context.Context, q *db.Queries, sub *model.Submission, holder, run uid.Workflow) error {
+	u := sub.Unique
 	body, err := encodeForNextRun(u, holder, run)
 	if err != nil {
+		return err
+	}
+	if err := addOwnersOfWaitingRun(ctx, q, sub, holder, run); err != nil {
 		return err
 	}
 	return q.SetNext(ctx, db.SetNextParams{Key: u.Key, NextID: run, NextBody: body})

@@ -168,7 +168,7 @@ func (k *Keys) replaceInInbox(ctx context.Context, subs []model.Submission, hold
 // other errors unchanged.
 func movedIfRetryable(err error) error {
 	switch {
-	case err == nil, errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrKeyTaken), errors.Is(err, model.ErrKeyBusy):
+	case err == nil, errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrDenied), errors.Is(err, model.ErrKeyTaken), errors.Is(err, model.ErrKeyBusy):
 	case pg.Passing(err), pg.Code(err) == pg.CodeUnique, pg.LostConnection(err):
 		err = ErrMoved // if the transaction did commit, the repeat finds its row in keyed
 	}

@@ -92,8 +92,16 @@ func takeForNew(ctx context.Context, q *db.Queries, newPlans []*create.Plan) (wo
 	for _, id := range taken {
 		hasWon[id] = true
 	}
+	faults, err := checkHoldersInReach(ctx, q, newPlans, holders, hasWon)
+	if err != nil {
+		return nil, err
+	}
 	var keyed db.NoteKeyedParams
 	for _, plan := range newPlans {
+		if fault := faults[plan]; fault != nil {
+			plan.Result = model.Submitted{ID: plan.ID, Err: fault}
+			continue
+		}
 		run := plan.ID
 		if hasWon[plan.ID] {
 			won = append(won, plan)

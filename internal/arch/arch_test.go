@@ -103,7 +103,7 @@ var rules = []rule{
 		why: "the ready-made worker is a user of the SDK like any other"},
 	{from: "./cmd/internal/workfile/...", never: []string{"./engine/...", "./sdk", "./raftsched/...", "./cmd/internal/enginecmd", "./internal/test/...", "./cmd/internal/readyworker"},
 		why: "a file is checked without an engine or a worker"},
-	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
+	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/tokenfile", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
 		why: "what the commands share depends neither on the engine nor on the SDK"},
 	{from: "./internal/port", never: []string{"./engine/...", "./raftsched/...", "./sdk/...", "connectrpc.com/...", "github.com/hashicorp/...", "github.com/jackc/pgx/..."},
 		why: "the port tells connections apart; what is said on them is not its business"},
@@ -142,7 +142,7 @@ func TestForbiddenImports(t *testing.T) {
 // server itself belongs to its connection.
 func TestWhoUsesGeneratedSQL(t *testing.T) {
 	users := map[string][]string{
-		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/flows", "./engine/internal/problems", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
+		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/flows", "./engine/internal/problems", "./engine/internal/reach", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
 		"./internal/gen/server": {"./engine/pg"},
 	}
 	for pkg, reach := range packages(t, "./...") {

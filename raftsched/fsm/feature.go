@@ -30,7 +30,8 @@ const (
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
 	// 5: mailboxes that belong to a chain, and operations by where flows stand. 6: jobs that are left out.
-	AbilitiesNow   = AbilitiesLeaveOut
+	// 7: the owners of runs.
+	AbilitiesNow   = AbilitiesOwners
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
@@ -43,6 +44,8 @@ const (
 	AbilitiesWholeFlows = 5
 	// AbilitiesLeaveOut never starts a job that was left out.
 	AbilitiesLeaveOut = 6
+	// AbilitiesOwners gives the owners of a run to the runs that follow it.
+	AbilitiesOwners = 7
 )
 
 // Features this build understands, each up to a level. What changes the meaning

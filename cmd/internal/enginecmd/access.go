@@ -3,9 +3,9 @@ package enginecmd
 import (
 	"flag"
 	"fmt"
-	"os"
 	"strings"
 
+	"github.com/heddle-io/heddle/cmd/internal/tokenfile"
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/access"
 )
@@ -32,16 +32,21 @@ func accessFlags(fs *flag.FlagSet, c *engine.Config) {
 	})
 }
 
+// RolesHelp describes the roles in the help of the commands that create tokens.
+const RolesHelp = `  viewer            sees everything
+  operator          also submits and manages jobs, workflows, queues and workers
+  admin             also changes the cluster
+  worker            runs jobs
+  submitter         submits runs, and posts to and waits for its own
+  worker+submitter  does what both of these do`
+
 const tokenSynopsis = `token NAME ROLE [flags]
 
 Creates a token with one of these roles:
-  viewer    sees everything
-  operator  also submits and manages jobs, workflows, queues and workers
-  admin     also changes the cluster
-  worker    runs jobs
+` + RolesHelp + `
 The token is printed once; only its hash is stored. Heddle's programs read it from
 HEDDLE_TOKEN, other programs send it as "Authorization: Bearer TOKEN", and people
-use it to log in to the admin page.`
+use it to log in to the admin page. "heddle token" also sets a scope and an expiry.`
 
 // token makes a token and its line in a token file.
 func (p program) token(args []string) error {
@@ -64,49 +69,13 @@ func (p program) token(args []string) error {
 	if err != nil {
 		return fmt.Errorf("role %w", err)
 	}
-	secret, line, err := CreateToken(words[0], role, *file)
+	secret, line, err := tokenfile.Create(*file, access.Token{Name: words[0], Role: role})
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(p.out, "token: %s\n", secret)
 	if *file == "" {
 		fmt.Fprintf(p.out, "line of the token file: %s\n", line)
-	}
-	return nil
-}
-
-// CreateToken returns a new token and its line in a token file. If file is not empty, it appends the line to it.
-func CreateToken(name string, role access.Role, file string) (secret, line string, err error) {
-	secret, line, err = engine.NewToken(name, role)
-	if err == nil && file != "" {
-		err = addToken(file, line)
-	}
-	return secret, line, err
-}
-
-// addToken puts a line at the end of a token file, if the file is good with it.
-func addToken(path, line string) error {
-	text, err := os.ReadFile(path)
-	if err != nil && !os.IsNotExist(err) {
-		return fmt.Errorf("token file: %w", err)
-	}
-	if n := len(text); n > 0 && text[n-1] != '\n' {
-		line = "\n" + line
-	}
-	line += "\n"
-	if err := access.CheckTokens(append(text, line...)); err != nil {
-		return fmt.Errorf("token file %s: %w", path, err)
-	}
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		return fmt.Errorf("token file: %w", err)
-	}
-	_, err = f.WriteString(line)
-	if closed := f.Close(); err == nil {
-		err = closed
-	}
-	if err != nil {
-		return fmt.Errorf("token file: %w", err)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (l Limits) convertJob(spec *heddlev1.JobSpec, defaults *jobDefaults, out *m
 		return err
 	}
 	*out = model.Job{
-		Kind: spec.GetKind(), Queue: cmp.Or(spec.GetQueue(), defaultQueue), Key: key,
+		Kind: spec.GetKind(), Queue: cmp.Or(spec.GetQueue(), DefaultQueue), Key: key,
 		Priority: int16(spec.GetPriority()), RunAt: runAt, Args: args,
 		MaxAttempts: retry.DefaultAttempts, Opts: defaults.encodedOptions,
 	}

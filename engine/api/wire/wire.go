@@ -18,8 +18,8 @@ const (
 	maxErrorBytes       = 64 << 10 // of the error text of an attempt, a call or a reply
 )
 
-// defaultQueue is the queue of a job that names none.
-const defaultQueue = "default"
+// DefaultQueue is the queue of a job that names none.
+const DefaultQueue = "default"
 
 // Limits has the configurable bounds: the size of arguments and results, which are called bodies,
 // and the number of nodes in a graph. Its methods convert the messages that these bounds apply to.

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/header"
 )
@@ -70,6 +71,9 @@ func (j *Joiner) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		j.Intake.refuse(w, r, err)
 		return
+	}
+	if caller := access.From(r.Context()); caller.IsRestricted() {
+		requestID = uuid.NewSHA1(requestID, []byte(caller.Name)) // so it cannot add to, use or drop the parts of another caller
 	}
 	limits, err := j.admit(r, requestID)
 	if err != nil {

@@ -1287,6 +1287,9 @@ WITH r AS (
       FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
        mark = 0, mark_reason = '', mark_open = false, earlier_mark = 0, earlier_reason = ''
+), owned AS (
+    INSERT INTO run_owners (workflow_id, owner)
+    SELECT r.next, o.owner FROM r CROSS JOIN LATERAL (SELECT i.owner FROM run_owners i WHERE i.workflow_id = r.id OFFSET 0) o
 ), n AS (
     SELECT r.next, r.flags, r.args, r.route, r.priority, r.max_attempts, r.key, r.opts, greatest(r.run_at, now()) AS run_at,
            CASE WHEN r.again THEN j.deadline_at ELSE r.expires_at END AS expires_at, CASE WHEN r.again THEN j.deadline_at ELSE r.deadline_at END AS deadline_at

@@ -478,6 +478,11 @@ type Route struct {
 	Kind  string
 }
 
+type RunOwner struct {
+	WorkflowID uid.Workflow
+	Owner      string
+}
+
 type Schedule struct {
 	ID        int64
 	CreatedAt pgtype.Timestamptz

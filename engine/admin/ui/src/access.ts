@@ -9,7 +9,7 @@ export const me = signal<AccessServiceWhoAmIResponse | undefined>(undefined);
 /** Why it is not known who looks. */
 export const accessError = signal("");
 
-const rank = { ROLE_UNSPECIFIED: 0, ROLE_WORKER: 0, ROLE_VIEWER: 1, ROLE_OPERATOR: 2, ROLE_ADMIN: 3 };
+const rank = { ROLE_UNSPECIFIED: 0, ROLE_WORKER: 0, ROLE_SUBMITTER: 0, ROLE_SUBMITTING_WORKER: 0, ROLE_VIEWER: 1, ROLE_OPERATOR: 2, ROLE_ADMIN: 3 };
 
 export const isOperator = computed(() => may("ROLE_OPERATOR"));
 export const isAdmin = computed(() => may("ROLE_ADMIN"));

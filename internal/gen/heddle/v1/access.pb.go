@@ -33,6 +33,10 @@ const (
 	Role_ROLE_ADMIN Role = 3
 	// May only use the worker protocol.
 	Role_ROLE_WORKER Role = 4
+	// Submits runs, and posts to and waits for those that it has submitted.
+	Role_ROLE_SUBMITTER Role = 5
+	// Both a worker and a submitter.
+	Role_ROLE_SUBMITTING_WORKER Role = 6
 )
 
 // Enum value maps for Role.
@@ -43,13 +47,17 @@ var (
 		2: "ROLE_OPERATOR",
 		3: "ROLE_ADMIN",
 		4: "ROLE_WORKER",
+		5: "ROLE_SUBMITTER",
+		6: "ROLE_SUBMITTING_WORKER",
 	}
 	Role_value = map[string]int32{
-		"ROLE_UNSPECIFIED": 0,
-		"ROLE_VIEWER":      1,
-		"ROLE_OPERATOR":    2,
-		"ROLE_ADMIN":       3,
-		"ROLE_WORKER":      4,
+		"ROLE_UNSPECIFIED":       0,
+		"ROLE_VIEWER":            1,
+		"ROLE_OPERATOR":          2,
+		"ROLE_ADMIN":             3,
+		"ROLE_WORKER":            4,
+		"ROLE_SUBMITTER":         5,
+		"ROLE_SUBMITTING_WORKER": 6,
 	}
 )
 
@@ -402,14 +410,16 @@ const file_heddle_v1_access_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x0f.heddle.v1.RoleR\x04role\"\x1c\n" +
 	"\x1aAccessServiceLogoutRequest\"\x1d\n" +
-	"\x1bAccessServiceLogoutResponse*a\n" +
+	"\x1bAccessServiceLogoutResponse*\x91\x01\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vROLE_VIEWER\x10\x01\x12\x11\n" +
 	"\rROLE_OPERATOR\x10\x02\x12\x0e\n" +
 	"\n" +
 	"ROLE_ADMIN\x10\x03\x12\x0f\n" +
-	"\vROLE_WORKER\x10\x042\x9c\x02\n" +
+	"\vROLE_WORKER\x10\x04\x12\x12\n" +
+	"\x0eROLE_SUBMITTER\x10\x05\x12\x1a\n" +
+	"\x16ROLE_SUBMITTING_WORKER\x10\x062\x9c\x02\n" +
 	"\rAccessService\x12\\\n" +
 	"\x06WhoAmI\x12%.heddle.v1.AccessServiceWhoAmIRequest\x1a&.heddle.v1.AccessServiceWhoAmIResponse\"\x03\x90\x02\x01\x12T\n" +
 	"\x05Login\x12$.heddle.v1.AccessServiceLoginRequest\x1a%.heddle.v1.AccessServiceLoginResponse\x12W\n" +

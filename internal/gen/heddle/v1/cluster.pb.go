@@ -1308,7 +1308,9 @@ type PeerServiceReplaceRequest struct {
 	// An encoded heddle.v1.Submission.
 	Submission []byte `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
 	// Who submitted it, for the record.
-	Author        string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	// The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach.
+	Restricted    bool `protobuf:"varint,4,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1362,6 +1364,13 @@ func (x *PeerServiceReplaceRequest) GetAuthor() string {
 		return x.Author
 	}
 	return ""
+}
+
+func (x *PeerServiceReplaceRequest) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 type PeerServiceReplaceResponse struct {
@@ -1606,13 +1615,16 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\x17PeerServiceReachRequest\x12\x15\n" +
 	"\x06log_in\x18\x01 \x01(\bR\x05logIn\"7\n" +
 	"\x18PeerServiceReachResponse\x12\x1b\n" +
-	"\tlogged_in\x18\x01 \x01(\bR\bloggedIn\"k\n" +
+	"\tlogged_in\x18\x01 \x01(\bR\bloggedIn\"\x8b\x01\n" +
 	"\x19PeerServiceReplaceRequest\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1e\n" +
 	"\n" +
 	"submission\x18\x02 \x01(\fR\n" +
 	"submission\x12\x16\n" +
-	"\x06author\x18\x03 \x01(\tR\x06author\".\n" +
+	"\x06author\x18\x03 \x01(\tR\x06author\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x04 \x01(\bR\n" +
+	"restricted\".\n" +
 	"\x1aPeerServiceReplaceResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"6\n" +
 	"\x1aPeerServiceDescribeRequest\x12\x18\n" +

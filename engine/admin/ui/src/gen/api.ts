@@ -9,7 +9,7 @@ export type Timestamp = string;
 /** Seconds with an "s" behind them. */
 export type Duration = string;
 
-export type Role = "ROLE_UNSPECIFIED" | "ROLE_VIEWER" | "ROLE_OPERATOR" | "ROLE_ADMIN" | "ROLE_WORKER";
+export type Role = "ROLE_UNSPECIFIED" | "ROLE_VIEWER" | "ROLE_OPERATOR" | "ROLE_ADMIN" | "ROLE_WORKER" | "ROLE_SUBMITTER" | "ROLE_SUBMITTING_WORKER";
 
 export interface AccessServiceWhoAmIRequest {
 }
@@ -2060,6 +2060,8 @@ export interface PeerServiceReplaceRequest {
   submission?: Bytes;
   /** Who submitted it, for the record. */
   author?: string;
+  /** The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach. */
+  restricted?: boolean;
 }
 
 export interface PeerServiceReplaceResponse {

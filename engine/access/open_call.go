@@ -1,0 +1,70 @@
+package access
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// These are the causes with which WhileValid ends a context.
+var (
+	// ErrTokenEnded means that the token of an open call has expired or was withdrawn.
+	ErrTokenEnded = errors.New("the token is no longer valid")
+	// ErrTokenChanged means that the token of an open call has got another name, role or scope.
+	ErrTokenChanged = errors.New("the rights of the token have changed; repeat the call")
+)
+
+// WhileValid returns the context for a request that stays open, such as a stream. It ends within two seconds after the
+// request's token has expired, or its line has been changed or deleted. The request must have passed Wrap. Call stop
+// when it has been answered.
+func (g *Gate) WhileValid(r *http.Request) (ctx context.Context, stop func()) {
+	caller := From(r.Context())
+	secret, owner, hasToken := g.shownToken(r)
+	isForwarded := caller.Peer && r.Header.Get(callerHeader) != ""
+	if !hasToken || isForwarded || owner.Name != caller.Name {
+		return r.Context(), func() {}
+	}
+	ctx, cancel := context.WithCancelCause(r.Context())
+	// Most calls end before the first check, and so need no goroutine.
+	firstCheck := time.AfterFunc(reloadEvery, func() { cancel(g.awaitTokenEnd(ctx, secret, caller)) })
+	return ctx, func() {
+		firstCheck.Stop()
+		cancel(nil)
+	}
+}
+
+// awaitTokenEnd returns why a token no longer stands for its caller, or nil once ctx has ended.
+func (g *Gate) awaitTokenEnd(ctx context.Context, secret string, caller Caller) error {
+	ticker := time.NewTicker(reloadEvery)
+	defer ticker.Stop()
+	for {
+		current, err := g.cfg.Tokens.find(secret)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrTokenEnded, err)
+		}
+		current.Peer = caller.Peer
+		if current != caller {
+			return ErrTokenChanged
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+	}
+}
+
+// shownToken returns the token of the file that a request shows, and whose it is. It may have expired.
+func (g *Gate) shownToken(r *http.Request) (secret string, owner Caller, ok bool) {
+	if g.cfg.Tokens == nil {
+		return "", Caller{}, false
+	}
+	secret, ok = bearer(r)
+	if !ok {
+		secret, _ = cookie(r)
+	}
+	owner, err := g.cfg.Tokens.find(secret)
+	return secret, owner, !errors.Is(err, errToken)
+}

@@ -1,0 +1,81 @@
+package access
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/header"
+)
+
+func TestScopeSurvivesFileAndForwarding(t *testing.T) {
+	scope, err := NewScope([]string{"shop-*", "50% off #1"}, "Müller\u00a0& Co; x=y")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expires := time.Date(2999, 1, 2, 3, 4, 5, 0, time.UTC)
+	secret, line, _ := Token{Name: "shop", Role: Operator, Scope: scope, Expires: expires}.Issue()
+	path := filepath.Join(t.TempDir(), "tokens")
+	if err := os.WriteFile(path, []byte("\ufeff"+line+"\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	tokens, err := OpenTokens(path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if read := (*tokens.list.Load())[0]; read.Scope != scope || !read.HasExpired(expires) || read.HasExpired(expires.Add(-1)) {
+		t.Errorf("%s is read as %+v", line, read)
+	}
+
+	want := Caller{Name: "shop", Role: Operator, Scope: scope, Peer: true}
+	g := NewGate(Config{Tokens: tokens, Secret: "between us nodes"})
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
+	r.Header.Set(header.Forwarded, "n2")
+	g.Vouch(With(t.Context(), want), r.Header)
+	if got, _ := g.identify(r); got != want {
+		t.Errorf("the leader gets %+v", got)
+	}
+	word, _, _ := strings.Cut(r.Header.Get(callerHeader), " ")
+	if role, err := ParseRole(word); err == nil {
+		t.Errorf("a leader of an earlier release gets the role %s", role)
+	}
+	for _, unknown := range []string{"operator;", "operator;kinds%3Dx", "operator;%", "operator;queues%3D%2C"} {
+		if got := vouched(unknown + " shop"); got.Role != Nobody {
+			t.Errorf("%s is read as %+v", unknown, got)
+		}
+	}
+
+	r.Header.Set(callerHeader, "operator shop")
+	r.Header.Set("Authorization", "Bearer "+secret)
+	if got, _ := g.identify(r); got != want {
+		t.Errorf("from a follower that has missed the scope, the leader gets %+v", got)
+	}
+}
+
+func TestFaultsOfScopeAndExpiry(t *testing.T) {
+	for rights, says := range map[string]string{
+		"viewer queue=shop":         "queues=, tenant=, expires=",
+		"viewer heddle_plain":       "must begin with",
+		"viewer queues=a, b":        "no spaces",
+		"viewer queues=":            "has no value",
+		"viewer queues=a,,b":        `queues: ""`,
+		"viewer queues=*-mail":      "* at the end",
+		"viewer queues=a queues=b":  "twice",
+		"viewer queues=50%":         "%25",
+		"viewer tenant=a,b":         "one tenant",
+		"viewer expires=soon":       `"soon"`,
+		"viewer expires=0001-01-01": "such as",
+		"admin queues=a":            "use the role operator",
+		"worker tenant=a":           "give the tenant a queue",
+		"worker+submitter tenant=a": "give the tenant a queue",
+	} {
+		err := CheckTokens([]byte("a " + strings.Replace(rights, " ", " sha256:"+strings.Repeat("ab", 32)+" ", 1)))
+		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "heddle_plain") {
+			t.Errorf("%s: %v, want %q", rights, err, says)
+		}
+	}
+}

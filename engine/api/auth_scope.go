@@ -1,0 +1,102 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/resource"
+)
+
+// scopedCaller keeps the queues and the new jobs in a request within the scope of its caller. It does no I/O, and lets
+// everything pass if the caller has no scope. Its methods come before the conversion of a message, because they give
+// the scope's tenant to the jobs that name none.
+type scopedCaller access.Caller
+
+func (c scopedCaller) deny(format string, args ...any) error {
+	return fmt.Errorf("%w: %s is limited to %s, %s", model.ErrDenied, c.Name, c.Scope, fmt.Sprintf(format, args...))
+}
+
+func (c scopedCaller) checkQueue(queue string) error {
+	if c.Scope.HasQueue(queue) {
+		return nil
+	}
+	return c.deny("so it cannot use the queue %.200q; name one of its queues, or add this one to the token", queue)
+}
+
+// confineJob accepts nil, which stands for a node that is not a job.
+func (c scopedCaller) confineJob(job *heddlev1.JobSpec) error {
+	if job == nil {
+		return nil
+	}
+	if tenant := c.Scope.Tenant(); tenant != "" {
+		job.Tenant = cmp.Or(job.GetTenant(), tenant)
+		if job.GetTenant() != tenant {
+			return c.deny("so it cannot submit for the tenant %.200q; leave the tenant out, or use that tenant's token", job.GetTenant())
+		}
+	}
+	return c.checkQueue(cmp.Or(job.GetQueue(), wire.DefaultQueue))
+}
+
+func (c scopedCaller) confineGraph(graph *heddlev1.Graph) error {
+	if c.Scope.IsZero() {
+		return nil
+	}
+	for _, node := range graph.GetNodes() {
+		if err := c.confineJob(flow.Spec(node)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c scopedCaller) confineSubmission(sub *heddlev1.Submission) error {
+	return cmp.Or(c.confineJob(flow.Spec(sub)), c.confineGraph(sub.GetGraph()))
+}
+
+// confineRound checks the children of a flow, and the queue to which Again moves it.
+func (c scopedCaller) confineRound(round *heddlev1.Round) error {
+	for _, call := range round.GetNodes() {
+		if err := c.confineGraph(call.GetGraph()); err != nil {
+			return err
+		}
+	}
+	if queue := round.GetAgainWith().GetQueue(); queue != "" {
+		return c.checkQueue(queue)
+	}
+	return nil
+}
+
+func (c scopedCaller) confineReport(report *heddlev1.AttemptReport) error {
+	if c.Scope.IsZero() {
+		return nil
+	}
+	return cmp.Or(c.confineGraph(report.GetThen()), c.confineRound(report.GetRound()))
+}
+
+// mayClose reports whether the caller's job may close a resource that has turned it away. Jobs outside a scope may use
+// any resource except the queues of that scope.
+func (c scopedCaller) mayClose(name string) bool {
+	queue, isQueue := strings.CutPrefix(name, resource.Queue)
+	return c.Scope.IsZero() || isQueue && c.Scope.HasQueue(queue)
+}
+
+// checkJobList refuses a search of all runs, unless its conditions match only jobs in the scope.
+func (c scopedCaller) checkJobList(m *heddlev1.JobServiceListRequest) error {
+	queue := cmp.Or(m.GetQueue(), m.GetFilter().GetQueue())
+	tenant := c.Scope.Tenant()
+	switch {
+	case !c.Role.Includes(access.Viewer):
+		return fmt.Errorf("%w: %s has the role %s, so it can only list the jobs of a run of its own; name that run", model.ErrDenied, c.Name, c.Role)
+	case tenant != "" && m.GetFilter().GetTenant() != tenant:
+		return c.deny("so it cannot list the jobs of all tenants; name its tenant or a run in the filter")
+	case queue == "" && !c.Scope.HasQueue(queue):
+		return c.deny("so it cannot list the jobs of all queues; name one of its queues or a run in the filter")
+	}
+	return c.checkQueue(queue)
+}

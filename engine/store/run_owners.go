@@ -1,0 +1,90 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/internal/reach"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// DecideClaims says for each claim whether its run is in the reach of its caller.
+func (s *Store) DecideClaims(ctx context.Context, claims []model.Claim) ([]model.Reach, error) {
+	return reach.Decide(ctx, s.queries, claims)
+}
+
+// ownersOf returns the rows of run_owners for those plans that come from restricted callers.
+func ownersOf(lists ...[]*create.Plan) (rows db.AddOwnersParams) {
+	for _, plans := range lists {
+		for _, p := range plans {
+			if p.By != nil {
+				rows.Ids = append(rows.Ids, p.ID)
+				rows.Owners = append(rows.Owners, p.By.Caller)
+			}
+		}
+	}
+	return rows
+}
+
+// addOwners stores who owns the runs that a transaction creates. It must not get repeats, or a caller could come to own
+// a run by submitting its id.
+func addOwners(ctx context.Context, q *db.Queries, created ...[]*create.Plan) error {
+	rows := ownersOf(created...)
+	if len(rows.Ids) == 0 {
+		return nil
+	}
+	return q.AddOwners(ctx, rows)
+}
+
+// denyForeignAddressees refuses the messages of restricted senders for which findAddressees has found a run out of their
+// reach, and returns todo without them. That includes repeats, whose senders would otherwise get another's reply.
+func denyForeignAddressees(ctx context.Context, q *db.Queries, posts []model.Post, results []model.Posted, todo []int) ([]int, error) {
+	var claims []model.Claim
+	var indexes []int
+	for i := range posts {
+		if posts[i].Sender != nil && !errors.Is(results[i].Err, model.ErrNotStarted) {
+			claims = append(claims, model.Claim{By: posts[i].Sender, Run: results[i].Run})
+			indexes = append(indexes, i)
+		}
+	}
+	answers, err := reach.Decide(ctx, q, claims)
+	for k, answer := range answers {
+		post := &posts[indexes[k]]
+		result := &results[indexes[k]]
+		switch {
+		case answer == model.InReach:
+		case answer != model.OutOfReach && errors.Is(result.Err, model.ErrNotFound):
+		case post.Key != "":
+			*result = model.Posted{Err: post.Sender.DenyKey(post.Key)}
+		default:
+			*result = model.Posted{Err: post.Sender.DenyRun(post.To.Workflow)}
+		}
+	}
+	return slices.DeleteFunc(todo, func(i int) bool { return results[i].Err != nil }), err
+}
+
+// mayInheritMessages reports whether a new run, which is one of submissions, may get the unread messages of a failed run.
+func mayInheritMessages(ctx context.Context, q *db.Queries, submissions []model.Submission, run, failed uid.Workflow) (bool, error) {
+	by := submissions[slices.IndexFunc(submissions, func(sub model.Submission) bool { return sub.ID == run })].By
+	if by == nil {
+		return true, nil
+	}
+	answers, err := reach.Decide(ctx, q, []model.Claim{{By: by, Run: failed}})
+	return err == nil && answers[0] == model.InReach, err
+}
+
+// removeOwnersOfRemovedRuns deletes the owners of the runs with ids below before that retention has removed.
+func (s *Store) removeOwnersOfRemovedRuns(ctx context.Context, before uid.Workflow) error {
+	params := db.RemoveOwnersOfRemovedRunsParams{BeforeID: before, MaxRows: retentionMaxLoneJobs}
+	for {
+		last, err := s.queries.RemoveOwnersOfRemovedRuns(ctx, params)
+		if err != nil || len(last) == 0 {
+			return err
+		}
+		params.AfterID = last[0]
+	}
+}

@@ -1,0 +1,2 @@
+-- Takes ACCESS EXCLUSIVE on run_owners.
+DROP TABLE run_owners;
