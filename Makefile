@@ -39,7 +39,8 @@ test: ## test every part, with small rounds of the long ones; Postgres is found 
 
 test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
-	for module in $(SIDE_MODULES); do $(GO) test -C $$module -vet=off -ldflags=-w ./... || exit; done
+	for module in $(SIDE_MODULES); do $(GO) test -C $$module -count=1 -vet=off -ldflags=-w ./... || exit; done
+	$(GO) test -C internal/test/newest -vet=off -ldflags=-w github.com/heddle-io/heddle/engine/internal/sso
 	cd tools && $(GO) test -vet=off ./apicheck
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)

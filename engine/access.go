@@ -57,6 +57,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	if c.Tokens != "" && c.Authorize != nil {
 		fault("Tokens: %q is set, but so is Authorize; set only one of them", c.Tokens)
 	}
+	c.validateOIDC(fault)
 	if c.Anonymous > access.Admin {
 		fault("Anonymous: %q is not one of viewer, operator, admin", c.Anonymous)
 	}
@@ -64,7 +65,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 		fault("ClusterSecret: too short; it needs at least %d bytes", minSecretBytes)
 	}
 	peersCannotAuthenticate := len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == ""
-	checksCallers := c.Tokens != "" || c.Authorize != nil
+	checksCallers := c.Tokens != "" || c.Authorize != nil || c.OIDC != nil
 	if peersCannotAuthenticate && checksCallers {
 		fault("ClusterSecret: empty, and there are no certificates; this engine checks who calls it, so give all nodes the same secret, or set TLSCert, TLSKey and TLSCA")
 	}
@@ -123,6 +124,9 @@ func (e *Engine) newGate() (*access.Gate, error) {
 			return nil, err
 		}
 		config.Tokens = tokens
+	}
+	if e.sso != nil {
+		config.Logins = e.sso
 	}
 	if e.cfg.TLSCA != "" {
 		config.PeerCert = hasPeerCert

@@ -26,6 +26,7 @@ import (
 	"github.com/heddle-io/heddle/engine/cluster"
 	"github.com/heddle-io/heddle/engine/finish"
 	"github.com/heddle-io/heddle/engine/internal/audit"
+	"github.com/heddle-io/heddle/engine/internal/sso"
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/logs"
@@ -46,6 +47,7 @@ type Engine struct {
 	// New sets these.
 	clock       *dbClock
 	gate        *access.Gate
+	sso         *sso.Service // nil without Config.OIDC
 	server      server
 	inProcess   inProcessTransport
 	metrics     *engineMetrics
@@ -110,6 +112,13 @@ func New(cfg Config) (*Engine, error) {
 		firstReign:  make(chan struct{}),
 		fatal:       make(chan error, 1),
 		runTimeouts: defaultRunTimeouts,
+	}
+	if e.cfg.OIDC != nil {
+		service, err := sso.New(e.cfg.OIDC.withDefaults(), e.cfg.PublicURL, e.log)
+		if err != nil {
+			return nil, fmt.Errorf("engine: %w", err)
+		}
+		e.sso = service
 	}
 	gate, err := e.newGate()
 	if err != nil {

@@ -109,6 +109,7 @@ func (s *server) openAPI() error {
 	config.PublicURL = e.cfg.PublicURL
 	config.Prefix = e.cfg.Prefix
 	config.Gate = e.gate
+	config.SSO = e.sso
 	config.Page = e.newAdminPage
 	config.Dev = e.cfg.Demo != nil
 	handler, err := api.New(config, api.Deps{

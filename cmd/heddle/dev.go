@@ -109,7 +109,7 @@ func (d *devWorker) value(name string) string {
 
 // Prepare implements enginecmd.Companion.
 func (d *devWorker) Prepare(c engine.Config, dir string) (string, error) {
-	d.withTokens = c.Tokens != ""
+	d.withTokens = c.Tokens != "" || c.OIDC != nil
 	if d.withTokens && d.value("token") == "" {
 		return "", errors.New(`with --tokens, the worker needs a token too; create one with "heddle token create dev worker --file FILE", and give it as --token`)
 	}

@@ -93,6 +93,19 @@ tls:
   # If empty, calls inside the cluster are not encrypted, except those between engines.
   existingSecret: ""
 
+# Single sign-on for people: see docs/operations/sso.md. It needs the Ingress, or HEDDLE_PUBLIC_URL in engine.env.
+oidc:
+  issuer: "" # such as https://login.example.com
+  clientID: ""
+  # A Secret with the keys oidc-client-secret (empty for a public client) and oidc-login-secret. If empty, existingSecret has them.
+  existingSecret: ""
+  roles: {} # of groups, as in {support: viewer, platform: admin}
+  # If these are empty, the engine's defaults apply.
+  scopes: []
+  nameClaim: ""
+  groupsClaim: ""
+  loginTTL: "" # such as 1h
+
 service:
   type: ClusterIP
   annotations: {}

@@ -35,6 +35,8 @@ type Config struct {
 	// Tokens, if set, are demanded of everybody, on this machine too: what comes
 	// from here may have come through a proxy.
 	Tokens *Tokens
+	// Logins, if set, are accepted beside tokens. Callers on this machine then need one of them too.
+	Logins Logins
 	// Authorize, if set, decides instead of everything above: who sent a
 	// request, and as what. An error is told to the caller, who is refused.
 	Authorize func(*http.Request) (name string, role Role, err error)
@@ -136,7 +138,7 @@ func (g *Gate) identify(r *http.Request) (Caller, error) {
 		return Caller{Name: ownProcess, Role: Admin}, nil
 	}
 	var stranger error
-	if g.cfg.Tokens == nil && g.cfg.Authorize == nil {
+	if !g.CanLogin() && g.cfg.Authorize == nil {
 		stranger = g.stranger(r)
 	}
 	node := r.Header.Get(header.Forwarded)
@@ -169,12 +171,12 @@ func (g *Gate) own(r *http.Request, stranger error) (Caller, error) {
 			name = Anonymous
 		}
 		return Caller{Name: name, Role: role}, nil
-	case g.cfg.Tokens != nil:
+	case g.CanLogin():
 		if secret, ok := bearer(r); ok {
-			return g.cfg.Tokens.find(secret)
+			return g.findHolder(secret)
 		}
 		if secret, ok := cookie(r); ok {
-			if c, err := g.cfg.Tokens.find(secret); err == nil {
+			if c, err := g.findHolder(secret); err == nil {
 				return c, nil
 			}
 		}
@@ -190,7 +192,7 @@ func (g *Gate) own(r *http.Request, stranger error) (Caller, error) {
 // open: nothing is configured by which nodes could prove themselves, nor by
 // which anybody else could. Then a node is believed what everybody is.
 func (g *Gate) open() bool {
-	return g.cfg.Secret == "" && g.cfg.PeerCert == nil && g.cfg.Tokens == nil && g.cfg.Authorize == nil
+	return g.cfg.Secret == "" && g.cfg.PeerCert == nil && !g.CanLogin() && g.cfg.Authorize == nil
 }
 
 // proof is how another node has proved to have sent a request.
@@ -290,10 +292,10 @@ func (g *Gate) Login(secret, base string, secure bool) (Caller, *http.Cookie, er
 	switch {
 	case g.cfg.Authorize != nil:
 		return Caller{}, nil, errors.New("this engine is part of another program, which decides who may use it; there is nothing to log in with")
-	case g.cfg.Tokens == nil:
+	case !g.CanLogin():
 		return Caller{}, nil, errors.New("this engine has no tokens to log in with" + toLetIn)
 	}
-	c, err := g.cfg.Tokens.find(secret)
+	c, err := g.findHolder(secret)
 	if err != nil {
 		return Caller{}, nil, err
 	}
@@ -307,8 +309,10 @@ func (g *Gate) Logout(base string, secure bool) *http.Cookie {
 	return &http.Cookie{Name: cookieName, Path: base + "/", HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode, MaxAge: -1}
 }
 
-// CanLogin reports whether there are tokens to log in with.
-func (g *Gate) CanLogin() bool { return g.cfg.Authorize == nil && g.cfg.Tokens != nil }
+// CanLogin reports whether there are tokens to log in with, or single sign-on.
+func (g *Gate) CanLogin() bool {
+	return g.cfg.Authorize == nil && (g.cfg.Tokens != nil || g.cfg.Logins != nil)
+}
 
 // Secure reports whether a request came over TLS, here or at a proxy before.
 func Secure(r *http.Request) bool {

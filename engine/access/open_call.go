@@ -40,7 +40,7 @@ func (g *Gate) awaitTokenEnd(ctx context.Context, secret string, caller Caller) 
 	ticker := time.NewTicker(reloadEvery)
 	defer ticker.Stop()
 	for {
-		current, err := g.cfg.Tokens.find(secret)
+		current, err := g.findHolder(secret)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrTokenEnded, err)
 		}
@@ -56,15 +56,15 @@ func (g *Gate) awaitTokenEnd(ctx context.Context, secret string, caller Caller) 
 	}
 }
 
-// shownToken returns the token of the file that a request shows, and whose it is. It may have expired.
+// shownToken returns the token or login that a request shows, and whose it is. It may have expired.
 func (g *Gate) shownToken(r *http.Request) (secret string, owner Caller, ok bool) {
-	if g.cfg.Tokens == nil {
+	if !g.CanLogin() {
 		return "", Caller{}, false
 	}
 	secret, ok = bearer(r)
 	if !ok {
 		secret, _ = cookie(r)
 	}
-	owner, err := g.cfg.Tokens.find(secret)
-	return secret, owner, !errors.Is(err, errToken)
+	owner, err := g.findHolder(secret)
+	return secret, owner, err == nil || owner.Name != Anonymous
 }

@@ -6,8 +6,10 @@ import (
 	"net/http"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/sso"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
@@ -15,6 +17,7 @@ import (
 // accessService implements the AccessService, by which the admin page logs people in and out.
 type accessService struct {
 	gate *access.Gate // if nil, everybody may do everything
+	sso  *sso.Service // if nil, there is no single sign-on
 	dev  bool         // Config.Dev
 }
 
@@ -35,6 +38,10 @@ func (s *accessService) WhoAmI(ctx context.Context, _ *connect.Request[heddlev1.
 			Name: access.Anonymous, Role: heddlev1.Role_ROLE_ADMIN, Dev: s.dev, Base: mount.basePath,
 		}), nil
 	}
+	ssoURL := ""
+	if s.sso != nil {
+		ssoURL = s.sso.StartURL()
+	}
 	caller := access.From(ctx)
 	return connect.NewResponse(&heddlev1.AccessServiceWhoAmIResponse{
 		Name:           caller.Name,
@@ -44,11 +51,17 @@ func (s *accessService) WhoAmI(ctx context.Context, _ *connect.Request[heddlev1.
 		PayloadsHidden: s.gate.Masks(caller),
 		Dev:            s.dev,
 		Base:           mount.basePath,
+		SsoUrl:         ssoURL,
+		SsoOnly:        s.sso != nil && !s.gate.HasTokens(),
 	}), nil
 }
 
 // Login checks a token, and sets the cookie by which the browser is recognized from then on.
+// A terminal sends a code instead.
 func (s *accessService) Login(ctx context.Context, req *connect.Request[heddlev1.AccessServiceLoginRequest]) (*connect.Response[heddlev1.AccessServiceLoginResponse], error) {
+	if req.Msg.GetCode() != "" {
+		return s.redeemCode(req.Msg)
+	}
 	if s.gate == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("this engine has no tokens, so there is nothing to log in with"))
 	}
@@ -63,6 +76,27 @@ func (s *accessService) Login(ctx context.Context, req *connect.Request[heddlev1
 	res := connect.NewResponse(&heddlev1.AccessServiceLoginResponse{Name: caller.Name, Role: wireRoles[caller.Role]})
 	res.Header().Set("Set-Cookie", cookie.String())
 	return res, nil
+}
+
+// redeemCode returns a login for the code that a terminal has got from single sign-on.
+func (s *accessService) redeemCode(req *heddlev1.AccessServiceLoginRequest) (*connect.Response[heddlev1.AccessServiceLoginResponse], error) {
+	if req.GetToken() != "" {
+		return nil, connect.NewError(connect.CodeInvalidArgument, errors.New("set token or code, not both"))
+	}
+	if s.sso == nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("this engine has no single sign-on; give all engines the same --oidc flags"))
+	}
+	login, err := s.sso.RedeemCode(req.GetCode(), req.GetVerifier())
+	if err != nil {
+		return nil, connect.NewError(connect.CodeUnauthenticated, err)
+	}
+	person, expires, err := s.sso.FindLogin(login)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeUnauthenticated, err)
+	}
+	return connect.NewResponse(&heddlev1.AccessServiceLoginResponse{
+		Name: person.Name, Role: wireRoles[person.Role], Token: login, ExpiresAt: timestamppb.New(expires),
+	}), nil
 }
 
 // Logout removes the cookie that Login has set.

@@ -144,7 +144,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewJobServiceHandler(jobs, compressed))
 	mux.Handle(rpc.NewProgressServiceHandler(progress, compressed))
 	mux.Handle(rpc.NewWorkerServiceHandler(workers, uncompressed))
-	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, compressed))
+	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, sso: config.SSO, dev: config.Dev}, compressed))
 	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL}, compressed))
 	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views, deps.Audit}, compressed))
 	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Views, deps.Backlogs, deps.Scheduler}, compressed))
@@ -178,7 +178,7 @@ func registerReflection(mux *http.ServeMux, option connect.HandlerOption) {
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, option))
 }
 
-// registerPlainHTTP adds what is not an RPC: the metrics, the health checks and the admin page.
+// registerPlainHTTP adds what is not an RPC: the metrics, the health checks, single sign-on and the admin page.
 func registerPlainHTTP(mux *http.ServeMux, config Config, deps Deps) error {
 	if deps.Metrics != nil {
 		metrics := deps.Metrics
@@ -189,6 +189,9 @@ func registerPlainHTTP(mux *http.ServeMux, config Config, deps Deps) error {
 	}
 	mux.HandleFunc("GET /healthz", serveHealth)
 	mux.HandleFunc("GET /readyz", readinessHandler(deps))
+	if config.SSO != nil {
+		config.SSO.Register(mux, config.Gate)
+	}
 	if config.Page == nil {
 		mux.HandleFunc("GET /{$}", serveWelcome)
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/sso"
 )
 
 // Config is the configuration of the API. Start from DefaultConfig.
@@ -35,6 +36,8 @@ type Config struct {
 	Interceptors []connect.Interceptor
 	// Gate finds out who calls. If it is nil, everybody may do everything.
 	Gate *access.Gate
+	// SSO logs people in, and needs Gate. If it is nil, there is no single sign-on.
+	SSO *sso.Service
 	// Page returns the handler of the admin page, which gets all requests that are not for the
 	// API. welcome serves a short description of the API as text. If Page is nil, the root serves
 	// that description.

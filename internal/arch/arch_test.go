@@ -93,6 +93,8 @@ var rules = []rule{
 		why: "who reads no tables does not carry the encodings"},
 	{from: "./...", except: []string{"./sdk/sdkotel", "./examples/...", "./internal/test/..."}, never: []string{"go.opentelemetry.io/..."},
 		why: "a program that does not import sdkotel links nothing of OpenTelemetry"},
+	{from: "./sdk/...", never: []string{"github.com/coreos/go-oidc/...", "github.com/go-jose/...", "golang.org/x/oauth2/..."},
+		why: "single sign-on is for people; users' programs send tokens"},
 	{from: "./sdk/table", never: []string{"./sdk", "./internal/...", "connectrpc.com/...", "google.golang.org/..."},
 		why: "a table is read without an engine"},
 	{from: "./internal/...", except: []string{"./internal/test/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./cmd/...", "./internal/test/..."},

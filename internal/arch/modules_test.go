@@ -48,6 +48,10 @@ func TestVersionsThatUsersAreRaisedTo(t *testing.T) {
 	}
 	for _, want := range []struct{ module, version, why string }{
 		{"go.opentelemetry.io/otel", "v1.44.0", "it is the first after GHSA-5wrp-cwcj-q835"},
+		{"golang.org/x/oauth2", "v0.30.0", "Prometheus's client requires this version anyway"},
+		{"github.com/coreos/go-oidc/v3", "v3.17.0", "later ones raise golang.org/x/oauth2"},
+		{"github.com/go-jose/go-jose/v4", "v4.1.8", "go-oidc's own choice, v4.1.3, lacks later checks of keys and tokens"},
+		{"github.com/zitadel/oidc/v3", "", "only tests need a provider; use it in internal/test/newest"},
 		{"go.opentelemetry.io/otel/sdk", "", "programs fail to start when it is raised under them; use it in internal/test/newest"},
 	} {
 		if got := required[want.module]; got != want.version {

@@ -74,7 +74,7 @@ func (p program) dev(ctx context.Context, args []string) error {
 	}
 	// The demo's worker has no token, and its jobs cannot be submitted to an
 	// engine that takes no changes.
-	if c.Tokens == "" && !c.ReadOnly {
+	if c.Tokens == "" && c.OIDC == nil && !c.ReadOnly {
 		c.Demo, err = demo()
 		if err != nil {
 			return err

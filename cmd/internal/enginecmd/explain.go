@@ -55,6 +55,8 @@ var flagOf = map[string]string{
 	"Adopt": "adopt", "Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
 	"Tokens": "tokens", "Anonymous": "allow-anonymous", "ClusterSecret": "cluster-secret",
 	"PublicURL": "public-url", "PublicTLSCert": "public-tls-cert", "PublicTLSKey": "public-tls-key",
+	"OIDC.Issuer": "oidc-issuer", "OIDC.ClientID": "oidc-client-id", "OIDC.Roles": "oidc-roles",
+	"OIDC.LoginSecret": "oidc-login-secret", "OIDC.LoginTTL": "oidc-login-ttl",
 	"TLSCert": "tls-cert", "TLSKey": "tls-key", "TLSCA": "tls-ca", "AllowPlaintext": "allow-plaintext",
 }
 

@@ -75,6 +75,7 @@ func engineFlags(fs *flag.FlagSet, c *engine.Config, log *logFlags) {
 	fs.IntVar(&c.MaxNodes, "max-nodes", c.MaxNodes, "largest number of nodes in a graph")
 	fs.BoolVar(&c.Paused, "paused", false, "pause all queues and schedules before any job starts, such as on a copy of a database; they stay paused until you resume them")
 	accessFlags(fs, c)
+	oidcFlags(fs, c)
 	fs.StringVar(&log.level, "log-level", "info", "lowest level to log: debug, info, warn or error")
 	fs.StringVar(&log.format, "log-format", "text", "format of the log: text or json")
 }

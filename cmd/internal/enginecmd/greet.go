@@ -77,7 +77,7 @@ func needsToken(c engine.Config, at string) bool {
 		return false
 	}
 	u, err := url.Parse(at)
-	if c.Tokens != "" || err != nil {
+	if c.Tokens != "" || c.OIDC != nil || err != nil {
 		return true
 	}
 	return !loopback.IsHost(u.Hostname())

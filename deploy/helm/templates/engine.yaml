@@ -46,6 +46,9 @@ spec:
             - name: HEDDLE_PUBLIC_URL
               value: {{ printf "https://%s" .Values.ingress.host | quote }}
             {{- end }}
+            {{- if or (.Values.oidc).issuer (.Values.oidc).clientID (.Values.oidc).roles }}
+            {{- include "heddle.oidcEnv" (list . $named) | trim | nindent 12 }}
+            {{- end }}
             {{- with .Values.engine.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

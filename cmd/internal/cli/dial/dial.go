@@ -29,6 +29,8 @@ type Target struct {
 	// Addrs are URLs of engines of one cluster: the first one that can be reached gets the calls.
 	Addrs []string
 	Token string
+	// TokenIsLogin says that Token comes from "heddle login".
+	TokenIsLogin bool
 	// Files with the CA that signed the engine's certificate, and with a certificate of the caller.
 	CA, Cert, Key string
 	// Verbose gets a line about each call, unless it is nil.

@@ -77,6 +77,8 @@ func (t Target) explain(err error, e *connect.Error) string {
 		return fmt.Sprintf("an engine is older than this program, and does not know %q; upgrade all engines", UnknownField(err))
 	case e.Code() == connect.CodeUnimplemented && strings.HasPrefix(message, "there is no method"):
 		return "an engine is older than this program, and cannot do that; upgrade all engines"
+	case e.Code() == connect.CodeUnauthenticated && t.TokenIsLogin:
+		return message + `; log in again with "heddle login"`
 	}
 	switch e.Code() {
 	case connect.CodeUnavailable:

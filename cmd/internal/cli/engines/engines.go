@@ -42,6 +42,7 @@ type entry struct {
 
 // Find returns the engine that the flags name, or else HEDDLE_ENGINE. The other variables are for
 // engines that are given as addresses: a token must not reach an engine that has its own.
+// Without a token, the login that was saved for the engine is used.
 func Find(f Flags, env func(string) string) (Engine, error) {
 	given := cmp.Or(f.Engine, env("HEDDLE_ENGINE"), Default)
 	if strings.Contains(given, "://") {
@@ -49,7 +50,11 @@ func Find(f Flags, env func(string) string) (Engine, error) {
 			Token: cmp.Or(f.Token, env("HEDDLE_TOKEN")),
 			CA:    cmp.Or(f.CA, env("HEDDLE_TLS_CA")), Cert: cmp.Or(f.Cert, env("HEDDLE_TLS_CERT")), Key: cmp.Or(f.Key, env("HEDDLE_TLS_KEY")),
 		}}
-		return e, e.addresses(given)
+		if err := e.addresses(given); err != nil {
+			return e, err
+		}
+		e.useLogin(env)
+		return e, nil
 	}
 	path := file(env)
 	all, err := read(path)
@@ -79,6 +84,7 @@ func Find(f Flags, env func(string) string) (Engine, error) {
 	if err := e.addresses(named.URL); err != nil {
 		return e, fmt.Errorf("%s: url of %s: %w", path, given, err)
 	}
+	e.useLogin(env)
 	return e, nil
 }
 

@@ -3,7 +3,6 @@ import { accessError, me, whoAmI } from "./access.ts";
 import { Loading, Notice } from "./components/notice.tsx";
 import { Frame } from "./frame.tsx";
 import { useLoad } from "./load.ts";
-import { Login } from "./pages/login.tsx";
 import { BatchPage } from "./pages/batch.tsx";
 import { BatchesPage } from "./pages/batches.tsx";
 import { JobPage } from "./pages/job.tsx";
@@ -30,7 +29,7 @@ export function App(): JSX.Element {
       </main>
     );
   }
-  if (who.loginRequired || path.value === "/login") return <Login />;
+  if (who.loginRequired || path.value === "/login") return <Part name="login" />;
   return <Frame>{page(pieces.value)}</Frame>;
 }
 
@@ -77,6 +76,7 @@ const parts = {
   find: () => import("./find/index.tsx"),
   kinds: () => import("./kinds/index.tsx"),
   limits: () => import("./limits/index.tsx"),
+  login: () => import("./login/index.tsx"),
   operations: () => import("./operations/index.tsx"),
   recurring: () => import("./recurring/index.tsx"),
   standings: () => import("./standings/index.tsx"),

@@ -152,6 +152,7 @@ function Foot(): JSX.Element {
       {who?.readOnly ? <span class="tag warn">read-only</span> : null}
       <div class="row who">
         <span class="grow clip" title={`${who?.name ?? ""} (${roleName()})`}>{who?.name || "anonymous"} <span class="muted">{roleName()}</span></span>
+        {who?.ssoUrl && who.name === "anonymous" ? <a href={href("/login")}>Log in</a> : null}
         {who && who.name && who.name !== "anonymous" && !loopback(who.name) ? (
           <button type="button" class="quiet small" aria-label="Log out" title="Log out" onClick={() => void logout().catch((e) => toast(explain(e), "error"))}><Icon name="out" /></button>
         ) : null}

@@ -2,7 +2,7 @@
 // state must be the same, so they have no copies of these modules.
 export { createElement, Fragment } from "preact";
 export { useEffect, useMemo, useRef, useState } from "preact/hooks";
-export { isAdmin, isOperator, me } from "./access.ts";
+export { isAdmin, isOperator, login, me } from "./access.ts";
 export { formActions, jobActions, loneFlowActions, perform, runNow } from "./actions.ts";
 export { batchColumns, batchHref } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";
@@ -15,7 +15,7 @@ export { Dismissal } from "./components/history.tsx";
 export { Drawing, Icon } from "./components/icon.tsx";
 export { JsonView, parseJson, plain } from "./components/json.tsx";
 export { NameFilter } from "./components/namefilter.tsx";
-export { Failure, Loading, Notice } from "./components/notice.tsx";
+export { Failure, Loading, Notice, sentence } from "./components/notice.tsx";
 export { Fresh, Pager, Searching } from "./components/pager.tsx";
 export { Share } from "./components/progress.tsx";
 export { Chips } from "./components/search.tsx";
@@ -38,7 +38,7 @@ export { extentOf, isDangerous, progressOf, startBulk, verb } from "./operations
 export { useList } from "./page.ts";
 export { NotFound } from "./pages/notfound.tsx";
 export { planOf } from "./plan.ts";
-export { go, href, param, setQuery, withQuery } from "./router.ts";
+export { go, href, param, path, setQuery, withQuery } from "./router.ts";
 export { base, call, explain, RpcError } from "./rpc.ts";
 export { saveFile } from "./save.ts";
 export { flowKindName, flowState, waitText } from "./standing.ts";

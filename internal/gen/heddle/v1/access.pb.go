@@ -9,6 +9,7 @@ package heddlev1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -126,7 +127,8 @@ func (*AccessServiceWhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type AccessServiceWhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the caller's token, or "anonymous" without one.
+	// Name of the caller's token, or "anonymous" without one. After single sign-on,
+	// the name of the person, followed by " (sso)".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Role Role   `protobuf:"varint,2,opt,name=role,proto3,enum=heddle.v1.Role" json:"role,omitempty"`
 	// The caller has to log in: it sent no token, and the engine requires one.
@@ -138,7 +140,11 @@ type AccessServiceWhoAmIResponse struct {
 	// The engine runs for development on one machine: it offers a demo workflow.
 	Dev bool `protobuf:"varint,6,opt,name=dev,proto3" json:"dev,omitempty"`
 	// Path under which the API is mounted, without a slash at the end.
-	Base          string `protobuf:"bytes,7,opt,name=base,proto3" json:"base,omitempty"`
+	Base string `protobuf:"bytes,7,opt,name=base,proto3" json:"base,omitempty"`
+	// Where a browser begins single sign-on. Empty if the engine has none.
+	SsoUrl string `protobuf:"bytes,8,opt,name=sso_url,json=ssoUrl,proto3" json:"sso_url,omitempty"`
+	// The engine has single sign-on, and no token file.
+	SsoOnly       bool `protobuf:"varint,9,opt,name=sso_only,json=ssoOnly,proto3" json:"sso_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,9 +228,27 @@ func (x *AccessServiceWhoAmIResponse) GetBase() string {
 	return ""
 }
 
+func (x *AccessServiceWhoAmIResponse) GetSsoUrl() string {
+	if x != nil {
+		return x.SsoUrl
+	}
+	return ""
+}
+
+func (x *AccessServiceWhoAmIResponse) GetSsoOnly() bool {
+	if x != nil {
+		return x.SsoOnly
+	}
+	return false
+}
+
 type AccessServiceLoginRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// Instead of a token: the code that a person has got at sso_url + "?challenge=...".
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// With a code: the secret from which the challenge was made, by S256 of RFC 7636.
+	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,10 +290,28 @@ func (x *AccessServiceLoginRequest) GetToken() string {
 	return ""
 }
 
+func (x *AccessServiceLoginRequest) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *AccessServiceLoginRequest) GetVerifier() string {
+	if x != nil {
+		return x.Verifier
+	}
+	return ""
+}
+
 type AccessServiceLoginResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Role          Role                   `protobuf:"varint,2,opt,name=role,proto3,enum=heddle.v1.Role" json:"role,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Role  Role                   `protobuf:"varint,2,opt,name=role,proto3,enum=heddle.v1.Role" json:"role,omitempty"`
+	// Only for a code: the login, to be sent like a token.
+	Token string `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
+	// Only for a code: when the login expires.
+	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -316,6 +358,20 @@ func (x *AccessServiceLoginResponse) GetRole() Role {
 		return x.Role
 	}
 	return Role_ROLE_UNSPECIFIED
+}
+
+func (x *AccessServiceLoginResponse) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *AccessServiceLoginResponse) GetExpiresAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExpiresAt
+	}
+	return nil
 }
 
 type AccessServiceLogoutRequest struct {
@@ -394,8 +450,8 @@ var File_heddle_v1_access_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x16heddle/v1/access.proto\x12\theddle.v1\"\x1c\n" +
-	"\x1aAccessServiceWhoAmIRequest\"\xe9\x01\n" +
+	"\x16heddle/v1/access.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x1c\n" +
+	"\x1aAccessServiceWhoAmIRequest\"\x9d\x02\n" +
 	"\x1bAccessServiceWhoAmIResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x0f.heddle.v1.RoleR\x04role\x12%\n" +
@@ -403,12 +459,19 @@ const file_heddle_v1_access_proto_rawDesc = "" +
 	"\tread_only\x18\x04 \x01(\bR\breadOnly\x12'\n" +
 	"\x0fpayloads_hidden\x18\x05 \x01(\bR\x0epayloadsHidden\x12\x10\n" +
 	"\x03dev\x18\x06 \x01(\bR\x03dev\x12\x12\n" +
-	"\x04base\x18\a \x01(\tR\x04base\"1\n" +
+	"\x04base\x18\a \x01(\tR\x04base\x12\x17\n" +
+	"\asso_url\x18\b \x01(\tR\x06ssoUrl\x12\x19\n" +
+	"\bsso_only\x18\t \x01(\bR\assoOnly\"a\n" +
 	"\x19AccessServiceLoginRequest\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\"U\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
+	"\bverifier\x18\x03 \x01(\tR\bverifier\"\xa6\x01\n" +
 	"\x1aAccessServiceLoginResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
-	"\x04role\x18\x02 \x01(\x0e2\x0f.heddle.v1.RoleR\x04role\"\x1c\n" +
+	"\x04role\x18\x02 \x01(\x0e2\x0f.heddle.v1.RoleR\x04role\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\tR\x05token\x129\n" +
+	"\n" +
+	"expires_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x1c\n" +
 	"\x1aAccessServiceLogoutRequest\"\x1d\n" +
 	"\x1bAccessServiceLogoutResponse*\x91\x01\n" +
 	"\x04Role\x12\x14\n" +
@@ -447,21 +510,23 @@ var file_heddle_v1_access_proto_goTypes = []any{
 	(*AccessServiceLoginResponse)(nil),  // 4: heddle.v1.AccessServiceLoginResponse
 	(*AccessServiceLogoutRequest)(nil),  // 5: heddle.v1.AccessServiceLogoutRequest
 	(*AccessServiceLogoutResponse)(nil), // 6: heddle.v1.AccessServiceLogoutResponse
+	(*timestamppb.Timestamp)(nil),       // 7: google.protobuf.Timestamp
 }
 var file_heddle_v1_access_proto_depIdxs = []int32{
 	0, // 0: heddle.v1.AccessServiceWhoAmIResponse.role:type_name -> heddle.v1.Role
 	0, // 1: heddle.v1.AccessServiceLoginResponse.role:type_name -> heddle.v1.Role
-	1, // 2: heddle.v1.AccessService.WhoAmI:input_type -> heddle.v1.AccessServiceWhoAmIRequest
-	3, // 3: heddle.v1.AccessService.Login:input_type -> heddle.v1.AccessServiceLoginRequest
-	5, // 4: heddle.v1.AccessService.Logout:input_type -> heddle.v1.AccessServiceLogoutRequest
-	2, // 5: heddle.v1.AccessService.WhoAmI:output_type -> heddle.v1.AccessServiceWhoAmIResponse
-	4, // 6: heddle.v1.AccessService.Login:output_type -> heddle.v1.AccessServiceLoginResponse
-	6, // 7: heddle.v1.AccessService.Logout:output_type -> heddle.v1.AccessServiceLogoutResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 2: heddle.v1.AccessServiceLoginResponse.expires_at:type_name -> google.protobuf.Timestamp
+	1, // 3: heddle.v1.AccessService.WhoAmI:input_type -> heddle.v1.AccessServiceWhoAmIRequest
+	3, // 4: heddle.v1.AccessService.Login:input_type -> heddle.v1.AccessServiceLoginRequest
+	5, // 5: heddle.v1.AccessService.Logout:input_type -> heddle.v1.AccessServiceLogoutRequest
+	2, // 6: heddle.v1.AccessService.WhoAmI:output_type -> heddle.v1.AccessServiceWhoAmIResponse
+	4, // 7: heddle.v1.AccessService.Login:output_type -> heddle.v1.AccessServiceLoginResponse
+	6, // 8: heddle.v1.AccessService.Logout:output_type -> heddle.v1.AccessServiceLogoutResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_access_proto_init() }

@@ -15,7 +15,10 @@ export interface AccessServiceWhoAmIRequest {
 }
 
 export interface AccessServiceWhoAmIResponse {
-  /** Name of the caller's token, or "anonymous" without one. */
+  /**
+   * Name of the caller's token, or "anonymous" without one. After single sign-on,
+   * the name of the person, followed by " (sso)".
+   */
   name?: string;
   role?: Role;
   /** The caller has to log in: it sent no token, and the engine requires one. */
@@ -28,15 +31,27 @@ export interface AccessServiceWhoAmIResponse {
   dev?: boolean;
   /** Path under which the API is mounted, without a slash at the end. */
   base?: string;
+  /** Where a browser begins single sign-on. Empty if the engine has none. */
+  ssoUrl?: string;
+  /** The engine has single sign-on, and no token file. */
+  ssoOnly?: boolean;
 }
 
 export interface AccessServiceLoginRequest {
   token?: string;
+  /** Instead of a token: the code that a person has got at sso_url + "?challenge=...". */
+  code?: string;
+  /** With a code: the secret from which the challenge was made, by S256 of RFC 7636. */
+  verifier?: string;
 }
 
 export interface AccessServiceLoginResponse {
   name?: string;
   role?: Role;
+  /** Only for a code: the login, to be sent like a token. */
+  token?: string;
+  /** Only for a code: when the login expires. */
+  expiresAt?: Timestamp;
 }
 
 export interface AccessServiceLogoutRequest {

@@ -1,0 +1,83 @@
+package enginecmd
+
+import (
+	"encoding/csv"
+	"errors"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/engine/access"
+)
+
+// oidcFlags set up single sign-on. Any of them turns it on, so that a missing one is reported.
+func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
+	var o engine.OIDC
+	define := func(name, usage string, set func(string) error) {
+		fs.Func(name, usage, func(value string) error {
+			if value == "" {
+				return nil
+			}
+			c.OIDC = &o
+			return set(value)
+		})
+	}
+	text := func(field *string) func(string) error {
+		return func(value string) error {
+			*field = value
+			return nil
+		}
+	}
+	define("oidc-issuer", "`URL` of the OpenID Connect provider through which people log in", text(&o.Issuer))
+	define("oidc-client-id", "`id` under which Heddle is registered at the provider", text(&o.ClientID))
+	define("oidc-client-secret", "`secret` of that client; better set as HEDDLE_OIDC_CLIENT_SECRET", text(&o.ClientSecret))
+	define("oidc-login-secret", "`secret` that signs logins, the same on all engines; better set as HEDDLE_OIDC_LOGIN_SECRET", text(&o.LoginSecret))
+	define("oidc-name-claim", "`claim` that names a person (default email)", text(&o.NameClaim))
+	define("oidc-groups-claim", "`claim` with a person's groups (default groups)", text(&o.GroupsClaim))
+	o.Roles = map[string]engine.Role{}
+	define("oidc-roles", "comma-separated `groups` with their roles, such as support=viewer,platform=admin", func(list string) error {
+		return addGroupRoles(o.Roles, list)
+	})
+	define("oidc-scopes", "comma-separated `scopes` to ask the provider for (default profile,email)", func(list string) error {
+		o.Scopes = strings.Fields(strings.ReplaceAll(list, ",", " "))
+		return nil
+	})
+	define("oidc-login-ttl", "`duration` of a login (default 8h)", func(value string) (err error) {
+		o.LoginTTL, err = time.ParseDuration(value)
+		if err != nil || o.LoginTTL == 0 {
+			return errors.New("use a duration such as 30m or 8h")
+		}
+		return nil
+	})
+}
+
+// addGroupRoles reads a list of GROUP=ROLE. It is CSV, because the groups of a directory have commas in their names.
+func addGroupRoles(roles map[string]engine.Role, list string) error {
+	const hint = `write GROUP=ROLE with viewer, operator or admin, in quotes if it has a comma, as in support=viewer,"cn=ops,dc=example=admin"`
+	reader := csv.NewReader(strings.NewReader(list))
+	reader.TrimLeadingSpace = true
+	reader.FieldsPerRecord = -1
+	lines, err := reader.ReadAll()
+	if err != nil {
+		return fmt.Errorf("%w; %s", err, hint)
+	}
+	for _, pair := range slices.Concat(lines...) {
+		if pair == "" {
+			continue
+		}
+		equals := strings.LastIndexByte(pair, '=')
+		role, err := access.ParseRole(strings.TrimSpace(pair[equals+1:]))
+		if equals < 0 || err != nil {
+			return fmt.Errorf("%q is not a group with a role; %s", pair, hint)
+		}
+		group := strings.TrimSpace(pair[:equals])
+		if earlier, ok := roles[group]; ok && earlier != role {
+			return fmt.Errorf("the group %q has the roles %s and %s; keep one", group, earlier, role)
+		}
+		roles[group] = role
+	}
+	return nil
+}
