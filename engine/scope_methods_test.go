@@ -109,11 +109,13 @@ func (h holder) call(method, format string, args ...any) string {
 	var body io.ReadCloser
 	if d := descriptorOf(method); d.IsStreamingClient() || d.IsStreamingServer() {
 		body = h.open(method, request)
+		defer body.Close()
 		_, _ = io.CopyN(io.Discard, body, 5) // the header of the envelope
 	} else {
-		body = h.send(http.MethodPost, "/heddle.v1."+method, "application/json", []byte(request)).Body
+		res := h.send(http.MethodPost, "/heddle.v1."+method, "application/json", []byte(request))
+		defer res.Body.Close()
+		body = res.Body
 	}
-	defer body.Close()
 	var response json.RawMessage
 	if err := json.NewDecoder(body).Decode(&response); err != nil {
 		h.t.Fatalf("%s by %s: %v", method, h.name, err)
