@@ -90,7 +90,8 @@ func (c *auditedCall) Flush() {
 func (c *auditedCall) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
 // auditRefusal records err if it refuses the caller, and returns it. Whoever refuses an RPC before the interceptors run
-// has to call it, because gRPC and streams have the status 200 even then.
+// has to call it, because gRPC and streams have the status 200 even then. So has a handler that refuses only a part
+// of its request.
 func auditRefusal(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

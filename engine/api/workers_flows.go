@@ -115,7 +115,7 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 		return model.Report{}, wire.Invalid("round", "is not set")
 	}
 	if err := scopedCaller(access.From(ctx)).confineRound(m.GetRound()); err != nil {
-		return model.Report{}, err
+		return model.Report{}, auditRefusal(ctx, err)
 	}
 	round, err := s.limits.Round(m.GetRound())
 	return model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored, Round: round}, err

@@ -67,7 +67,7 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 	caller := scopedCaller(access.From(ctx))
 	for i, message := range reports {
 		var report model.Report
-		fault := caller.confineReport(message)
+		fault := auditRefusal(ctx, caller.confineReport(message))
 		if fault == nil {
 			report, fault = s.limits.ReportWithPaths(message, resolve)
 			report.KeepsResourceOpen = !caller.mayClose(report.ThrottledBy)

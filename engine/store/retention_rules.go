@@ -40,7 +40,7 @@ func (s *Store) RetainByRules(ctx context.Context, policy retention.Policy) (rem
 		}
 	}
 	if policy.Default == retention.Forever {
-		return pass.removedJobs, nil
+		return pass.removedJobs, s.removeOwnersOfRemovedRuns(ctx, tables.DayOf(pass.cutoff).First())
 	}
 	return pass.removedJobs, s.removeOldRecords(ctx, now.Add(-policy.Default))
 }
