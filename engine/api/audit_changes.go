@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/internal/audit"
+	"github.com/heddle-io/heddle/engine/internal/sso"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	rpc "github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -84,7 +85,7 @@ func (c *auditedCall) recordChange(request, response proto.Message) {
 	case *heddlev1.SubmitStreamResponse:
 		c.recordSubmissions(&heddlev1.SubmitResult{Id: res.GetId(), Created: res.GetCreated(), Submitted: res.GetSubmitted()})
 	case *heddlev1.AccessServiceLoginResponse:
-		c.recordLogin(res.GetName())
+		c.RecordLogin(res.GetName())
 	case *heddlev1.OpenSessionResponse:
 		act := c.act(audit.Login, "open session")
 		act.Note = subjectOf(request)
@@ -94,7 +95,15 @@ func (c *auditedCall) recordChange(request, response proto.Message) {
 	}
 }
 
-func (c *auditedCall) recordLogin(name string) {
+var _ sso.AuditedResponse = (*auditedCall)(nil)
+
+// RecordFailedLogin implements sso.AuditedResponse.
+func (c *auditedCall) RecordFailedLogin(reason string) {
+	c.recordRefusal(connect.CodeUnauthenticated, reason)
+}
+
+// RecordLogin implements sso.AuditedResponse.
+func (c *auditedCall) RecordLogin(name string) {
 	act := c.act(audit.Login, "log in")
 	act.Author = name
 	c.recorder.RecordOnce(act)

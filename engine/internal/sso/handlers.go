@@ -9,6 +9,12 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 )
 
+// AuditedResponse is a ResponseWriter that records in the audit how a login has ended.
+type AuditedResponse interface {
+	RecordLogin(name string)
+	RecordFailedLogin(reason string)
+}
+
 // Register adds the addresses that a browser passes while it logs in. The gate must ask FindLogin about logins.
 func (s *Service) Register(mux *http.ServeMux, gate *access.Gate) {
 	mux.HandleFunc("GET "+startPath, s.serveStart)
@@ -67,6 +73,9 @@ func (s *Service) serveCallback(w http.ResponseWriter, r *http.Request, gate *ac
 	if err != nil {
 		s.fail(w, err)
 		return
+	}
+	if audited, ok := w.(AuditedResponse); ok {
+		audited.RecordLogin(who.Name + access.PersonSuffix)
 	}
 	s.log.Info("person logged in", "name", who.Name+access.PersonSuffix, "role", s.config.Roles[who.Group].String(), "terminal", isTerminal)
 }

@@ -29,6 +29,9 @@ func setPrivateHeaders(w http.ResponseWriter) {
 }
 
 func (s *Service) showRefusal(w http.ResponseWriter, status int, reason string) {
+	if audited, ok := w.(AuditedResponse); ok {
+		audited.RecordFailedLogin(reason)
+	}
 	sentence := strings.ToUpper(reason[:1]) + strings.TrimRight(reason[1:], ". ") + "."
 	s.showPage(w, status, `<h1>You are not logged in</h1>
 <p role="alert">`+html.EscapeString(sentence)+`</p>

@@ -109,6 +109,8 @@ func TestSingleSignOn(t *testing.T) {
 		if n := len(regexp.MustCompile(`ada@example.com \(sso\).*pause|pause.*ada@example.com \(sso\)`).FindAllString(audit, -1)); n != 3 {
 			t.Errorf("the audit has %d pauses by the person, want one through each engine:\n%s", n, audit)
 		}
+		term.start("audit", "--type", "login", "-o", "csv").ends(0, `ada@example.com \(sso\),log in`)
+		term.start("audit", "--action", "refused /sso", "-o", "csv").ends(0, "no group of eve@example.com has a role")
 		term.start("--token", s.token, "submit", "greet").ends(1, "ada@example.com has the role viewer")
 
 		check(os.WriteFile(file, []byte(saved[:len(saved)-4]), 0o600))
