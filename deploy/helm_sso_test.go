@@ -20,6 +20,7 @@ func TestChartWithSingleSignOn(t *testing.T) {
 	c.secrets["sso/oidc-login-secret"] = strings.Repeat("s", 32)
 	must(output(c.migration(t)))
 	c.deploy(t)
+	c.together(t)
 	whoAmI := node{map[string]any{"port": "api", "path": "/heddle.v1.AccessService/WhoAmI?encoding=json&message=%7B%7D"}}
 	wantText(t, must(c.get(t, c.engines[0], whoAmI, "")), "https://jobs.example.com/sso/login")
 }
