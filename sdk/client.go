@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -56,12 +57,16 @@ type ClientConfig struct {
 	RetryFor time.Duration
 	// Logger of the client and its workers. Default [slog.Default].
 	Logger *slog.Logger
+	// Codecs encode the payloads of the client and its workers, in this order. Plain payloads stay readable.
+	// Middleware sees plain values, and interceptors see encoded ones.
+	Codecs []Codec
 }
 
 // Client submits and controls work. It is safe for concurrent use, and one per
 // process is enough. It starts no goroutine that outlives a call.
 type Client struct {
 	cfg               ClientConfig
+	codecs            payload.Chain
 	engines           *rpc.Engines
 	submitter         *submitter
 	groupWaiter       groupWaiter
@@ -87,6 +92,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if strings.ContainsFunc(cfg.Token, unicode.IsControl) {
 		errs = append(errs, errors.New("token: contains a line break or another control character; remove it")) // the error must not quote the token
 	}
+	codecs, err := payload.NewChain(cfg.Codecs)
+	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -96,7 +103,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	c := &Client{cfg: cfg}
+	c := &Client{cfg: cfg, codecs: codecs}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
 		transports, err := rpc.NewRoundTripper(cfg.TLS, cfg.CAFile, len(cfg.Addrs))
@@ -134,6 +141,9 @@ func (c *Client) newEngine(addr string) *rpc.Engine {
 	opts := []connect.ClientOption{
 		// This turns compression off. Client and engine are usually close, so it would cost more time than it saves.
 		connect.WithAcceptCompression("gzip", nil, nil),
+	}
+	if c.codecs != nil {
+		opts = append(opts, connect.WithInterceptors(codecInterceptor(c.codecs)))
 	}
 	if c.cfg.Token != "" {
 		opts = append(opts, connect.WithInterceptors(bearerInterceptor(c.cfg.Token)))

@@ -3,6 +3,8 @@ package heddle
 import (
 	"encoding/json"
 	"regexp"
+
+	"github.com/heddle-io/heddle/internal/payload"
 )
 
 // These find where encoding/json and the standard types repeat their input.
@@ -12,8 +14,11 @@ var (
 )
 
 // unmarshalPayload is json.Unmarshal, but its error does not repeat a value. That error may become the one of a job,
-// which is shown to people who may not read payloads.
+// which is shown to people who may not read payloads. For a payload that the codecs have not decoded, it returns an ErrCodec.
 func unmarshalPayload(raw []byte, into any) error {
+	if err := payload.CheckDecoded(raw); err != nil {
+		return err
+	}
 	err := json.Unmarshal(raw, into)
 	if err == nil {
 		return nil

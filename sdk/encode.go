@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
@@ -35,18 +36,16 @@ const (
 // Encode returns w in the form in which engines store it, the message
 // heddle.v1.Submission, with a new id or the one from its WorkflowOptions. Use
 // it to bring work to an engine without calling Submit, as sdkpgx does. The
-// propagators of c add headers; c may be nil.
+// propagators of c add headers, and its codecs encode the arguments. c may be nil:
+// inside a handler, the codecs of the worker then apply.
 func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err error) {
-	s, err := newSubmission(ctx, c, w)
+	codecs := codecsFor(ctx, c)
+	s, err := newSubmissionWithGraph(ctx, c, w, codecs)
+	if err == nil && codecs != nil {
+		s, err = payload.TransformCopy(ctx, s, codecs.Encode)
+	}
 	if err != nil {
 		return "", nil, err
-	}
-	if wf, ok := w.(*Workflow); ok {
-		graph, err := wf.Group.joinChunks()
-		if err != nil {
-			return "", nil, err
-		}
-		s.Work = &heddlev1.Submission_Graph{Graph: graph}
 	}
 	body, err = proto.MarshalOptions{Deterministic: true}.Marshal(s)
 	if err != nil {
@@ -55,8 +54,25 @@ func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err
 	return s.GetId(), body, nil
 }
 
+// newSubmissionWithGraph is newSubmission, but adds the whole graph of a workflow.
+func newSubmissionWithGraph(ctx context.Context, c *Client, w Work, codecs payload.Chain) (*heddlev1.Submission, error) {
+	s, err := newSubmission(ctx, c, w, codecs)
+	if err != nil {
+		return nil, err
+	}
+	if wf, ok := w.(*Workflow); ok {
+		graph, err := wf.Group.joinChunks()
+		if err != nil {
+			return nil, err
+		}
+		s.Work = &heddlev1.Submission_Graph{Graph: graph}
+	}
+	return s, nil
+}
+
 // newSubmission checks a work, and returns its message. That of a workflow still lacks the graph. c may be nil.
-func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission, error) {
+// The codecs hash the key of UniqueByArgs. The arguments are still plain.
+func newSubmission(ctx context.Context, c *Client, w Work, codecs payload.Chain) (*heddlev1.Submission, error) {
 	round.NoticeClientCall()
 	s := &heddlev1.Submission{}
 	switch w := w.(type) {
@@ -64,7 +80,7 @@ func newSubmission(ctx context.Context, c *Client, w Work) (*heddlev1.Submission
 		if err := w.check(); err != nil {
 			return nil, invalid(err)
 		}
-		if err := errors.Join(w.opts.check(), w.checkLone(), w.addUniqueKey(s)); err != nil {
+		if err := errors.Join(w.opts.check(), w.checkLone(), w.addUniqueKey(s, codecs)); err != nil {
 			return nil, invalid(withLocation(fmt.Sprintf("job of kind %q", w.kind), err))
 		}
 		spec := w.spec(w.opts.proto())

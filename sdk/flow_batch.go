@@ -49,8 +49,8 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 		}
 		checked := func(graph *heddlev1.Graph, into *int32) error {
 			for _, n := range graph.GetNodes() {
-				if spec := flow.Spec(n); len(spec.GetArgs()) > f.round.MaxBodyBytes() {
-					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", spec.GetKind(), len(spec.GetArgs()), f.round.MaxBodyBytes()))
+				if spec := flow.Spec(n); f.round.StoredBytes(spec.GetArgs()) > f.round.MaxBodyBytes() {
+					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", spec.GetKind(), f.round.StoredBytes(spec.GetArgs()), f.round.MaxBodyBytes()))
 				}
 			}
 			return add(graph, into)

@@ -50,8 +50,10 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 	if key == "" {
 		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
 	}
-	_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: key}, value, opts)
-	return err
+	return c.tryUniqueKey(key, func(stored string) error {
+		_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: stored}, value, opts)
+		return err
+	})
 }
 
 // PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
@@ -120,7 +122,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 
 // postWithStart is PostOrStart without middleware. waitsLater is true if a second post will wait for the reply.
 func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions, waitsLater bool) (*Run, error) {
-	start, err := newSubmission(ctx, c, flow)
+	start, err := newSubmission(ctx, c, flow, codecsFor(ctx, c))
 	if err != nil {
 		return nil, err
 	}

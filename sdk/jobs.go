@@ -42,7 +42,7 @@ type JobFilter struct {
 	// what differs between jobs.
 	ErrorLike string
 	// Args is a text in the first 64 KiB of the encoded arguments, in upper or lower case. It
-	// returns ErrDenied for a caller from whom the engine hides payloads.
+	// returns ErrDenied for a caller from whom the engine hides payloads. It cannot see into what a [Codec] has changed.
 	Args string
 	// From and To bound the time at which the job's run was submitted: From is included, To is not.
 	From, To time.Time
@@ -88,7 +88,8 @@ type JobStatus struct {
 	// LiveRun is set for a flow that has begun anew, as in [Status].
 	LiveRun string
 	// Args are the encoded arguments. They are nil if the job has none, if the engine hides payloads from the
-	// caller, or if it is of a release that lists no arguments.
+	// caller, or if it is of a release that lists no arguments. If the client's codecs cannot decode them, they
+	// are a JSON array that begins with "heddle_codec".
 	Args json.RawMessage
 	// Attempt is the number of attempts that have counted so far. MaxAttempts does not limit the rounds of a flow.
 	Attempt, MaxAttempts int
@@ -125,6 +126,10 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 		filter, err := f.proto()
 		if err != nil {
 			yield(nil, fmt.Errorf("list jobs: %w", invalid(err)))
+			return
+		}
+		if err := c.resolveUniqueKey(ctx, filter.Unique); err != nil {
+			yield(nil, err)
 			return
 		}
 		req := &heddlev1.JobServiceListRequest{Filter: filter, WithArgs: true, PageSize: jobsPage}

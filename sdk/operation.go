@@ -92,6 +92,9 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
+	if err := c.resolveUniqueKey(ctx, filter.Unique); err != nil {
+		return nil, err
+	}
 	if flow.FilterNeedsWholeFlows(filter) { // the first release would drop the condition, and change too many jobs
 		if err := c.requireAbility(ctx, op, rpc.AbilityWholeFlows, "this filter"); err != nil {
 			return nil, err

@@ -15,6 +15,8 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/openflows"
+	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -47,6 +49,9 @@ func (w *Worker) Preview(ctx context.Context, filter JobFilter, opts ...PreviewO
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
+	if err := w.c.resolveUniqueKey(ctx, match.Unique); err != nil {
+		return nil, err
+	}
 	w.mu.Lock()
 	handlers := maps.Clone(w.handlers)
 	w.mu.Unlock()
@@ -61,7 +66,11 @@ func (w *Worker) Preview(ctx context.Context, filter JobFilter, opts ...PreviewO
 	}
 	tally := newPreviewTally(filter.Kind)
 	err = openflows.Each(export, match, func(open *heddlev1.OpenFlow) error {
-		findings := w.previewFlow(ctx, handlers[open.GetJob().GetKind()], open)
+		handler := handlers[open.GetJob().GetKind()]
+		if err := payload.CheckAllDecoded(ctx, open); err != nil && handler != nil {
+			return fmt.Errorf("%s: flow %s: %w", op, open.GetId(), err)
+		}
+		findings := w.previewFlow(ctx, handler, open)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", op, context.Cause(ctx))
 		}
@@ -108,7 +117,12 @@ func (w *Worker) previewFlow(ctx context.Context, handler HandlerFunc, open *hed
 	if handler == nil {
 		return []Finding{{Kind: kind, Type: FindingNoFunction, Text: "would not run here: no function is registered for this kind"}}
 	}
-	withHeaders := func(ctx context.Context, args []byte) ([]byte, error) { return handler(w.c.extract(ctx), args) }
+	withHeaders := func(ctx context.Context, args []byte) ([]byte, error) {
+		if w.c.codecs != nil { // measuring a value could write to a store, so the preview leaves sizes unchecked
+			attempt.From(ctx).MeasureStored = func([]byte) int { return 0 }
+		}
+		return handler(w.c.extract(ctx), args)
+	}
 	var findings []Finding
 	for _, found := range round.Preview(ctx, withHeaders, open.GetJob(), open.GetState(), open.Path) {
 		findings = append(findings, Finding{Kind: kind, Type: findingTypes[found.Kind], Text: found.Text, Guess: found.Guess})

@@ -11,6 +11,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/recur"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -116,8 +117,8 @@ func (s *Schedule) checkRules() (*heddlev1.Schedule, *recur.Rules, error) {
 	return msg, rules, nil
 }
 
-// encode makes the message that engines store.
-func (s *Schedule) encode(ctx context.Context) (*heddlev1.Schedule, error) {
+// encode makes the message that engines store. The codecs are for newSubmission.
+func (s *Schedule) encode(ctx context.Context, codecs payload.Chain) (*heddlev1.Schedule, error) {
 	msg, _, err := s.checkRules()
 	if err != nil {
 		return nil, err
@@ -125,12 +126,8 @@ func (s *Schedule) encode(ctx context.Context) (*heddlev1.Schedule, error) {
 	if wf, ok := s.Work.(*Workflow); ok && wf != nil && wf.opts.ID != "" {
 		return nil, invalid(fmt.Errorf("schedule %q: work: ID %q: each run gets an id of its own; leave it empty", s.Name, wf.opts.ID))
 	}
-	_, body, err := Encode(ctx, nil, s.Work)
+	msg.Work, err = newSubmissionWithGraph(ctx, nil, s.Work, codecs)
 	if err != nil {
-		return nil, fmt.Errorf("schedule %q: %w", s.Name, err)
-	}
-	msg.Work = &heddlev1.Submission{}
-	if err := proto.Unmarshal(body, msg.Work); err != nil {
 		return nil, fmt.Errorf("schedule %q: %w", s.Name, err)
 	}
 	msg.Work.Id = ""
@@ -138,9 +135,9 @@ func (s *Schedule) encode(ctx context.Context) (*heddlev1.Schedule, error) {
 }
 
 // EncodeSchedule returns s in the form in which engines store it, the message
-// heddle.v1.Schedule.
+// heddle.v1.Schedule. No codec is applied.
 func EncodeSchedule(ctx context.Context, s Schedule) ([]byte, error) {
-	msg, err := s.encode(ctx)
+	msg, err := s.encode(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +169,7 @@ func (s Schedule) Next(n int) ([]NextTime, error) {
 // Warnings returns where the schedule does something else than it seems to say, because
 // one setting defeats another. It needs no engine. [Client.PutSchedule] logs the same.
 func (s Schedule) Warnings() ([]string, error) {
-	msg, err := s.encode(context.Background())
+	msg, err := s.encode(context.Background(), nil)
 	if err != nil {
 		return nil, err
 	}

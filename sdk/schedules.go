@@ -23,7 +23,7 @@ import (
 // counts from now on. If one setting defeats another, the client logs a warning; see
 // [Schedule.Warnings].
 func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
-	msg, err := s.encode(ctx)
+	msg, err := s.encode(ctx, c.codecs)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (c *Client) warnOfSchedule(name, text string) {
 func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []Schedule) error {
 	req := &heddlev1.ScheduleServiceApplyRequest{Owner: owner}
 	for i := range schedules {
-		msg, err := schedules[i].encode(ctx)
+		msg, err := schedules[i].encode(ctx, c.codecs)
 		if err != nil {
 			return err
 		}

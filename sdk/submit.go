@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -157,10 +158,23 @@ func (s *submission) run(c *Client) *Run {
 
 // prepare encodes a work as a submission. A workflow that does not fit into one message is streamed to the engine at once.
 func (c *Client) prepare(ctx context.Context, w Work) (*submission, error) {
+	s, err := c.buildOrStream(ctx, w)
+	if err != nil || s.claimed || c.codecs == nil {
+		return s, err
+	}
+	msg, err := payload.TransformCopy(ctx, s.msg, c.codecs.Encode)
+	if err != nil {
+		return nil, fmt.Errorf("submit: %w", errors.Join(ctx.Err(), err))
+	}
+	return pendingSubmission(msg), nil
+}
+
+// buildOrStream is prepare, but the arguments of a submission that it has not streamed are still plain.
+func (c *Client) buildOrStream(ctx context.Context, w Work) (*submission, error) {
 	if ctx == nil {
 		return nil, fmt.Errorf("submit: %w", invalid(errNoContext))
 	}
-	msg, err := newSubmission(ctx, c, w)
+	msg, err := newSubmission(ctx, c, w, c.codecs)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -74,12 +75,15 @@ func (o uniqueOptions) checkInGraph() error {
 }
 
 // addUniqueKey adds the unique key of a job that is submitted on its own, and its options, to the job's submission.
-func (j *Job) addUniqueKey(s *heddlev1.Submission) error {
+func (j *Job) addUniqueKey(s *heddlev1.Submission, codecs payload.Chain) error {
 	o := j.opts.uniqueOptions()
 	if o.byArgs && o.key != "" {
 		return fmt.Errorf("unique %q: set Unique or UniqueByArgs, not both", o.key)
 	}
 	o.key = j.UniqueKey()
+	if o.byArgs {
+		o.key = codecs.UniqueKey(o.key)
+	}
 	return o.addTo(s)
 }
 
@@ -135,6 +139,16 @@ func (c *Client) requireUniqueKeys(ctx context.Context, s *heddlev1.Submission) 
 // Find returns the run that holds a unique key, or else the newest one that had it. It
 // returns ErrNotFound if no run is known that had the key.
 func (c *Client) Find(ctx context.Context, key string) (*Run, error) {
+	var run *Run
+	err := c.tryUniqueKey(key, func(stored string) (err error) {
+		run, err = c.findStored(ctx, stored)
+		return err
+	})
+	return run, err
+}
+
+// findStored is Find for a key in the form in which engines store it.
+func (c *Client) findStored(ctx context.Context, key string) (*Run, error) {
 	res, err := call(ctx, c, "find", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindResponse, error) {
 		return messageOf(rpc.API(e).Workflows.Find(ctx, connect.NewRequest(&heddlev1.FindRequest{Unique: key})))
 	})

@@ -18,7 +18,7 @@ import (
 //
 // UniqueByArgs makes it of the kind, ":" and 32 hexadecimal digits, which are a hash of the kind and the JSON of the arguments.
 // The order of the keys of an object does not count, nor does white space. Numbers count as they are
-// written. Later releases make the same key.
+// written. Later releases make the same key. A client with a [UniqueKeyHasher] stores other digits, but finds the run by this key too.
 func (j Job) UniqueKey() string {
 	if j.opts == nil {
 		return ""

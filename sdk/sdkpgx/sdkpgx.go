@@ -23,6 +23,9 @@ type Tx = pgx.Tx
 type Options struct {
 	// Client that the returned Run uses, and whose propagators add headers. If
 	// nil, only the ID of the Run is of use.
+	//
+	// Its codecs encode the arguments. Without a client they are stored in clear, except
+	// inside a handler, where the codecs of the worker apply.
 	Client *heddle.Client
 	// Schema that holds the engine's tables. Default "heddle".
 	Schema string

@@ -13,6 +13,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -21,7 +22,8 @@ import (
 // Unique keys work as on a real engine. Any other call of the client or its runs returns
 // an error.
 //
-// Of a config, the propagators, the middleware and the interceptors are used.
+// Of a config, the propagators, the middleware and the interceptors are used. If it has codecs, they
+// become those of the engine, as with [Engine.UseCodecs].
 func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	e.t.Helper()
 	mux := http.NewServeMux()
@@ -35,7 +37,11 @@ func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	cfg := heddle.ClientConfig{Addrs: []string{"http://sdktest"}, HTTPClient: inMemory{mux}, RetryFor: -1, Logger: e.log}
 	for _, c := range config {
 		cfg.Propagators, cfg.Middleware, cfg.Interceptors = c.Propagators, c.Middleware, c.Interceptors
+		if len(c.Codecs) > 0 {
+			e.UseCodecs(c.Codecs...)
+		}
 	}
+	cfg.Codecs = e.clientCodecs()
 	client, err := heddle.NewClient(cfg)
 	if err != nil {
 		e.t.Fatalf("sdktest: %v", err)
@@ -95,6 +101,9 @@ func (e *Engine) serveStream(_ context.Context, stream *connect.ClientStream[hed
 
 // take submits for a client, and answers as an engine does.
 func (e *Engine) take(s *heddlev1.Submission) (id, how string, refused *connect.Error) {
+	if err := payload.TransformInPlace(e.t.Context(), s, e.codecChain().Decode); err != nil {
+		return "", "", connect.NewError(connect.CodeInvalidArgument, err)
+	}
 	defer e.lock()()
 	r, err := e.accept(s)
 	switch {

@@ -48,7 +48,7 @@ func (r *Run) execute(id dag.ID) {
 	if args, first := j.called(); first {
 		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
 	}
-	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, BaseLogger: e.log}
+	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, BaseLogger: e.log, Codecs: e.codecChain(), MeasureStored: e.storedBytes}
 	limit, over := attempt.TimeLimit(a.Lease)
 	if j.flow != nil { // the round applies the limit to each step
 		limit = 0
@@ -112,7 +112,7 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 // ended decides what becomes of a job after an attempt.
 func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
 	j := r.jobs[id]
-	end := attempt.Classify(answer.Err, cause)
+	end := attempt.Classify(a.SnoozeIfCodecFailed(answer.Err), cause)
 	switch {
 	case attempt.Is(answer.Err, ErrWorkerLost):
 		j.cutOff = true
@@ -123,7 +123,7 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause 
 	if end.Ending == heddlev1.Ending_ENDING_SUCCEEDED {
 		j.attempt++
 		j.tries++
-		if n := len(answer.Result); n > attempt.DefaultMaxResultBytes {
+		if n := r.e.storedBytes(answer.Result); n > attempt.DefaultMaxResultBytes {
 			answer.Result = attempt.LostResult(fmt.Sprintf("result: %d bytes are over the limit of %d", n, attempt.DefaultMaxResultBytes))
 		}
 		j.result, j.err = answer.Result, ""

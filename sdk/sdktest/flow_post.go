@@ -148,8 +148,8 @@ func (e *Engine) compose(signal string, value any, opts []heddle.PostOptions) (*
 	switch p := reflect.ValueOf(o.Reply); {
 	case o.Reply != nil && (p.Kind() != reflect.Pointer || p.IsNil()):
 		e.t.Fatalf("sdktest: post %s: PostOptions.Reply is a %T; pass a pointer to a variable", signal, o.Reply)
-	case len(m.value) > attempt.DefaultMaxResultBytes:
-		e.t.Fatalf("sdktest: post %s: value: %d bytes are over the limit of %d", signal, len(m.value), attempt.DefaultMaxResultBytes)
+	case e.storedBytes(m.value) > attempt.DefaultMaxResultBytes:
+		e.t.Fatalf("sdktest: post %s: value: %d bytes are over the limit of %d", signal, e.storedBytes(m.value), attempt.DefaultMaxResultBytes)
 	case len(o.ID) > bounds.Text:
 		e.t.Fatalf("sdktest: post %s: id: %d bytes are over the limit of %d", signal, len(o.ID), bounds.Text)
 	case o.ID == "":

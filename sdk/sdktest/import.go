@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/submission"
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
@@ -67,6 +69,9 @@ func (e *Engine) importOne(body []byte) error {
 	s, err := submission.Decode(body)
 	if err != nil {
 		return err
+	}
+	if err := payload.TransformInPlace(e.t.Context(), s, e.codecChain().Decode); err != nil {
+		return fmt.Errorf("%w; in a test, call Engine.UseCodecs", err)
 	}
 	if submission.IsJSON(body) {
 		for _, n := range nodesOf(s) {

@@ -45,7 +45,7 @@ func (e *Engine) preview(flows []*heddlev1.OpenFlow) *heddle.PreviewReport {
 		return connect.NewResponse(&heddlev1.FlowServiceExportResponse{Flows: flows}), nil
 	}
 	handler := connect.NewUnaryHandler(heddlev1connect.FlowServiceExportProcedure, export, connect.WithCompression("gzip", nil, nil))
-	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://sdktest"}, HTTPClient: inMemory{handler}, RetryFor: -1, Logger: e.log})
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://sdktest"}, HTTPClient: inMemory{handler}, RetryFor: -1, Logger: e.log, Codecs: e.clientCodecs()})
 	if err != nil {
 		e.t.Fatalf("sdktest: %v", err)
 	}

@@ -132,7 +132,7 @@ func (r *Run) start() {
 func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 	g := &dag.Graph{}
 	for i, spec := range wire.GetNodes() {
-		if n := len(flow.Spec(spec).GetArgs()); n > attempt.DefaultMaxResultBytes {
+		if n := r.e.storedBytes(flow.Spec(spec).GetArgs()); n > attempt.DefaultMaxResultBytes {
 			return nil, fmt.Errorf("%w: args: %d bytes are over the limit of %d", heddle.ErrInvalid, n, attempt.DefaultMaxResultBytes)
 		}
 		def := dag.Def{

@@ -69,12 +69,14 @@ import (
 	"container/heap"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -87,6 +89,7 @@ const maxRuns = 1_000_000
 type Engine struct {
 	t        testing.TB
 	log      *slog.Logger
+	codecs   atomic.Pointer[payload.Chain]
 	mu       sync.Mutex // guards what follows, and the runs; not held while a handler runs
 	now      time.Time
 	handlers map[string]heddle.HandlerFunc
@@ -193,6 +196,7 @@ func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
 	if err := proto.Unmarshal(body, s); err != nil {
 		e.t.Fatalf("sdktest: read the submission: %v", err)
 	}
+	s.Unique = e.storedUniqueKey(w, s.GetUnique())
 	id := s.GetId()
 	s.Id = ""
 	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(s)

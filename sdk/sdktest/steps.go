@@ -21,7 +21,7 @@ func (b backend) ReadSteps(context.Context) (attempt.StoredSteps, error) {
 
 // StoreStep stores the result of a step until the job has succeeded.
 func (b backend) StoreStep(_ context.Context, name string, result []byte, _ time.Duration) ([]byte, error) {
-	if n := len(result); n > attempt.DefaultMaxResultBytes {
+	if n := b.r.e.storedBytes(result); n > attempt.DefaultMaxResultBytes {
 		return nil, heddle.NoRetry(fmt.Errorf("result: %d bytes are over the limit of %d", n, attempt.DefaultMaxResultBytes))
 	}
 	defer b.r.e.lock()()

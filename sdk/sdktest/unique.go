@@ -192,6 +192,9 @@ func (r *Run) Submitted() string { return r.submitted }
 // if there is none.
 func (e *Engine) Find(key string) *Run {
 	defer e.lock()()
+	if hashed := e.codecChain().UniqueKey(key); e.latest[hashed] != nil {
+		key = hashed
+	}
 	if h := e.holders[key]; h != nil {
 		return h.run
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -25,9 +26,21 @@ var (
 
 // TestEverythingAtOnce uses keys, limits, schedules, waits, steps, flows and growing graphs together, on two replicas, while it
 // cancels, retries, pauses and restarts as a seed says. The seed does not decide what happens first.
+// Afterwards it searches what the engines have written for the marked payloads.
 func TestEverythingAtOnce(t *testing.T) {
 	t.Parallel()
-	f := openFair(t)
+	t.Run("plain", func(t *testing.T) {
+		playFair(t).wantAllMarkers()
+	})
+	t.Run("encrypted", func(t *testing.T) {
+		playFair(t, encryption(t, "one", "one")).wantNoMarker()
+	})
+}
+
+func playFair(t *testing.T, codecs ...heddle.Codec) *fair {
+	t.Parallel()
+	f := openFair(t, codecs)
+	finishMarkedWork := f.startMarkedWork()
 	moves := *everythingMoves
 	if moves == 0 {
 		moves = rounds.Of(150, 1000)
@@ -52,6 +65,8 @@ func TestEverythingAtOnce(t *testing.T) {
 		}
 	}
 	f.settle()
+	finishMarkedWork()
+	return f
 }
 
 // fair is the world of that test. One goroutine makes the moves; handlers share only the tally.
@@ -75,14 +90,15 @@ type booking struct {
 	race, flow              bool
 }
 
-func openFair(t *testing.T) *fair {
+func openFair(t *testing.T, codecs []heddle.Codec) *fair {
 	f := &fair{place: &place{t: t, ctx: t.Context()}, rand: rand.New(rand.NewPCG(*everythingSeed, 0)), byID: map[string]*booking{}}
 	f.tally = tally{t: t, inside: map[string]map[string]int{}, done: map[string]bool{}, said: map[string]bool{}}
 	dsn := enginetest.Database(t)
+	engineLog := slog.New(slog.NewTextHandler(&f.his, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	var addrs []string
 	for i, addr := range porttest.Addrs(t, 2) {
 		cfg := engine.DefaultConfig()
-		cfg.Postgres, cfg.Discover, cfg.DiscoverListen, cfg.Listen, cfg.Logger = dsn, true, "127.0.0.1:0", addr, f.his.logger()
+		cfg.Postgres, cfg.Discover, cfg.DiscoverListen, cfg.Listen, cfg.Logger = dsn, true, "127.0.0.1:0", addr, engineLog
 		cfg.MaxConns, cfg.SessionTTL = 8, time.Minute // a worker that is lost may well run a job twice
 		f.configs, f.engines, addrs = append(f.configs, cfg), append(f.engines, nil), append(addrs, "http://"+addr)
 		f.start(i)
@@ -96,7 +112,7 @@ func openFair(t *testing.T) *fair {
 		}
 	})
 	var err error
-	f.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: addrs, RetryFor: limit, Logger: f.log.logger()})
+	f.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: addrs, RetryFor: limit, Codecs: codecs, Logger: f.log.logger()})
 	f.must(err)
 	t.Cleanup(f.c.Close)
 	f.must(f.c.PutLimit(f.ctx, heddle.Limit{Match: "till", Running: tillPlaces}))
@@ -354,8 +370,9 @@ type turn struct {
 	Alone string
 	Till  bool
 	// Busy is how many milliseconds it works, whatever its context says.
-	Busy  int
-	Fails bool
+	Busy   int
+	Fails  bool
+	Marker turnMarker
 }
 
 var (
@@ -426,6 +443,7 @@ func (y *tally) enter(ctx context.Context, scarce string, most int) (leave func(
 }
 
 func (y *tally) handle(w *heddle.Worker) {
+	handleMarkedWork(w)
 	stall.Do(w, func(ctx context.Context, k turn) error {
 		if k.Alone != "" {
 			defer y.enter(ctx, k.Alone, 1)()

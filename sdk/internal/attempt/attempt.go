@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 )
 
 // LoneJobPath is the path by which Backend.Results finds the job of a run that was submitted as one job,
@@ -53,6 +54,11 @@ type Attempt struct {
 	OnProgress func(done, total int64, note string)
 	// WrapStep wraps the work of each step that runs, in a job or a flow. It may be nil.
 	WrapStep func(name string, do StepFunc) StepFunc
+
+	// Codecs are those of the worker. The Backend applies them itself; they are here for what a handler writes in its own transaction.
+	Codecs payload.Chain
+	// MeasureStored returns the size of a value after the codecs. It may be nil.
+	MeasureStored func(value []byte) int
 
 	// RoundResult is set when the round of a flow has ended. It stays nil for other jobs.
 	RoundResult *RoundResult

@@ -68,11 +68,11 @@ func (a *Attempt) TriedToFinishInTx() bool {
 }
 
 // load reads the steps of earlier attempts, unless it has done so before. The caller holds steps.mu.
-func (steps *stepState) load(ctx context.Context, backend Backend) error {
+func (steps *stepState) load(ctx context.Context, a *Attempt) error {
 	if steps.isLoaded {
 		return nil
 	}
-	stored, err := backend.ReadSteps(ctx)
+	stored, err := a.Backend.ReadSteps(ctx)
 	if err != nil {
 		return err
 	}
@@ -80,14 +80,14 @@ func (steps *stepState) load(ctx context.Context, backend Backend) error {
 	steps.stored = stored
 	steps.stepCount = len(stored.Steps)
 	for _, result := range stored.Steps {
-		steps.resultBytes += len(result)
+		steps.resultBytes += a.StoredBytes(result)
 	}
 	return nil
 }
 
 // reserve marks the name of a step as used, and returns the step's result if one is stored.
 // If its final error is stored, it returns that as a *storedFailure.
-func (steps *stepState) reserve(ctx context.Context, backend Backend, name string) (result []byte, stored bool, err error) {
+func (steps *stepState) reserve(ctx context.Context, a *Attempt, name string) (result []byte, stored bool, err error) {
 	steps.mu.Lock()
 	defer steps.mu.Unlock()
 	if _, twice := steps.usedNames[name]; twice {
@@ -96,7 +96,7 @@ func (steps *stepState) reserve(ctx context.Context, backend Backend, name strin
 	if steps.unstoredFailure != nil {
 		return nil, false, steps.unstoredFailure
 	}
-	if err := steps.load(ctx, backend); err != nil {
+	if err := steps.load(ctx, a); err != nil {
 		return nil, false, err
 	}
 	result, stored = steps.stored.Steps[name]
@@ -142,7 +142,7 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		return nil, NoRetry(fmt.Errorf("step %q: %w", name, ErrInFlow))
 	}
 	steps := a.stepState()
-	result, stored, err := steps.reserve(ctx, a.Backend, name)
+	result, stored, err := steps.reserve(ctx, a, name)
 	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
 		return nil, NoRetry(failure)
 	} else if err != nil {
@@ -168,7 +168,7 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	if err != nil {
 		return nil, fmt.Errorf("step %q has run, but its result is not stored: %w", name, err)
 	}
-	steps.addResultBytes(len(result))
+	steps.addResultBytes(a.StoredBytes(result))
 	return result, nil
 }
 
@@ -197,7 +197,7 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 	if a.ThenGraph != nil {
 		return errors.New("nodes added with Then are not part of the transaction; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
-	life, err := a.stepState().beginFinish(ctx, a.Backend)
+	life, err := a.stepState().beginFinish(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -205,10 +205,10 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 }
 
 // beginFinish notes that the handler tries to finish its job in a transaction, and returns the life of the job.
-func (steps *stepState) beginFinish(ctx context.Context, backend Backend) (life int32, err error) {
+func (steps *stepState) beginFinish(ctx context.Context, a *Attempt) (life int32, err error) {
 	steps.mu.Lock()
 	defer steps.mu.Unlock()
-	if err := steps.load(ctx, backend); err != nil {
+	if err := steps.load(ctx, a); err != nil {
 		return 0, err
 	}
 	steps.triedToFinish = true

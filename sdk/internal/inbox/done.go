@@ -39,6 +39,10 @@ func insertDone(ctx context.Context, tx Tx, schema string, a *attempt.Attempt, l
 	if err != nil {
 		return err
 	}
+	result, err = a.Codecs.Encode(ctx, result)
+	if err != nil {
+		return err
+	}
 	if len(result) > bounds.MaxBody {
 		return fmt.Errorf("%w: the result has %d bytes, but at most %d are allowed; keep it elsewhere and return where it is, or start the engine with a larger --max-body",
 			heddle.ErrInvalid, len(result), bounds.MaxBody)

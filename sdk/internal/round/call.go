@@ -245,9 +245,10 @@ func (r *Round) noteAnswerRead(c *Call) {
 	}
 	c.answerRead = true
 	r.answersRead = append(r.answersRead, c.GetPlace())
-	r.bytesSeen += len(c.GetResult()) + len(c.GetError())
+	r.countBytes(c.GetResult())
+	r.bytesSeen += len(c.GetError())
 	for _, member := range c.GetMembers() {
-		r.bytesSeen += len(member.GetResult())
+		r.countBytes(member.GetResult())
 	}
 	if c.isUnsuccessful() && !c.GetUsed() {
 		r.failuresRead = append(r.failuresRead, c)
@@ -279,7 +280,7 @@ func (child *ChildSpec) differenceFrom(c *Call) string {
 // a cancel must not stop the function before it has registered the Undo that belongs to the call.
 func (r *Round) Start(child ChildSpec) *Call {
 	name, c := r.findCall(child.CallKey)
-	r.bytesSeen += len(child.Args)
+	r.countBytes(child.Args)
 	if c != nil && child.IsExact {
 		return c
 	}
@@ -293,8 +294,8 @@ func (r *Round) Start(child ChildSpec) *Call {
 	if r.isHalted() {
 		return r.neverStoredCall(name)
 	}
-	if len(child.Args) > r.MaxBodyBytes() {
-		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, len(child.Args), r.MaxBodyBytes())
+	if size := r.StoredBytes(child.Args); size > r.MaxBodyBytes() {
+		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, size, r.MaxBodyBytes())
 	}
 	r.checkRenamed(name, &child)
 	graph, err := child.BuildNode(name, r.undoing)

@@ -22,14 +22,14 @@ type AgainError struct {
 func (a *AgainError) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
 
 // check returns an error if a flow of this kind cannot begin anew with these arguments and options.
-func (a *AgainError) check(kind string, maxBytes int) error {
+func (a *AgainError) check(kind string, argsBytes, maxBytes int) error {
 	switch {
 	case a.ArgsErr != nil:
 		return fmt.Errorf("the arguments for Again cannot be encoded: %v", a.ArgsErr)
 	case a.OptionsErr != nil:
 		return fmt.Errorf("AgainWith: %v", a.OptionsErr)
-	case len(a.Args) > maxBytes:
-		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; keep the state elsewhere, and pass a key", len(a.Args), maxBytes)
+	case argsBytes > maxBytes:
+		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; keep the state elsewhere, and pass a key", argsBytes, maxBytes)
 	case flow.Prefix+a.Kind != kind:
 		return fmt.Errorf("%s has returned Again of the kind %q; a flow can only begin anew as its own kind", kind, a.Kind)
 	}
@@ -64,7 +64,7 @@ func (r *Round) checkSuccess(end *exit, againErr *AgainError) *exit {
 	}
 	err := r.checkMayProceed("returns")
 	if err == nil && againErr != nil {
-		err = againErr.check(r.attempt.Lease.GetKind(), r.MaxBodyBytes())
+		err = againErr.check(r.attempt.Lease.GetKind(), r.StoredBytes(againErr.Args), r.MaxBodyBytes())
 	}
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
@@ -83,8 +83,8 @@ func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
 	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
-	if len(result) > r.MaxBodyBytes() {
-		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
+	if size := r.StoredBytes(result); size > r.MaxBodyBytes() {
+		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", size, r.MaxBodyBytes()))
 	}
 	if againErr == nil {
 		r.pending.undosWritten = len(r.undos) // a flow that has succeeded owes nothing

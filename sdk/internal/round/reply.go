@@ -80,8 +80,8 @@ func (r *Round) encodeReply(c *Call, encode func() ([]byte, error)) []byte {
 	if err != nil {
 		r.ExitStuck("the reply to %q cannot be encoded: %v", c.GetName(), err)
 	}
-	if len(value) > r.MaxBodyBytes() {
-		return attempt.LostResult("the reply has " + strconv.Itoa(len(value)) + " bytes, which is more than the engine allows")
+	if size := r.StoredBytes(value); size > r.MaxBodyBytes() {
+		return attempt.LostResult("the reply has " + strconv.Itoa(size) + " bytes, which is more than the engine allows")
 	}
 	return value
 }

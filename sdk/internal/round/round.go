@@ -242,6 +242,12 @@ func (r *Round) Context() context.Context { return r.ctx }
 // MaxBodyBytes returns the largest size of arguments or a result that the engine accepts.
 func (r *Round) MaxBodyBytes() int { return int(r.state.GetMaxBody()) }
 
+// StoredBytes returns the size of a value after the codecs, which is what MaxBodyBytes bounds.
+func (r *Round) StoredBytes(value []byte) int { return r.attempt.StoredBytes(value) }
+
+// countBytes adds a value to bytesSeen. It counts the smaller of its two sizes, so that switching on encryption ends no open flow.
+func (r *Round) countBytes(value []byte) { r.bytesSeen += min(len(value), r.StoredBytes(value)) }
+
 // IsPastReplay reports whether the function has come further than any earlier round.
 func (r *Round) IsPastReplay() bool { return r.pastReplay.Load() }
 

@@ -53,8 +53,8 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	}
 	r.stepNotStored = true
 	result, err := r.runWithTimeLimits(r.stepContext(key.Name, name), r.attempt.WrappedStep(name, do))
-	if err == nil && len(result) > r.MaxBodyBytes() {
-		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", len(result), r.MaxBodyBytes()))
+	if err == nil && r.StoredBytes(result) > r.MaxBodyBytes() {
+		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", r.StoredBytes(result), r.MaxBodyBytes()))
 	}
 	if c == nil {
 		c = r.addCall(name, key.Type)
@@ -154,7 +154,7 @@ func (r *Round) countFailure(c *Call, err error) {
 	edited.Error = errorText(err, "it has failed")
 
 	control := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
-	if requested := attempt.ControlOf(err); requested != nil {
+	if requested := attempt.ControlOf(r.attempt.SnoozeIfCodecFailed(err)); requested != nil {
 		control.Ending = requested.Ending
 		control.Delay = requested.Delay
 	}

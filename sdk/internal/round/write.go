@@ -111,8 +111,8 @@ func (r *Round) publishedState() ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published state cannot be encoded: %v", err)
-	case len(state) > r.MaxBodyBytes():
-		return nil, fmt.Errorf("the published state has %d bytes, but at most %d are allowed; publish a summary", len(state), r.MaxBodyBytes())
+	case r.StoredBytes(state) > r.MaxBodyBytes():
+		return nil, fmt.Errorf("the published state has %d bytes, but at most %d are allowed; publish a summary", r.StoredBytes(state), r.MaxBodyBytes())
 	}
 	return state, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -37,6 +38,9 @@ func (j *job) ReadCalls(ctx context.Context) (*heddlev1.FlowState, error) {
 			cache.put(key, cached, state)
 			j.engineNowUs = state.GetNowUs()
 			j.engineNowAt = time.Now()
+			if j.codec != nil {
+				return j.codec.decodeState(ctx, state)
+			}
 			return state, nil
 		}
 		cached = cachedCalls{} // the flow has changed, so read all of it
@@ -48,6 +52,9 @@ func (j *job) readFrom(ctx context.Context, from int) (*heddlev1.FlowState, erro
 	var all *heddlev1.FlowState
 	for {
 		page, err := j.readCallsPage(ctx, &heddlev1.ReadCallsRequest{From: int32(from + len(all.GetCalls()))})
+		if err == nil && j.codec == nil {
+			err = payload.CheckAllDecoded(ctx, page)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -95,6 +102,13 @@ func (j *job) NowUs() int64 { return j.engineNowUs + time.Since(j.engineNowAt).M
 func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
 	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
+	if j.codec != nil {
+		encoded, err := j.codec.encodeRound(ctx, round)
+		if err != nil {
+			return nil, err
+		}
+		round = encoded
+	}
 	req := &heddlev1.StoreCallsRequest{Session: j.session.id, Rounds: []*heddlev1.LeasedRound{{Lease: j.heldLease(), Round: round}}}
 	for backoff := rpc.NewBackoff(); ; {
 		stored, err := j.storeRound(ctx, req)

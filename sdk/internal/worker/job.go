@@ -29,6 +29,7 @@ type job struct {
 	session   *session
 	key       leaseKey
 	startedAt time.Time
+	codec     *jobCodec // nil if the worker has no codecs
 
 	timeoutCtx  context.Context    // the handler's context if the job has a time limit, and otherwise nil
 	stopTimeout context.CancelFunc // releases timeoutCtx
@@ -76,6 +77,9 @@ func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	j := &job{session: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), startedAt: now, running: true}
 	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, BaseLogger: s.w.log, NoJobLogs: s.w.cfg.NoJobLogs, ReplaceLogAttr: s.w.cfg.ReplaceLogAttr}
 	j.Base = s.w.handlerBase
+	if codecs := s.w.cfg.Codecs; codecs != nil {
+		j.useCodecs(codecs)
+	}
 	if l.GetFlow() { // the time limits of a flow apply to each step, so the round enforces them
 		return j
 	}
@@ -101,6 +105,10 @@ func (j *job) run() {
 	if ctx == nil {
 		ctx = j
 	}
+	if err := j.decodeLease(ctx); err != nil {
+		j.handleOutput(attempt.Output{Err: err})
+		return
+	}
 	j.Run(ctx, h, j.handleOutput)
 }
 
@@ -109,6 +117,9 @@ func (j *job) handleOutput(output attempt.Output) {
 	cause := j.Cause()
 	if j.timeoutCtx != nil {
 		cause = context.Cause(j.timeoutCtx)
+	}
+	if output.Err != nil {
+		output.Err = j.spareAttempt(output.Err, cause)
 	}
 	end, round := j.EndOf(&output, cause)
 	if j.watchdog != nil {
@@ -120,11 +131,14 @@ func (j *job) handleOutput(output attempt.Output) {
 	if j.stopTimeout != nil {
 		j.stopTimeout()
 	}
-	j.Cancel(nil)
 	var report *heddlev1.AttemptReport
 	if !end.LeaseLost {
 		report = j.buildReport(&output, end, round)
 	}
+	if report != nil && j.codec != nil {
+		report = j.codec.encodeReport(report)
+	}
+	j.Cancel(nil)
 	if end.Failed() {
 		j.session.w.attemptFailed(j, end, output.Err, cause)
 	}

@@ -39,7 +39,10 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 			return stored, err
 		}
 		for _, s := range res.GetSteps() {
-			stored.Steps[s.GetName()] = s.GetResult()
+			stored.Steps[s.GetName()], err = j.decode(ctx, s.GetResult())
+			if err != nil {
+				return stored, err
+			}
 			req.After = s.GetName()
 		}
 		stored.Life = res.GetLife()
@@ -52,14 +55,17 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran time.Duration) ([]byte, error) {
 	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
+	encoded, err := j.encode(ctx, result)
+	if err != nil {
+		return nil, err
+	}
 	req := &heddlev1.StoreStepsRequest{Session: j.session.id, Steps: []*heddlev1.StepResult{{
-		Lease: j.heldLease(), Step: &heddlev1.StoredStep{Name: name, Result: result}, RanUs: ran.Microseconds(),
+		Lease: j.heldLease(), Step: &heddlev1.StoredStep{Name: name, Result: encoded}, RanUs: ran.Microseconds(),
 	}}}
 	for backoff := rpc.NewBackoff(); ; {
 		const fixedFieldBytes = 100
-		res, ok := j.session.w.stepSender.submit(ctx, j.session, req.Steps[0], fixedFieldBytes+len(name)+len(result))
+		res, ok := j.session.w.stepSender.submit(ctx, j.session, req.Steps[0], fixedFieldBytes+len(name)+len(encoded))
 		if !ok {
-			var err error
 			res, err = callWithRetries(ctx, j.session.w, "store", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.StoreStepsResponse], error) {
 				return rpc.API(e).Workers.StoreSteps(ctx, connect.NewRequest(req))
 			})
@@ -74,9 +80,9 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 		switch onlyStatus(res) {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
 			for _, earlier := range res.GetEarlier() { // another attempt has stored the step first
-				result = earlier.GetResult()
+				result, err = j.decode(ctx, earlier.GetResult())
 			}
-			return result, nil
+			return result, err
 		case heddlev1.ReportStatus_REPORT_STATUS_STALE:
 			return nil, fmt.Errorf("%w: %w", attempt.ErrLeaseLost, why)
 		case heddlev1.ReportStatus_REPORT_STATUS_INVALID:

@@ -15,6 +15,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/process"
 	"github.com/heddle-io/heddle/internal/stoptime"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
@@ -25,7 +26,7 @@ import (
 type Handler = func(ctx context.Context, args []byte) (result []byte, err error)
 
 // Config is heddle.WorkerConfig with its defaults filled in, and what a worker needs of its
-// client. Only OnFailure and ReplaceLogAttr may be nil.
+// client. Only Codecs, OnFailure and ReplaceLogAttr may be nil.
 type Config struct {
 	Name      string
 	Queues    []*heddlev1.QueueWeight
@@ -39,6 +40,7 @@ type Config struct {
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 
 	Engines *rpc.Engines
+	Codecs  payload.Chain
 	// Results and Append make these calls of the client for handlers.
 	Results func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
 	Append  func(context.Context, *heddlev1.AppendRequest) error

@@ -1,0 +1,107 @@
+package sdkcodec
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/payload"
+)
+
+// Store keeps large values, as a bucket of S3 does. It must be safe for concurrent use, and its methods must return when
+// their context ends. A name has 64 hexadecimal digits, and always stands for the same value.
+type Store interface {
+	// Put stores a value durably. If the name exists, Put succeeds too, and the value's time to expiry begins again.
+	Put(ctx context.Context, name string, value []byte) error
+	// Get returns a value, or an error if there is none.
+	Get(ctx context.Context, name string) ([]byte, error)
+}
+
+// LargeValuesConfig has the settings of [LargeValues]. Only Store is required.
+type LargeValuesConfig struct {
+	Store Store
+	// ThresholdBytes is the size above which a value goes to the store. Default 128 KiB. With [math.MaxInt], the codec only reads.
+	ThresholdBytes int
+	// CacheBytes bounds the values that are kept in memory, because a flow reads its values again in each round.
+	// Default 64 MiB; a negative value turns the cache off.
+	CacheBytes int
+	// Timeout is how long one call of the store may take. Default 1 minute.
+	Timeout time.Duration
+}
+
+// LargeValues puts large payloads into a store, and leaves only their hash to Heddle. It never deletes a value.
+// List it after the other codecs. It is safe for concurrent use.
+type LargeValues struct {
+	cfg   LargeValuesConfig
+	cache *valueCache
+}
+
+// rewriteAfter is how long a value that was put is not put again. The SDK may encode one value several times in a row.
+const rewriteAfter = time.Minute
+
+var validValueName = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+// NewLargeValues returns the codec. It does not call the store.
+func NewLargeValues(cfg LargeValuesConfig) (*LargeValues, error) {
+	switch {
+	case cfg.Store == nil:
+		return nil, errors.New("large values: Store is nil; set the store that keeps them")
+	case cfg.ThresholdBytes < 0:
+		return nil, fmt.Errorf("large values: ThresholdBytes %d: must not be negative", cfg.ThresholdBytes)
+	case cfg.Timeout < 0:
+		return nil, fmt.Errorf("large values: Timeout %v: must not be negative", cfg.Timeout)
+	}
+	cfg.ThresholdBytes = cmp.Or(cfg.ThresholdBytes, 128<<10)
+	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
+	return &LargeValues{cfg: cfg, cache: newValueCache(cmp.Or(cfg.CacheBytes, 64<<20))}, nil
+}
+
+// Name returns "large-value".
+func (*LargeValues) Name() string { return payload.LargeValuesName }
+
+// Encode puts a large value into the store, and returns its name. For a small value, it returns nil.
+func (l *LargeValues) Encode(ctx context.Context, value []byte) ([]byte, error) {
+	if len(value) <= l.cfg.ThresholdBytes {
+		return nil, nil
+	}
+	name := nameOf(value)
+	if cached, ok := l.cache.get(name); ok && time.Since(cached.putAt) < rewriteAfter {
+		return []byte(name), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
+	defer cancel()
+	if err := l.cfg.Store.Put(ctx, name, value); err != nil {
+		return nil, fmt.Errorf("put %s: %w", name, err)
+	}
+	l.cache.add(name, value, time.Now())
+	return []byte(name), nil
+}
+
+// Decode returns the value with a name, after it has checked its hash.
+func (l *LargeValues) Decode(ctx context.Context, encoded []byte) ([]byte, error) {
+	name := string(encoded)
+	if !validValueName.MatchString(name) { // whoever submits a job must not choose a path in the store
+		return nil, errors.New("its name is damaged")
+	}
+	if cached, ok := l.cache.get(name); ok {
+		return bytes.Clone(cached.value), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
+	defer cancel()
+	value, err := l.cfg.Store.Get(ctx, name)
+	if err != nil {
+		return nil, fmt.Errorf("get %s: %w", name, err)
+	}
+	if nameOf(value) != name {
+		return nil, fmt.Errorf("get %s: the store has returned %d bytes that are not the value; restore it there", name, len(value))
+	}
+	l.cache.add(name, value, time.Time{})
+	return value, nil
+}
+
+func nameOf(value []byte) string { return fmt.Sprintf("%x", sha256.Sum256(value)) }

@@ -1,0 +1,64 @@
+package sdktest
+
+import (
+	"bytes"
+
+	"github.com/heddle-io/heddle/internal/payload"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// UseCodecs gives the engine the codecs of ClientConfig.Codecs. Call it before you submit anything.
+//
+// The test still sees plain values. [ImportSQL], [ImportPgx] and [Engine.PreviewFile] then read encoded payloads, and
+// limits apply to encoded sizes. The test fails if the codecs do not give back the arguments of a submission, or the result of a job.
+func (e *Engine) UseCodecs(codecs ...heddle.Codec) {
+	e.t.Helper()
+	chain, err := payload.NewChain(codecs)
+	if err != nil {
+		e.t.Fatalf("sdktest: %v", err)
+	}
+	e.codecs.Store(&chain)
+}
+
+// codecChain returns the codecs of UseCodecs, or nil.
+func (e *Engine) codecChain() payload.Chain {
+	if chain := e.codecs.Load(); chain != nil {
+		return *chain
+	}
+	return nil
+}
+
+// clientCodecs returns them as ClientConfig takes them.
+func (e *Engine) clientCodecs() (codecs []heddle.Codec) {
+	for _, codec := range e.codecChain() {
+		codecs = append(codecs, codec)
+	}
+	return codecs
+}
+
+// storedUniqueKey returns the key under which a client with the engine's codecs submits a work whose plain key is given.
+func (e *Engine) storedUniqueKey(w heddle.Work, key string) string {
+	if job, isJob := w.(heddle.Job); isJob && job.Options().UniqueByArgs {
+		return e.codecChain().UniqueKey(key)
+	}
+	return key
+}
+
+// storedBytes returns the size that a value would have in a real engine. It fails the test if the codecs lose the value.
+func (e *Engine) storedBytes(value []byte) int {
+	codecs := e.codecChain()
+	if codecs == nil {
+		return len(value)
+	}
+	var decoded []byte
+	stored, err := codecs.Encode(e.t.Context(), value)
+	if err == nil {
+		decoded, err = codecs.Decode(e.t.Context(), stored)
+	}
+	if err != nil {
+		e.t.Errorf("sdktest: %v", err)
+	} else if !bytes.Equal(decoded, value) {
+		e.t.Errorf("sdktest: the codecs have turned %.200q into %.200q; Decode must return what Encode was given", value, decoded)
+	}
+	return len(stored)
+}
