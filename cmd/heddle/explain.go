@@ -69,9 +69,9 @@ func reasons(ctx context.Context, e *dial.Engine, n node) (*heddlev1.JobServiceE
 		}
 		answer.State = res.Msg.GetWorkflow().GetState()
 	}
-	addr, caller, interceptor := e.Connection()
+	addr, caller, interceptors := e.Connection()
 	client, err := heddle.NewClient(heddle.ClientConfig{
-		Addrs: []string{addr}, HTTPClient: caller, Interceptors: []connect.Interceptor{interceptor}, RetryFor: -1,
+		Addrs: []string{addr}, HTTPClient: caller, Interceptors: interceptors, RetryFor: -1,
 	})
 	if err != nil {
 		return nil, err

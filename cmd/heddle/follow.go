@@ -101,6 +101,9 @@ func (p *program) command(words ...string) string {
 	if p.flags.Engine != "" {
 		words = append([]string{"-e", p.flags.Engine}, words...)
 	}
+	if p.flags.CodecKeys != "" {
+		words = append([]string{"--codec-keys", output.ShellWord(p.flags.CodecKeys)}, words...)
+	}
 	return "heddle " + strings.Join(words, " ")
 }
 

@@ -30,6 +30,9 @@ func (r *retrying) cancelledRows(ctx context.Context, pl *plan) (rows rowGroup, 
 		}
 		f.States = []heddlev1.State{heddlev1.State_STATE_CANCELLED}
 		err = r.eachJob(ctx, f, func(j *heddlev1.Job) error {
+			if err := workfile.CheckDecrypted(j); err != nil {
+				return err
+			}
 			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
 			if isRow && !j.GetLeftOut() && !seen[j.GetId()] {
 				rows.add(row, true)

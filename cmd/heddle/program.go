@@ -107,6 +107,10 @@ func (p *program) open() (*dial.Engine, error) {
 	if p.verbose {
 		engine.Verbose = p.err
 	}
+	engine.Payloads, err = p.payloadInterceptor(engine.CodecKeys)
+	if err != nil {
+		return nil, usageError{err}
+	}
 	e, err := engine.Open()
 	if err != nil {
 		return nil, usageError{err}

@@ -55,6 +55,7 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 	flags.StringVar(&p.flags.CA, "tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
 	flags.StringVar(&p.flags.Cert, "tls-cert", "", "`file` with a client certificate to send")
 	flags.StringVar(&p.flags.Key, "tls-key", "", "`file` with the private key for --tls-cert")
+	flags.StringVar(&p.flags.CodecKeys, "codec-keys", "", "`file` with the keys that encrypt arguments and results; default: HEDDLE_CODEC_KEYS")
 	complete(root, "engine", p.completeEngines)
 	complete(root, "output", cobra.FixedCompletions([]cobra.Completion{"table", "json", "csv"}, cobra.ShellCompDirectiveNoFileComp))
 
@@ -64,7 +65,7 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 		p.retry(), p.cancel(), p.leaveOut(), p.dismiss(), p.dismissMark(), p.trigger(), p.delete(), p.pause(), p.resume(), p.seal(), p.giveUp(),
 		p.signal(), p.post(), p.mailbox(), p.approve(), p.reject(), p.approval(),
 		p.schedule(), p.limit(), p.queue(), p.kind(), p.worker(), p.operation(), p.audit(), p.cluster(), p.engineNoun(), p.token(),
-		p.login(), p.logout(), p.completion(), p.version(),
+		p.login(), p.logout(), p.codec(), p.completion(), p.version(),
 	)
 	return root
 }

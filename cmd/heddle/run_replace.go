@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -72,7 +73,11 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *account.Run) error 
 	if err != nil {
 		return usageError{err}
 	}
-	if size, most := graph.LargestArgs(), bounds.DefaultEngine().MaxBody; size > most { // the engine does not say what it takes
+	most := bounds.DefaultEngine().MaxBody // the engine does not say what it takes
+	if r.engine.CodecKeys != "" {
+		most = readyworker.MaxBytesToEncrypt(most)
+	}
+	if size := graph.LargestArgs(); size > most {
 		return usage("a job would have %s bytes of arguments, with its files, and engines take %s by default; make it smaller or, if yours takes more, cancel and delete the run by hand",
 			number(size), number(most))
 	}

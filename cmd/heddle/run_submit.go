@@ -22,8 +22,8 @@ import (
 
 // bulkClient returns a client for many jobs. It speaks Protobuf, which is faster than the JSON of the others.
 func bulkClient(e *dial.Engine) heddlev1connect.WorkflowServiceClient {
-	addr, caller, interceptor := e.Connection()
-	return heddlev1connect.NewWorkflowServiceClient(caller, addr, connect.WithInterceptors(interceptor))
+	addr, caller, interceptors := e.Connection()
+	return heddlev1connect.NewWorkflowServiceClient(caller, addr, connect.WithInterceptors(interceptors...))
 }
 
 // patiently repeats a call until the engine answers. The call must be safe to repeat.

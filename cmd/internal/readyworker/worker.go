@@ -99,6 +99,7 @@ type config struct {
 	hosts     hosts
 	signers   signers
 	secrets   secretFiles
+	codecs    []heddle.Codec
 }
 
 func (cmd Command) parse() (config, error) {
@@ -117,6 +118,7 @@ func (cmd Command) parse() (config, error) {
 	queues := fs.String("queues", "default", "comma-separated `names` of the queues to serve; a queue only gets the slots that the ones before it leave free")
 	fs.StringVar(&c.token, "token", "", "bearer token that is sent to the engine")
 	ca := fs.String("tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
+	codecKeys := fs.String("codec-keys", "", "`file` with the keys that encrypt arguments and results")
 	fs.StringVar(&c.name, "name", "", "name under which people see this worker (default: host name and process id)")
 	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000")
 	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a signal to stop")
@@ -168,11 +170,12 @@ func (cmd Command) parse() (config, error) {
 		return c, err
 	}
 	if names.IsName(*engines) {
-		named, err := names.Named(names.Flags{Engine: *engines, Token: c.token, CA: *ca}, env)
+		named, err := names.Named(names.Flags{Engine: *engines, Token: c.token, CA: *ca, CodecKeys: *codecKeys}, env)
 		if err != nil {
 			return c, fmt.Errorf("--engine: %w", err)
 		}
 		*engines, c.token, *ca = strings.Join(named.Addrs, ","), named.Token, named.CA
+		*codecKeys = named.CodecKeys
 	}
 	var faults []error
 	c.engines, c.queues = split(*engines), split(*queues)
@@ -193,6 +196,12 @@ func (cmd Command) parse() (config, error) {
 	}
 	if c.maxBody < 4<<10 {
 		faults = append(faults, fmt.Errorf("--max-body: %d is less than 4096", c.maxBody))
+	}
+	if *codecKeys != "" {
+		encryption, err := ReadCodecKeys(*codecKeys)
+		faults = append(faults, err)
+		c.codecs = []heddle.Codec{encryption}
+		c.maxBody = MaxBytesToEncrypt(c.maxBody)
 	}
 	if *mailCA != "" {
 		if roots, err := cafile.Open(*mailCA); err != nil {
@@ -224,7 +233,7 @@ func (cmd Command) Run(ctx context.Context) error {
 	if logger == nil {
 		logger = slog.New(slog.NewTextHandler(cmd.Stderr, nil))
 	}
-	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cfg.engines, Token: cfg.token, CAFile: cfg.caFile, Logger: logger})
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cfg.engines, Token: cfg.token, CAFile: cfg.caFile, Logger: logger, Codecs: cfg.codecs})
 	if err != nil {
 		return err
 	}

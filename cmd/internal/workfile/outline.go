@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
@@ -32,7 +33,7 @@ type settings map[string]string
 const longestShown = 80
 
 // outlineHeader holds the outline, in one job of the run.
-const outlineHeader = "heddle-file"
+const outlineHeader = payload.OutlineHeader
 
 func (s settings) set(key, value string) {
 	if len(value) > longestShown || strings.Contains(value, "\n") {
@@ -153,13 +154,13 @@ func (g *Graph) keepOutline(f *File) {
 	if keeper.Options == nil {
 		keeper.Options = &heddlev1.JobOptions{}
 	}
-	keeper.Options.Headers = spread(outlineHeader, string(text))
+	keeper.Options.Headers = payload.SplitHeader(outlineHeader, string(text))
 }
 
 // OutlineOf returns the outline in the headers of a job, or nil.
 func OutlineOf(headers map[string]string) *Outline {
 	var o Outline
-	if json.Unmarshal(gather(outlineHeader, headers), &o) != nil {
+	if json.Unmarshal(payload.JoinHeader(outlineHeader, headers), &o) != nil {
 		return nil
 	}
 	return &o

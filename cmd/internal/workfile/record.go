@@ -3,7 +3,9 @@ package workfile
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -11,7 +13,9 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/textcut"
 )
@@ -75,41 +79,33 @@ const rowHeader = leftout.RowHeader
 // maxRow leaves half of a job's headers to others.
 const maxRow = bounds.Headers / 2 * (bounds.HeaderValue - utf8.UTFMax)
 
-func headerName(first string, i int) string {
-	if i == 0 {
-		return first
-	}
-	return first + "-" + strconv.Itoa(i+1)
-}
-
-// spread returns a text as the header of this name, and as many more as it needs.
-func spread(name, text string) map[string]string {
-	headers := map[string]string{}
-	for text != "" {
-		part := clip(text, bounds.HeaderValue)
-		headers[headerName(name, len(headers))], text = part, text[len(part):]
-	}
-	return headers
-}
-
-// gather returns the text that spread has put into headers.
-func gather(name string, headers map[string]string) (text []byte) {
-	for i := 0; headers[headerName(name, i)] != ""; i++ {
-		text = append(text, headers[headerName(name, i)]...)
-	}
-	return text
-}
-
 func (r Row) headers() map[string]string {
 	r.Used = nil
-	return spread(rowHeader, string(placeholder.JSON(r)))
+	return payload.SplitHeader(rowHeader, string(placeholder.JSON(r)))
 }
 
 // RowOf returns the row in the headers of a job, and whether there is one.
 func RowOf(headers map[string]string) (row Row, ok bool) {
-	text := gather(rowHeader, headers)
+	text := payload.JoinHeader(rowHeader, headers)
 	ok = text != nil && json.Unmarshal(text, &row) == nil
 	return row, ok
+}
+
+// ErrEncrypted means that a command needs the rows or the arguments of a file's run, and cannot decrypt them.
+var ErrEncrypted = errors.New("the run is encrypted with a key that this command lacks; name the file that has it with --codec-keys")
+
+// CheckDecrypted returns ErrEncrypted if a job has a row or an outline that is still encoded, or is of a
+// ready-made kind and has such a payload. Taking those for empty could send a mail twice, or to somebody who was left out.
+func CheckDecrypted(job *heddlev1.Job) error {
+	headers := job.GetOptions().GetHeaders()
+	needed := [][]byte{[]byte(headers[rowHeader]), []byte(headers[outlineHeader])}
+	if kind := job.GetKind(); placeholder.Ready(kind) || kind == placeholder.Kind || kind == placeholder.RunKind {
+		needed = append(needed, job.GetArgs(), job.GetResult())
+	}
+	if slices.ContainsFunc(needed, payload.IsEncoded) {
+		return ErrEncrypted
+	}
+	return nil
 }
 
 // clip returns the beginning of a text with at most n bytes.

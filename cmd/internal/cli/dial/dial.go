@@ -35,6 +35,8 @@ type Target struct {
 	CA, Cert, Key string
 	// Verbose gets a line about each call, unless it is nil.
 	Verbose io.Writer
+	// Payloads encodes and decodes the payloads of calls, unless it is nil.
+	Payloads connect.Interceptor
 }
 
 // Engine has the services of an engine that people call.
@@ -92,7 +94,7 @@ func (t Target) Open() (*Engine, error) {
 	}
 	caller := &http.Client{Transport: &firstReached{urls: urls, next: transport}, CheckRedirect: refuseRedirect}
 	// Answers in JSON have arguments and results as text.
-	options := []connect.ClientOption{connect.WithProtoJSON(), connect.WithInterceptors(t.interceptor())}
+	options := []connect.ClientOption{connect.WithProtoJSON(), connect.WithInterceptors(t.Payloads, t.interceptor())}
 	at := urls[0].String()
 	return &Engine{
 		Access:     heddlev1connect.NewAccessServiceClient(caller, at, options...),
@@ -117,8 +119,8 @@ func (t Target) Open() (*Engine, error) {
 
 // Connection returns what another client, such as the SDK's, needs to call the same engine
 // as the same caller.
-func (e *Engine) Connection() (addr string, caller *http.Client, interceptor connect.Interceptor) {
-	return e.at, e.caller, e.target.interceptor()
+func (e *Engine) Connection() (addr string, caller *http.Client, interceptors []connect.Interceptor) {
+	return e.at, e.caller, []connect.Interceptor{e.target.Payloads, e.target.interceptor()}
 }
 
 const (

@@ -23,11 +23,13 @@ import (
 const Default = "http://127.0.0.1:7400"
 
 // Flags are those of the command line. What is empty was not given.
-type Flags struct{ Engine, Token, CA, Cert, Key string }
+type Flags struct{ Engine, Token, CA, Cert, Key, CodecKeys string }
 
 // Engine is the one that a command means.
 type Engine struct {
 	Name string // in the file; empty if an address was given
+	// CodecKeys is the file with the keys for its payloads, or empty.
+	CodecKeys string
 	dial.Target
 }
 
@@ -38,6 +40,7 @@ type entry struct {
 	CA        string `yaml:"tls-ca"`
 	Cert      string `yaml:"tls-cert"`
 	Key       string `yaml:"tls-key"`
+	CodecKeys string `yaml:"codec-keys"`
 }
 
 // Find returns the engine that the flags name, or else HEDDLE_ENGINE. The other variables are for
@@ -46,7 +49,7 @@ type entry struct {
 func Find(f Flags, env func(string) string) (Engine, error) {
 	given := cmp.Or(f.Engine, env("HEDDLE_ENGINE"), Default)
 	if strings.Contains(given, "://") {
-		e := Engine{Target: dial.Target{
+		e := Engine{CodecKeys: cmp.Or(f.CodecKeys, env("HEDDLE_CODEC_KEYS")), Target: dial.Target{
 			Token: cmp.Or(f.Token, env("HEDDLE_TOKEN")),
 			CA:    cmp.Or(f.CA, env("HEDDLE_TLS_CA")), Cert: cmp.Or(f.Cert, env("HEDDLE_TLS_CERT")), Key: cmp.Or(f.Key, env("HEDDLE_TLS_KEY")),
 		}}
@@ -71,7 +74,7 @@ func Find(f Flags, env func(string) string) (Engine, error) {
 		}
 		return filepath.Join(filepath.Dir(path), name)
 	}
-	e := Engine{Name: given, Target: dial.Target{
+	e := Engine{Name: given, CodecKeys: cmp.Or(f.CodecKeys, beside(named.CodecKeys), env("HEDDLE_CODEC_KEYS")), Target: dial.Target{
 		Token: f.Token, CA: cmp.Or(f.CA, beside(named.CA)), Cert: cmp.Or(f.Cert, beside(named.Cert)), Key: cmp.Or(f.Key, beside(named.Key)),
 	}}
 	if e.Token == "" && named.TokenFile != "" {
@@ -93,7 +96,7 @@ func IsName(text string) bool { return text != "" && !strings.ContainsAny(text, 
 
 // Named is Find for programs whose flags have already been filled from their variables. It leaves out those values.
 func Named(f Flags, env func(string) string) (Engine, error) {
-	for variable, value := range map[string]*string{"HEDDLE_TOKEN": &f.Token, "HEDDLE_TLS_CA": &f.CA, "HEDDLE_TLS_CERT": &f.Cert, "HEDDLE_TLS_KEY": &f.Key} {
+	for variable, value := range map[string]*string{"HEDDLE_TOKEN": &f.Token, "HEDDLE_TLS_CA": &f.CA, "HEDDLE_TLS_CERT": &f.Cert, "HEDDLE_TLS_KEY": &f.Key, "HEDDLE_CODEC_KEYS": &f.CodecKeys} {
 		if *value == env(variable) {
 			*value = ""
 		}

@@ -147,7 +147,10 @@ func (r *Run) Load(ctx context.Context) error {
 // Job reads one job, with its arguments and attempts.
 func (r *Run) Job(ctx context.Context, node int32) (*heddlev1.Job, error) {
 	res, err := call(ctx, r, r.Jobs.Get, &heddlev1.JobServiceGetRequest{Id: fmt.Sprintf("%s/%d", r.ID, node)})
-	return res.GetJob(), err
+	if err != nil {
+		return nil, err
+	}
+	return res.GetJob(), workfile.CheckDecrypted(res.GetJob())
 }
 
 // recordOf returns an empty record if the job is something else.

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/readyworker"
+	"github.com/heddle-io/heddle/internal/keyfile"
+	payloads "github.com/heddle-io/heddle/internal/payload"
+)
+
+func (p *program) codec() *cobra.Command {
+	noun := &cobra.Command{
+		Use:     "codec COMMAND",
+		Short:   "make and rotate the keys that encrypt arguments and results",
+		Example: "heddle codec add-key heddle.keys",
+	}
+	group(noun, &cobra.Command{
+		Use:   "add-key FILE",
+		Short: "add a new key to a key file, or make the file",
+		Long: `Adds a new key to a key file, and prints its name. The first key of a new file is in use at once. A later one only decrypts,
+until use-key names it.`,
+		Example: "heddle codec add-key heddle.keys",
+		Args:    takes("FILE"),
+		RunE:    func(_ *cobra.Command, args []string) error { return p.addCodecKey(args[0]) },
+	}, &cobra.Command{
+		Use:   "use-key FILE NAME",
+		Short: "choose the key that encrypts; with none, the keys only decrypt",
+		Example: `heddle codec use-key heddle.keys 20261218-5f3a9c01
+heddle codec use-key heddle.keys none`,
+		Args: takes("FILE", "NAME"),
+		RunE: func(_ *cobra.Command, args []string) error { return p.useCodecKey(args[0], args[1]) },
+	})
+	return noun
+}
+
+func (p *program) addCodecKey(path string) error {
+	var name, nextStep string
+	err := editKeyFile(path, func(file *keyfile.File) (*keyfile.File, error) {
+		if file == nil {
+			file = keyfile.New(p.now)
+			name = file.InUse
+			nextStep = "made " + path + "; give it to all clients and workers, and keep a copy: nothing else can decrypt their payloads"
+		} else {
+			name = file.AddKey(p.now)
+			nextStep = "once all programs run with this file: heddle codec use-key " + output.ShellWord(path) + " " + name
+		}
+		return file, nil
+	})
+	if err != nil {
+		return err
+	}
+	p.say(nextStep)
+	if p.format == output.JSON {
+		return p.out.Line(`{"name": %q}`, name)
+	}
+	return p.out.Line("%s", name)
+}
+
+func (p *program) useCodecKey(path, name string) error {
+	err := editKeyFile(path, func(file *keyfile.File) (*keyfile.File, error) {
+		if file == nil {
+			return nil, errors.New(`there is no such file; make one with "heddle codec add-key"`)
+		}
+		return file, file.Use(name)
+	})
+	if err == nil {
+		p.say(fmt.Sprintf("%s now uses %s; restart the programs that read it", path, name))
+	}
+	return err
+}
+
+// editKeyFile replaces a key file as a whole, so that a crash cannot lose keys. edit gets nil if there is no file yet.
+// The draft beside the file also keeps two commands from editing it at once.
+func editKeyFile(path string, edit func(*keyfile.File) (*keyfile.File, error)) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	draft, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s.new exists; if no other command is changing the keys, move it away", path)
+	} else if err != nil {
+		return err
+	}
+	err = errors.Join(writeEditedKeys(draft, path, edit), draft.Close())
+	if err == nil {
+		err = os.Rename(draft.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s: %w", path, err), os.Remove(draft.Name()))
+	}
+	return nil
+}
+
+func writeEditedKeys(draft *os.File, path string, edit func(*keyfile.File) (*keyfile.File, error)) error {
+	text, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var file *keyfile.File
+	if len(text) > 0 {
+		file, err = keyfile.Parse(text)
+		if err != nil {
+			return err
+		}
+		if err := copyAccess(draft, path); err != nil {
+			return err
+		}
+	}
+	file, err = edit(file)
+	if err != nil {
+		return err
+	}
+	_, err = draft.Write(file.Text())
+	return errors.Join(err, draft.Sync())
+}
+
+// payloadInterceptor encrypts and decrypts payloads with the keys in a file, whose name may be empty. A payload that
+// it cannot decode stays as it is, with one warning, so that a command can show it or send it back.
+func (p *program) payloadInterceptor(keyFile string) (connect.Interceptor, error) {
+	var codecs payloads.Chain
+	var warning sync.Once
+	interceptor := &payloads.Interceptor{Decode: func(ctx context.Context, stored []byte) ([]byte, error) {
+		value, err := codecs.Decode(ctx, stored)
+		if err != nil {
+			warning.Do(func() { p.say("warning: " + err.Error()) })
+			value = stored
+		}
+		return value, nil
+	}}
+	if keyFile == "" {
+		return interceptor, nil
+	}
+	encryption, err := readyworker.ReadCodecKeys(keyFile)
+	if err != nil {
+		return nil, err
+	}
+	codecs = payloads.Chain{encryption}
+	interceptor.Encode = func(ctx context.Context, value []byte) ([]byte, error) {
+		if payloads.IsEncoded(value) {
+			return value, nil
+		}
+		return codecs.Encode(ctx, value)
+	}
+	return interceptor, nil
+}
