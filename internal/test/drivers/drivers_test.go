@@ -1,4 +1,4 @@
-// Package drivers tests sdksql with the drivers and libraries that users have. It is a module
+// Package drivers tests sdksql and large values with the drivers and libraries that users have. It is a module
 // of its own, so that Heddle's go.mod does not name them.
 package drivers
 
@@ -100,12 +100,12 @@ type shop struct {
 	engine *engine.Engine
 }
 
-func newShop(t *testing.T) *shop {
+func newShop(t *testing.T, codecs ...heddle.Codec) *shop {
 	t.Helper()
 	cfg := engine.DefaultConfig()
 	cfg.Postgres, cfg.Ephemeral, cfg.Logger = enginetest.Database(t), true, slog.New(slog.DiscardHandler)
 	s := &shop{dsn: cfg.Postgres, engine: must(engine.New(cfg))}
-	s.client = must(heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: s.engine.HTTPClient(), Logger: cfg.Logger}))
+	s.client = must(heddle.NewClient(heddle.ClientConfig{Codecs: codecs, Addrs: []string{"http://engine"}, HTTPClient: s.engine.HTTPClient(), Logger: cfg.Logger}))
 	s.worker = heddle.NewWorker(s.client, heddle.WorkerConfig{})
 	return s
 }
