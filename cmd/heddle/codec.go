@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -28,17 +30,18 @@ func (p *program) codec() *cobra.Command {
 		Use:   "add-key FILE",
 		Short: "add a new key to a key file, or make the file",
 		Long: `Adds a new key to a key file, and prints its name. The first key of a new file is in use at once. A later one only decrypts,
-until use-key names it.`,
+until use-key chooses it.`,
 		Example: "heddle codec add-key heddle.keys",
 		Args:    takes("FILE"),
 		RunE:    func(_ *cobra.Command, args []string) error { return p.addCodecKey(args[0]) },
 	}, &cobra.Command{
-		Use:   "use-key FILE NAME",
-		Short: "choose the key that encrypts; with none, the keys only decrypt",
-		Example: `heddle codec use-key heddle.keys 20261218-5f3a9c01
+		Use:   "use-key FILE [NAME]",
+		Short: "choose the key that encrypts",
+		Long:  "Chooses the key that encrypts: the one with this name, or else the last one in the file. With none, the keys only decrypt.",
+		Example: `heddle codec use-key heddle.keys
 heddle codec use-key heddle.keys none`,
-		Args: takes("FILE", "NAME"),
-		RunE: func(_ *cobra.Command, args []string) error { return p.useCodecKey(args[0], args[1]) },
+		Args: takes("FILE", "[NAME]"),
+		RunE: func(_ *cobra.Command, args []string) error { return p.useCodecKey(args[0], strings.Join(args[1:], "")) },
 	})
 	return noun
 }
@@ -71,6 +74,7 @@ func (p *program) useCodecKey(path, name string) error {
 		if file == nil {
 			return nil, errors.New(`there is no such file; make one with "heddle codec add-key"`)
 		}
+		name = cmp.Or(name, file.LastKey)
 		return file, file.Use(name)
 	})
 	if err == nil {

@@ -26,7 +26,7 @@ func TestCodecKeysAreMadeAndRotated(t *testing.T) {
 	second := strings.TrimSpace(call(nil, "codec", "add-key", path).out)
 	o.want(call(nil, "codec", "use-key", path, "third"), exitRefused, first, second)
 	wantInUse(first)
-	o.want(call(nil, "codec", "use-key", path, second), exitDone)
+	o.want(call(nil, "codec", "use-key", path), exitDone)
 	wantInUse(second)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info, err)
@@ -51,7 +51,7 @@ func encryptedOffice(t *testing.T) (o *office, keys string, withKeys func(args .
 }
 
 func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
-	o, _, withKeys := encryptedOffice(t)
+	o, keys, withKeys := encryptedOffice(t)
 	const list = "n,email,illness\n1,ann@example.com,measles\n"
 	o.write("people.csv", list)
 	o.write("reminder.yaml", letter("Still ${row.illness}", "{file: people.csv, id: n}"))
@@ -62,14 +62,15 @@ func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
 	}
 	id := strings.TrimSpace(withKeys("run", file, "--no-wait").out)
 	o.want(withKeys("export", id, "--results"), exitDone, "ann@example.com,measles")
-	o.want(withKeys("show", id+"/mails/1"), exitDone, "measles")
+	o.want(withKeys("show", id+"/mails/rows/1"), exitDone, "measles")
+	o.want(o.heddle("", "show", id+"/mails/rows/1"), exitDone, "warning: codec: a payload is encrypted")
 
 	o.write("people.csv", list+"2,bob@example.com,measles\n")
-	for _, args := range [][]string{{"export", id}, {"run", file, "--add-rows", "--yes"}, {"leave-out", id, "ann@example.com"}} {
+	for _, args := range [][]string{{"export", id}, {"run", file, "--add-rows"}, {"leave-out", id, "ann@example.com"}} {
 		o.want(o.heddle("", args...), exitRefused, "encrypted with a key that this command lacks")
 	}
 	o.wantMails()
-	o.want(withKeys("run", file, "--add-rows", "--yes"), exitDone)
+	o.want(o.heddle("yes\n", "run", file, "--add-rows", "--codec-keys", keys), exitDone)
 	o.wantMails("bob")
 
 	jobs := strings.Fields(o.heddle("", "list", "-q").out)
@@ -78,7 +79,7 @@ func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
 	}
 	for _, job := range jobs {
 		got := o.heddle("", "show", job, "-o", "json")
-		o.want(got, exitDone, "warning: codec: a payload is encrypted")
+		o.want(got, exitDone)
 		if strings.Contains(got.out, "illness") || strings.Contains(got.out, "measles") || strings.Contains(got.out, "@example.com") {
 			t.Errorf("in clear: %s", got.out)
 		}
@@ -87,7 +88,7 @@ func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
 
 func TestCodecKeysInOtherCommands(t *testing.T) {
 	o, keys, withKeys := encryptedOffice(t)
-	id := strings.TrimSpace(withKeys("submit", "-q", "--flow", "visit", "illness=measles").out)
+	id := strings.TrimSpace(withKeys("run", "--no-wait", o.write("visit.json", `{"submissions": [{"flow": {"kind": "visit", "argsJson": "{\"illness\": \"measles\"}"}}]}`)).out)
 	o.want(withKeys("post", id, "note", "illness=measles"), exitDone)
 	o.want(withKeys("schedule", "set", "visits", "--cron", "@yearly", "--", "visit", "illness=measles"), exitDone)
 	o.want(o.heddle("", "schedule", "set", "visits", "--cron", "@monthly"), exitDone) // an edit without the keys keeps the arguments

@@ -28,6 +28,8 @@ type File struct {
 	Secrets map[string][]byte
 	// InUse is the name of the key that encrypts, or None.
 	InUse string
+	// LastKey is the name of the last key, which is the newest unless somebody has moved the lines.
+	LastKey string
 	// HashSecret is for the keys of UniqueByArgs. It may be nil.
 	HashSecret []byte
 
@@ -94,6 +96,7 @@ func (f *File) parseLine(index int) (err error) {
 	case f.Secrets[words[1]] != nil:
 		return errors.New("an earlier key has the same name; keep the one that has encrypted your payloads")
 	default:
+		f.LastKey = words[1]
 		f.Secrets[words[1]], err = parseSecret(words[2])
 	}
 	return err
@@ -118,6 +121,7 @@ func (f *File) AddKey(now time.Time) string {
 	name := fmt.Sprintf("%s-%x", now.Format("20060102"), randomBytes(4))
 	f.Secrets[name] = randomBytes(secretBytes)
 	f.lines = append(f.lines, "key "+name+" "+base64.StdEncoding.EncodeToString(f.Secrets[name]))
+	f.LastKey = name
 	return name
 }
 
