@@ -22,7 +22,7 @@ func (p *program) login() *cobra.Command {
 		Short: "log in with single sign-on",
 		Long: "Logs you in through a browser, and keeps the login for later commands to the same engine.\n" +
 			"Over ssh, it prints an address to open on any machine, and asks for the code that you get there.",
-		Example: "heddle -e prod login\nheddle -e https://heddle.example.com login --no-browser",
+		Example: "heddle -e prod login\nheddle -e prod login --no-browser",
 		Args:    takes(),
 	}, func(ctx context.Context, e *dial.Engine, _ []string) error {
 		startURL, err := p.findLoginURL(ctx, e, yes)
