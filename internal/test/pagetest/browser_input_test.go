@@ -35,7 +35,8 @@ func (p *page) press(selector string) {
 // clickAt clicks an element once nothing lies over it and it stays where it is:
 // what is being read may still move it. A click that came to nothing, because the
 // browser heeded no input yet or drew the element anew under the pointer, is
-// clicked again, as a person would.
+// clicked again, as a person would. So is one that missed because the element has
+// moved at the last moment; the page does not get that click.
 func (p *page) clickAt(element string) {
 	p.t.Helper()
 	late := time.After(patience)
@@ -45,6 +46,13 @@ func (p *page) clickAt(element string) {
 			const e = %s, named = (n) => n.nodeName + " " + (n.getAttribute?.("aria-label") ?? n.textContent.slice(0, 60));
 			window.clicked = "nothing";
 			window.addEventListener("click", (click) => {
+				const box = e.getBoundingClientRect();
+				const hasMoved = click.x < box.left || click.x > box.right || click.y < box.top || click.y > box.bottom;
+				if (e.isConnected && hasMoved && !e.contains(click.target)) {
+					click.preventDefault();
+					click.stopPropagation();
+					return;
+				}
 				window.clicked = e.contains(click.target) ? "" : click.target.contains(e) || !e.isConnected ? "nothing" : named(click.target);
 			}, {capture: true, once: true});
 			return true;
