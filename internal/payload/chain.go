@@ -41,8 +41,8 @@ const (
 	// fits no struct, map or typed slice. So programs that know no codecs fail on it, and do not read zero values.
 	encodedPrefix  = `["heddle_codec",`
 	version1Prefix = encodedPrefix + "1,"
-	// standInPrefix begins the stand-ins of DecodeOrStandIn, which are never stored.
-	standInPrefix = encodedPrefix + `"unreadable",`
+	// standInPrefix begins the stand-ins of DecodeOrStandIn, which are never stored. No stored form has the version 0.
+	standInPrefix = encodedPrefix + "0,"
 )
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9._/-]{1,64}$`)
@@ -80,8 +80,12 @@ func (c Chain) byName(name string) Codec {
 	return nil
 }
 
-// IsEncoded reports whether a payload, or the beginning of one, is in the stored form of codecs.
-func IsEncoded(value []byte) bool { return bytes.HasPrefix(value, []byte(encodedPrefix)) }
+// IsEncoded reports whether a payload, or the beginning of one, is in the stored form of codecs. The number
+// of the version has to follow the prefix, because a list of words that a stranger has typed could begin with that too.
+func IsEncoded(value []byte) bool {
+	rest, hasPrefix := bytes.CutPrefix(value, []byte(encodedPrefix))
+	return hasPrefix && len(rest) > 0 && '0' <= rest[0] && rest[0] <= '9'
+}
 
 // Encode returns the stored form of a value. A value that only looks encoded is wrapped too, so that nobody
 // can have a stolen payload decrypted by passing it in as data.
@@ -171,9 +175,9 @@ func CheckDecoded(value []byte) error {
 	if !IsEncoded(value) {
 		return nil
 	}
-	var standIn [3]string
-	if bytes.HasPrefix(value, []byte(standInPrefix)) && json.Unmarshal(value, &standIn) == nil {
-		return codecError("%s", standIn[2])
+	var reason string
+	if bytes.HasPrefix(value, []byte(standInPrefix)) && json.Unmarshal(value, &[]any{new(string), new(int), &reason}) == nil {
+		return codecError("%s", reason)
 	}
 	_, err := Chain(nil).Decode(context.Background(), value)
 	return err

@@ -199,6 +199,18 @@ func TestAnEncodedPayloadIsNeverTakenForAValue(t *testing.T) {
 	}
 }
 
+func TestAListOfWordsIsNeverTakenForAnEncodedPayload(t *testing.T) {
+	for _, words := range []string{`["heddle_codec"]`, `["heddle_codec","1"]`, `["heddle_codec","unreadable","x"]`} {
+		for _, chain := range []Chain{nil, {suffix("a")}} {
+			stored, encodeErr := chain.Encode(t.Context(), []byte(words))
+			got, decodeErr := chain.Decode(t.Context(), stored)
+			if err := errors.Join(encodeErr, decodeErr, CheckDecoded(got)); err != nil || string(got) != words {
+				t.Errorf("with the codecs %v, %s comes back as %s, %v", chain, words, got, err)
+			}
+		}
+	}
+}
+
 func TestBadPayloadsAndChains(t *testing.T) {
 	for rest, says := range map[string]string{
 		`1,["a"],"MW`: "damaged", `1,["a"]]`: "damaged", `2,["a"],"MWE="]`: "later release", `1,["b"],"MWE="]`: `the codec "b"`,
