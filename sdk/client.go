@@ -103,6 +103,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
+	if codecs != nil {
+		payload.NoteClientWithCodecs()
+	}
 	c := &Client{cfg: cfg, codecs: codecs}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {

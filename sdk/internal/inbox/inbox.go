@@ -16,6 +16,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -110,6 +111,9 @@ func encode(ctx context.Context, c *heddle.Client, w heddle.Work) (encodedWork, 
 	id, body, err := heddle.Encode(ctx, c, w)
 	if err != nil {
 		return encodedWork{}, err
+	}
+	if c == nil && attempt.From(ctx) == nil {
+		payload.WarnOfBypass()
 	}
 	body, err = addOrigin(ctx, body)
 	if err != nil {
