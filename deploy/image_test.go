@@ -117,7 +117,7 @@ func TestVariablesAreFlags(t *testing.T) {
 		if err != nil || entry.IsDir() || strings.HasSuffix(file, ".go") {
 			return err
 		}
-		for _, name := range regexp.MustCompile(`HEDDLE_[A-Z_]+`).FindAllString(read(file), -1) {
+		for _, name := range regexp.MustCompile(`HEDDLE_[A-Z_]*[A-Z]\b`).FindAllString(read(file), -1) { // a prefix ends with _
 			if !slices.Contains(known, name) {
 				t.Errorf("%s has %s, which no program reads", file, name)
 			}

@@ -18,9 +18,9 @@
 {{- range $group, $role := $oidc.roles }}
 {{- $roles = append $roles (printf `"%s=%s"` (replace `"` `""` $group) $role) }}
 {{- end }}
-{{- range $name, $value := dict "ISSUER" $oidc.issuer "CLIENT_ID" $oidc.clientID "ROLES" (join "," $roles) "SCOPES" (join "," $oidc.scopes) "NAME_CLAIM" $oidc.nameClaim "GROUPS_CLAIM" $oidc.groupsClaim "LOGIN_TTL" $oidc.loginTTL }}
+{{- range $name, $value := dict "HEDDLE_OIDC_ISSUER" $oidc.issuer "HEDDLE_OIDC_CLIENT_ID" $oidc.clientID "HEDDLE_OIDC_ROLES" (join "," $roles) "HEDDLE_OIDC_SCOPES" (join "," $oidc.scopes) "HEDDLE_OIDC_NAME_CLAIM" $oidc.nameClaim "HEDDLE_OIDC_GROUPS_CLAIM" $oidc.groupsClaim "HEDDLE_OIDC_LOGIN_TTL" $oidc.loginTTL }}
 {{- if $value }}
-- name: HEDDLE_OIDC_{{ $name }}
+- name: {{ $name }}
   value: {{ $value | replace "$" "$$" | quote }}
 {{- end }}
 {{- end }}
