@@ -79,7 +79,7 @@ var methods = map[string]methodInfo{
 	rpc.BatchServiceGetProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
 	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun, unscopedOnly},
 
-	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, namedRun, unscopedOnly},
 
 	rpc.ClusterServiceStatusProcedure:   {forViewersAndSubmitters, anyNode, brief, noRun, byHandler},
 	rpc.ClusterServiceRemoveProcedure:   {forAdmins, leaderOnly, brief, noRun, unscopedOnly},

@@ -96,6 +96,7 @@ var probes = map[string][]probe{
 	"WorkflowService/Nodes":        {{request: byRun, answers: `$ID/1`}},
 	"WorkflowService/Members":      {{request: byRun, answers: `$ID/1`}},
 	"WorkflowService/Events":       {{request: byRun, answers: `submitted`}},
+	"AuditService/List":            {{request: byRun}},
 	"WorkflowService/Mosaic":       {{request: byRun}},
 	"WorkflowService/Lineage":      {{request: `{"workflowId": "$ID", "node": 1}`}},
 	"WorkflowService/CriticalPath": {{request: byRun}},
@@ -194,6 +195,9 @@ func (e *flowEngine) probeMethod(t *testing.T, m protoreflect.MethodDescriptor, 
 	}
 }
 
+// emptyPage matches the response of a search that has used up its time before it has found anything.
+var emptyPage = regexp.MustCompile(`^\{"nextPageToken":("[^"]+")\}$`)
+
 // send sends one request, and checks its answer and which runs it has changed.
 func (e *flowEngine) send(t *testing.T, name string, p probe, f *startedFlow, id string) {
 	if p.setUp[0] != "" {
@@ -201,6 +205,10 @@ func (e *flowEngine) send(t *testing.T, name string, p probe, f *startedFlow, id
 	}
 	request := f.fill(p.request, id)
 	answer, ok := e.call(t, name, request)
+	for ok && emptyPage.MatchString(answer) {
+		token := emptyPage.FindStringSubmatch(answer)[1]
+		answer, ok = e.call(t, name, `{"pageToken": `+token+", "+request[1:])
+	}
 	if !ok && (!p.refused || strings.Contains(answer, `"internal"`)) || !regexp.MustCompile(f.fill(p.answers, id)).MatchString(answer) {
 		t.Errorf("run %d of %v: %s: %s, want %s", slices.Index(f.runs, id)+1, f.runs, request, answer, f.fill(p.answers, id))
 		return

@@ -40,10 +40,10 @@ func TestFind(t *testing.T) {
 	}{
 		"nothing":            {want: Engine{Target: dial.Target{Addrs: []string{Default}}}},
 		"an address":         {env: map[string]string{"HEDDLE_ENGINE": "http://x:1", "HEDDLE_TOKEN": "t", "HEDDLE_TLS_CA": "ca"}, want: Engine{Target: dial.Target{Addrs: []string{"http://x:1"}, Token: "t", CA: "ca"}}},
-		"the flag wins":      {Flags{Engine: "test"}, map[string]string{"HEDDLE_ENGINE": "prod"}, Engine{"test", dial.Target{Addrs: []string{"http://test:7400"}}}},
-		"its own token":      {Flags{Engine: "prod"}, map[string]string{"HEDDLE_TOKEN": "t", "HEDDLE_TLS_CA": "ca"}, Engine{"prod", dial.Target{Addrs: []string{"https://a.example.com", "https://b.example.com"}, Token: "of prod", CA: "/etc/ca.pem"}}},
-		"a token by hand":    {Flags{Engine: "prod", Token: "t"}, nil, Engine{"prod", dial.Target{Addrs: []string{"https://a.example.com", "https://b.example.com"}, Token: "t", CA: "/etc/ca.pem"}}},
-		"no token elsewhere": {Flags{Engine: "test"}, map[string]string{"HEDDLE_TOKEN": "t"}, Engine{"test", dial.Target{Addrs: []string{"http://test:7400"}}}},
+		"the flag wins":      {Flags{Engine: "test"}, map[string]string{"HEDDLE_ENGINE": "prod"}, Engine{Name: "test", Target: dial.Target{Addrs: []string{"http://test:7400"}}}},
+		"its own token":      {Flags{Engine: "prod"}, map[string]string{"HEDDLE_TOKEN": "t", "HEDDLE_TLS_CA": "ca"}, Engine{Name: "prod", Target: dial.Target{Addrs: []string{"https://a.example.com", "https://b.example.com"}, Token: "of prod", CA: "/etc/ca.pem"}}},
+		"a token by hand":    {Flags{Engine: "prod", Token: "t"}, nil, Engine{Name: "prod", Target: dial.Target{Addrs: []string{"https://a.example.com", "https://b.example.com"}, Token: "t", CA: "/etc/ca.pem"}}},
+		"no token elsewhere": {Flags{Engine: "test"}, map[string]string{"HEDDLE_TOKEN": "t"}, Engine{Name: "test", Target: dial.Target{Addrs: []string{"http://test:7400"}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := Find(c.flags, func(name string) string {
