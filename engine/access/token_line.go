@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/savedtext"
 )
 
 // hashPrefix marks a hash in a token file.
@@ -89,7 +91,7 @@ func ParseTokens(text []byte) ([]Token, error) {
 	var list []Token
 	var faults []error
 	neverExpires := map[string]bool{} // by name
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(savedtext.AsUTF8(text)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {

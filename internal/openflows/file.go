@@ -2,18 +2,17 @@ package openflows
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf16"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/savedtext"
 )
 
 // Line returns the line of a file for one flow, with its newline. Each line stands alone, so people can join and
@@ -31,7 +30,7 @@ func Line(open *heddlev1.OpenFlow) ([]byte, error) {
 // Parse returns the flows in a file. It also takes what editors, PowerShell and jq make of one: UTF-16, byte order
 // marks, indented flows, and arrays of them.
 func Parse(file []byte) ([]*heddlev1.OpenFlow, error) {
-	text := asUTF8(file)
+	text := savedtext.AsUTF8(file)
 	var all []*heddlev1.OpenFlow
 	for decoder := json.NewDecoder(bytes.NewReader(text)); ; {
 		rest := bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n")
@@ -90,25 +89,4 @@ func check(open *heddlev1.OpenFlow) error {
 		}
 	}
 	return nil
-}
-
-// asUTF8 decodes a file, and drops the byte order marks at the beginnings of its lines. It does without
-// golang.org/x/text, because package sdk imports this one and must not carry the encodings.
-func asUTF8(file []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case len(file) < 2:
-	case file[0] == 0xFF && file[1] == 0xFE, file[0] != 0 && file[1] == 0:
-		order = binary.LittleEndian
-	case file[0] == 0xFE && file[1] == 0xFF, file[0] == 0:
-		order = binary.BigEndian
-	}
-	if order != nil {
-		units := make([]uint16, len(file)/2)
-		for i := range units {
-			units[i] = order.Uint16(file[2*i:])
-		}
-		file = []byte(string(utf16.Decode(units)))
-	}
-	return bytes.ReplaceAll(bytes.TrimPrefix(file, []byte("\uFEFF")), []byte("\n\uFEFF"), []byte("\n"))
 }

@@ -12,13 +12,16 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/internal/savedtext"
 )
 
 // File is a token file as it was read.
 type File struct {
 	Tokens []access.Token
 
-	path, text string
+	path string
+	// saved is the content of the file, and text is the same in UTF-8.
+	saved, text string
 }
 
 // Read reads and checks a token file.
@@ -31,7 +34,16 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("token file %s: %w", path, err)
 	}
-	return &File{Tokens: tokens, path: path, text: string(text)}, nil
+	f := &File{Tokens: tokens, path: path, saved: string(text), text: string(text)}
+	if f.isUTF16() {
+		f.text = string(savedtext.AsUTF8(text))
+	}
+	return f, nil
+}
+
+// isUTF16 reports whether the file was saved as UTF-16. A change writes such a file anew, as UTF-8.
+func (f *File) isUTF16() bool {
+	return strings.Contains(f.saved, "\x00") || f.saved == "\xff\xfe" || f.saved == "\xfe\xff"
 }
 
 // Newest returns the last token with a name.
@@ -59,6 +71,12 @@ func Create(path string, token access.Token) (secret, line string, err error) {
 	}
 	if _, taken := f.Newest(token.Name); taken {
 		return "", "", fmt.Errorf(`token file %s: the name %q is already in the file; choose another one, or use "heddle token rotate"`, path, token.Name)
+	}
+	if f.isUTF16() {
+		if err := f.replace(f.text + f.lineAfter(f.text, line)); err != nil {
+			return "", "", fmt.Errorf("token file %s was not changed: %w", path, err)
+		}
+		return secret, line, nil
 	}
 	out, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -143,7 +161,7 @@ func (f *File) replace(text string) (err error) {
 	if err != nil {
 		return err
 	}
-	if string(current) != f.text {
+	if string(current) != f.saved {
 		return errors.New("somebody else has just written it; try again")
 	}
 	return os.Rename(draft.Name(), path)
