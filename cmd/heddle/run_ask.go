@@ -25,7 +25,7 @@ type asker struct {
 
 	in      *bufio.Reader
 	reading chan typedLine // of a read that has not ended
-	ended   bool           // the input
+	ended   bool           // the input has ended, or the token may not list questions
 }
 
 type typedLine struct {
@@ -70,6 +70,10 @@ func (a *asker) openQuestion(ctx context.Context, workflow string) (*heddlev1.Ap
 	req := &heddlev1.ApprovalServiceListRequest{PageSize: 500}
 	for more := true; more; more = req.GetPageToken() != "" {
 		res, err := a.e.Approvals.List(ctx, connect.NewRequest(req))
+		if isDenied(err) {
+			a.ended = true // This token does not see questions, so the run is followed without asking.
+			return nil, nil
+		}
 		if err != nil {
 			return nil, err
 		}

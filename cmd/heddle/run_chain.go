@@ -24,6 +24,9 @@ func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfi
 		return nil
 	}
 	workers, err := sessions(ctx, e)
+	if isDenied(err) {
+		return nil // Submitters and tokens with a scope do not see the workers.
+	}
 	if err != nil {
 		return err
 	}

@@ -80,6 +80,10 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 		return err
 	}
 	a, err := run.Account(ctx)
+	if isDenied(err) { // A submitter learns the outcome, but cannot list the rows.
+		r.tell("this token cannot list the jobs of the run, so there is no account of them")
+		a, err = nil, nil
+	}
 	if err != nil {
 		return err
 	}
@@ -92,10 +96,15 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 			*account.Account
 		}{run.ID, stateOf(s.state), a})
 	}
-	var lines []string
 	if s.state == heddlev1.State_STATE_SUCCEEDED {
-		lines = append(lines, r.endText(s))
+		if err := r.out.Line("%s", r.endText(s)); err != nil {
+			return err
+		}
 	}
+	if a == nil {
+		return nil
+	}
+	var lines []string
 	for _, file := range a.Files {
 		lines = append(lines, r.fileLines(file)...)
 	}

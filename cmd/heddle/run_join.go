@@ -58,6 +58,10 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 		}
 	}
 	c, err := r.compare(ctx, run)
+	if isDenied(err) && !r.addRows && !r.replace {
+		r.tell("this token cannot compare the files with the run, which keeps what it began with")
+		return id, nil
+	}
 	if err != nil {
 		return "", err
 	}

@@ -18,7 +18,13 @@ import (
 // them, so one that differs is an error.
 func (p *program) missingLimits(ctx context.Context, e *dial.Engine, wanted []*heddlev1.Limit) (missing, existing []*heddlev1.Limit, err error) {
 	res, err := e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
-	if err != nil {
+	switch {
+	case isDenied(err) && len(wanted) == 0:
+		return nil, nil, nil
+	case isDenied(err):
+		p.tell(`this token cannot check the limits of the file; let an operator create them with "heddle limit set", and take "limits" out of the file`)
+		return nil, nil, err
+	case err != nil:
 		return nil, nil, err
 	}
 	existing = res.Msg.GetLimits()
@@ -40,6 +46,9 @@ func (r *fileRun) offerLimits(ctx context.Context, wanted []*heddlev1.Limit) err
 		return nil
 	}
 	res, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
+	if isDenied(err) {
+		return nil // The check of the limits follows, and names the way out.
+	}
 	if err != nil {
 		return err
 	}
@@ -69,7 +78,11 @@ func (p *program) createLimits(ctx context.Context, e *dial.Engine, wanted []*he
 		return err
 	}
 	for _, l := range missing {
-		if _, err := e.Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: l})); err != nil {
+		_, err := e.Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: l}))
+		if isDenied(err) {
+			p.tell("the file needs the limit %s; an operator without a scope can create it: %s", l.GetMatch(), p.command(limittext.Command(&heddlev1.Limit{}, l)))
+		}
+		if err != nil {
 			return err
 		}
 		p.tell("%screated the limit %s: %s", p.on(), l.GetMatch(), limittext.Whole(l))

@@ -189,9 +189,25 @@ func argumentFields(name string, raw json.RawMessage) (fields [][2]string) {
 
 // askEngine returns what the user should know before a run, and the limits that it would have.
 func (r *fileRun) askEngine(ctx context.Context, samples []sample) (notes []string, limits []*heddlev1.Limit, err error) {
-	workers, err := r.e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
+	notes, err = r.missingWorkers(ctx, samples)
 	if err != nil {
 		return nil, r.file.Limits, err
+	}
+	missing, existing, err := r.missingLimits(ctx, r.e, r.file.AllLimits())
+	for _, l := range missing {
+		notes = append(notes, fmt.Sprintf("the limit %s would be created: %s", l.GetMatch(), limittext.Whole(l)))
+	}
+	return notes, append(existing, missing...), err
+}
+
+// missingWorkers returns a note for each kind of the file that no worker serves.
+func (r *fileRun) missingWorkers(ctx context.Context, samples []sample) (notes []string, err error) {
+	workers, err := r.e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
+	if isDenied(err) {
+		return []string{"this token does not see the workers, so it is not known whether any serves these jobs"}, nil
+	}
+	if err != nil {
+		return nil, err
 	}
 	notes = append(notes, missingReaders(r.file, workers.Msg.GetSessions())...)
 	for _, s := range samples {
@@ -206,9 +222,5 @@ func (r *fileRun) askEngine(ctx context.Context, samples []sample) (notes []stri
 			}
 		}
 	}
-	missing, existing, err := r.missingLimits(ctx, r.e, r.file.AllLimits())
-	for _, l := range missing {
-		notes = append(notes, fmt.Sprintf("the limit %s would be created: %s", l.GetMatch(), limittext.Whole(l)))
-	}
-	return notes, append(existing, missing...), err
+	return notes, nil
 }

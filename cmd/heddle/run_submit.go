@@ -108,7 +108,7 @@ func (r *fileRun) stream(ctx context.Context, head *heddlev1.Submission, graph *
 // submitAll submits workflows in one call, and returns the ids of those that were not refused.
 func (r *fileRun) submitAll(ctx context.Context, all ...*heddlev1.Submission) (ids []string, err error) {
 	// An engine that has never answered is more likely a wrong address than a restart.
-	if _, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{})); err != nil {
+	if _, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{})); err != nil && !isDenied(err) {
 		return nil, err
 	}
 	var res *connect.Response[heddlev1.SubmitResponse]

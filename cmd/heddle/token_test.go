@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -82,5 +83,35 @@ func TestCommandsWithRestrictedTokens(t *testing.T) {
 		"cancel --dry-run " + id, "cancel --force --yes " + id, "retry --yes " + id, "cancel --yes cart-7", "delete --yes cart-7",
 	} {
 		as("operator", command)
+	}
+}
+
+func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tokens")
+	callers := []struct{ nameAndRights, adviceOnLimits, secret string }{
+		{nameAndRights: "web submitter", adviceOnLimits: `take "limits" out of the file`},
+		{nameAndRights: "acme operator --tenant acme", adviceOnLimits: `take "limits" out of the file`},
+		{nameAndRights: "shop operator --queues default", adviceOnLimits: "limit set bank --running 3"},
+	}
+	for i, caller := range callers {
+		args := append(strings.Fields("token create -q "+caller.nameAndRights), "--file", path)
+		callers[i].secret = strings.TrimSpace(call(nil, args...).out)
+	}
+	o := bareOffice(t, func(c *engine.Config) { c.Tokens = path })
+	nap := o.write("nap.yaml", "{name: nap, jobs: {nap: {sleep: 500ms}}}")
+	chain := o.write("chain.yaml", "{name: chain, once: false, jobs: {later: {run: nap.yaml}}}")
+	limited := o.write("limited.yaml", "{name: limited, limits: {bank: {running: 3}}, jobs: {pay: {kind: pay, uses: bank}}}")
+	for i, caller := range callers {
+		once := o.write("once.yaml", fmt.Sprintf("{name: once, once: key-%d, jobs: {nap: {sleep: 1ms}}}", i))
+		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "succeeded in")
+		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "joined the run")
+		o.want(o.heddle("yes\n", "run", nap, "--token", caller.secret), exitDone, "succeeded in")
+		o.want(o.heddle("", "run", chain, "--dry-run", "--token", caller.secret), exitDone, "does not see the workers")
+		o.want(o.heddle("", "run", chain, "--no-wait", "--token", caller.secret), exitDone, "is submitted")
+		refused := o.heddle("", "run", limited, "--no-wait", "--token", caller.secret)
+		o.want(refused, exitRefused, caller.adviceOnLimits)
+		if strings.Contains(refused.err, "send a token") {
+			t.Errorf("%s has sent a token, and is told: %s", caller.nameAndRights, refused.err)
+		}
 	}
 }

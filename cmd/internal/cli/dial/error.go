@@ -79,6 +79,8 @@ func (t Target) explain(err error, e *connect.Error) string {
 		return "an engine is older than this program, and cannot do that; upgrade all engines"
 	case e.Code() == connect.CodeUnauthenticated && t.TokenIsLogin:
 		return message + `; log in again with "heddle login"`
+	case e.Code() == connect.CodePermissionDenied && t.Token != "":
+		return message
 	}
 	switch e.Code() {
 	case connect.CodeUnavailable:
