@@ -28,7 +28,7 @@ type Owners interface {
 	Remembers(caller string, id uid.Workflow) bool
 }
 
-// ownershipGuard restricts callers with the role worker to their own sessions, and to the
+// ownershipGuard keeps workers, and operators with a scope, to their own sessions, and to the
 // workflows in which they have or had a lease. Operators without a scope are not restricted, since
 // they may control all work anyway. If owners is nil, nobody is restricted.
 type ownershipGuard struct{ owners Owners }

@@ -46,17 +46,20 @@ func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddl
 	return respond(&heddlev1.SignalResponse{State: result.State, Error: result.Error, NotTaken: result.NotTaken}, err)
 }
 
-// checkMayReject keeps a submitter from deciding an approval, which a signal that rejects would do.
+// checkMayReject asks of a signal that rejects an approval the same rights as Decide does.
 func (s *workflowService) checkMayReject(ctx context.Context, target uid.Job, signal model.Signal) error {
 	caller := access.From(ctx)
-	if signal.Reject == "" || !caller.IsRestricted() || caller.Role.Includes(access.Operator) {
+	if signal.Reject == "" || !caller.IsRestricted() {
 		return nil
 	}
 	job, err := s.reader.Job(ctx, target)
-	if job.GetKind() == model.KindApproval {
+	if job.GetKind() != model.KindApproval {
+		return err
+	}
+	if !caller.Role.Includes(access.Operator) {
 		return fmt.Errorf("%w: rejecting an approval needs the role operator, but %s has the role %s", model.ErrDenied, caller.Name, caller.Role)
 	}
-	return err
+	return s.reach.checkRuns(ctx, forOperators, target.Workflow)
 }
 
 func (s *workflowService) convertSignal(m *heddlev1.SignalRequest) (model.Signal, error) {
