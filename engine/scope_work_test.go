@@ -13,7 +13,7 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Each way to submit refuses a job outside the scope, and makes the caller the owner of one inside it.
+// Each way to submit refuses a job outside the scope, and makes the caller the owner of one inside it, and its author in the audit.
 func testNewJobsStayInScope(t *testing.T, url string) {
 	const graph = `{"nodes": [{"job": {"kind": "k", "queue": "shop"}}, {"flow": JOB}]}`
 	for _, way := range [][2]string{
@@ -37,6 +37,7 @@ func testNewJobsStayInScope(t *testing.T, url string) {
 		id := fieldOf(response, "id") + fieldOf(response, "workflowId")
 		holder{t, url, "acme-web"}.gets(`"tenant":"acme"`, "JobService/Get", `{"id": %q}`, id)
 		holder{t, url, "web"}.gets("web has not submitted run", "JobService/Get", `{"id": %q}`, id)
+		holder{t, url, "admin"}.gets("acme-web", "AuditService/List", `{"types": ["submission"], "action": "submit", "workflowId": %q}`, id)
 	}
 }
 
@@ -94,6 +95,7 @@ func testRunsOfSeveralTeams(t *testing.T, url string) {
 	admin.gets(isCreated, "WorkflowService/Append", appendTo, run, "shopXmail") // _ is not a wildcard
 	shop.gets(isDenied, "WorkflowService/Cancel", `{"workflowId": %q}`, run)
 	shop.gets(isDenied, "ApprovalService/Link", linkTo, run)
+	shop.gets(isDenied, "WorkflowService/Signal", `{"workflowId": %q, "path": "ok", "reject": "no"}`, run)
 	shop.gets("RUNNING", "WorkflowService/Get", `{"workflowId": %q}`, run)
 
 	own, foreign := admin.startRun("shop", "acme"), admin.startRun("billing", "globex")

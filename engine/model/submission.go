@@ -49,7 +49,7 @@ type Submission struct {
 	ID   uid.Workflow
 	Name string
 	Root NewBatch
-	// Author is who has written it into the inbox, for the audit. It is empty for all other submissions.
+	// Author is who has written it into the inbox, or whose message starts it, for the audit. Otherwise it is empty.
 	Author string
 	// Lone is true for a single job that gets no row in the table workflows.
 	Lone bool

@@ -29,7 +29,9 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		results[i].Err = model.ErrKeyBusy // unless its run is created below
 		if !keyIsStarted[posts[i].Key] {
 			keyIsStarted[posts[i].Key] = true
-			submissions = append(submissions, *posts[i].Start)
+			start := *posts[i].Start
+			start.Author = posts[i].By
+			submissions = append(submissions, start)
 			postIndexes = append(postIndexes, i)
 		}
 	}
@@ -41,6 +43,9 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 	err := s.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
 		creation, err = s.CreateWithin(ctx, tx, submissions)
 		if err != nil {
+			return err
+		}
+		if err := addSubmitters(ctx, db.New(tx), creation.created); err != nil {
 			return err
 		}
 		var messages messageParams

@@ -63,7 +63,6 @@ func (s *Store) submitOnce(ctx context.Context, subs []model.Submission, written
 			results[i].Err = err
 			continue
 		}
-		p.Author = subs[i].Author
 		if writtenAt == nil { // an import may run in the call of somebody else
 			p.Author = access.From(ctx).Name
 		}

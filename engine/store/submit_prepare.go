@@ -46,6 +46,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	p.RoutesEdition = edition
 	p.Unique = sub.Unique
 	p.By = sub.By
+	p.Author = sub.Author
 	return p, nil
 }
 
