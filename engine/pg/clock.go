@@ -105,9 +105,20 @@ func (c *Clock) Now(ctx context.Context) (time.Time, error) {
 	return c.Read(ctx)
 }
 
+// NowIn is Now for a caller that has a transaction open. It needs no second connection, since all of them may be
+// waiting for the locks of that transaction.
+func (c *Clock) NowIn(ctx context.Context, tx pgx.Tx) (time.Time, error) {
+	if now, fresh := c.now(); fresh {
+		return now, nil
+	}
+	return c.readWith(ctx, server.New(tx))
+}
+
 // Read asks the database for its time: at most a round trip old.
-func (c *Clock) Read(ctx context.Context) (time.Time, error) {
-	read, err := c.sql.DatabaseNow(ctx)
+func (c *Clock) Read(ctx context.Context) (time.Time, error) { return c.readWith(ctx, c.sql) }
+
+func (c *Clock) readWith(ctx context.Context, sql *server.Queries) (time.Time, error) {
+	read, err := sql.DatabaseNow(ctx)
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -26,7 +26,7 @@ type Creation struct {
 // CreateWithin writes workflows in a transaction of the leader. Their ids must be new. An invalid submission gets an
 // error in its result, and does not keep the others from being written.
 func (s *Store) CreateWithin(ctx context.Context, tx pgx.Tx, subs []model.Submission) (*Creation, error) {
-	now, err := s.clock.Now(ctx)
+	now, err := s.clock.NowIn(ctx, tx)
 	if err != nil {
 		return nil, err
 	}
