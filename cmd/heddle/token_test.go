@@ -115,20 +115,3 @@ func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
 		}
 	}
 }
-
-// At a terminal, "heddle run" looks for questions while it follows a run. The account of a run reads its nodes.
-func TestSubmitterFollowsAFileToItsEnd(t *testing.T) {
-	dir := t.TempDir()
-	tokens, file := filepath.Join(dir, "tokens"), filepath.Join(dir, "nap.yaml")
-	secret := strings.TrimSpace(call(nil, "token", "create", "web", "submitter", "--file", tokens, "-q").out)
-	url, _ := startEngine(t, func(c *engine.Config) { c.Tokens = tokens })
-	if err := os.WriteFile(file, []byte("name: nap\nonce: nap-7\njobs:\n  nap: {sleep: 1s}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, command := range [][]string{{"run", file}, {"export", "nap-7"}} {
-		got := callWith([]string{"HEDDLE_ENGINE=" + url, "HEDDLE_TOKEN=" + secret}, func(p *program) { p.asks = true }, command...)
-		if got.code != exitDone {
-			t.Errorf("%s: exit code %d\n%s%s", command, got.code, got.out, got.err)
-		}
-	}
-}

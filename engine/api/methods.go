@@ -28,7 +28,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceFindIdsProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byHandler},
 	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns, unscopedOnly},
 	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
-	rpc.WorkflowServiceNodesProcedure:        {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.WorkflowServiceNodesProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceWatchProcedure:        {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
 	rpc.WorkflowServiceWaitProcedure:         {forViewersAndSubmitters, preferLeader, long, liveRun, byRun},
 	rpc.WorkflowServiceWaitManyProcedure:     {forViewersAndSubmitters, preferLeader, long, liveRun, byHandler},

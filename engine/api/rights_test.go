@@ -143,7 +143,7 @@ var (
 	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
 	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
 		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/Published
-		WorkflowService/FindIds WorkflowService/Nodes BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/CreateToken`)
+		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/CreateToken`)
 )
 
 func words(list string) map[string]bool {
