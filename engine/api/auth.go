@@ -93,7 +93,7 @@ func (a authorizer) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		if err == nil && hidesPayloads {
 			maskInPlace(res.Any()) // no other call shares a unary response
 		}
-		return res, explainTokenEnd(ctx, err)
+		return res, explainTokenEnd(ctx, req.Spec().Procedure, err)
 	}
 }
 
@@ -111,6 +111,6 @@ func (a authorizer) WrapStreamingHandler(next connect.StreamingHandlerFunc) conn
 		if a.gate.Masks(access.From(ctx)) {
 			conn = maskedConn{conn}
 		}
-		return explainTokenEnd(ctx, next(ctx, conn))
+		return explainTokenEnd(ctx, conn.Spec().Procedure, next(ctx, conn))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/internal/header"
 )
 
 // endWithToken ends the calls that wait for events, and streams, once their token is no longer valid. It stands before
@@ -29,7 +30,7 @@ func endWithToken(next http.Handler, gate *access.Gate) http.Handler {
 }
 
 // explainTokenEnd replaces the error of a call that endWithToken has ended. It returns other errors, and nil, unchanged.
-func explainTokenEnd(ctx context.Context, err error) error {
+func explainTokenEnd(ctx context.Context, procedure string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -37,7 +38,11 @@ func explainTokenEnd(ctx context.Context, err error) error {
 	case errors.Is(cause, access.ErrTokenEnded):
 		return connect.NewError(connect.CodeUnauthenticated, cause)
 	case errors.Is(cause, access.ErrTokenChanged):
-		return connect.NewError(connect.CodeUnavailable, cause)
+		interrupted := connect.NewError(connect.CodeUnavailable, cause)
+		if permissionFor(procedure).changesState { // a Post that waits for its reply has already stored its message
+			interrupted.Meta().Set(header.Doubt, "1")
+		}
+		return interrupted
 	}
 	return err
 }

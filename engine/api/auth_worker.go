@@ -29,12 +29,12 @@ type Owners interface {
 }
 
 // ownershipGuard keeps workers, and operators with a scope, to their own sessions, and to the
-// workflows in which they have or had a lease. Operators without a scope are not restricted, since
-// they may control all work anyway. If owners is nil, nobody is restricted.
+// workflows in which they have or had a lease. Operators without a scope are not guarded, since
+// they may control all work anyway. If owners is nil, nobody is guarded.
 type ownershipGuard struct{ owners Owners }
 
-// restrictedCaller returns the name of the caller, and whether it is restricted to its own work.
-func (g ownershipGuard) restrictedCaller(ctx context.Context) (name string, isRestricted bool) {
+// guardedCaller returns the name of the caller, and whether the guard keeps it to its own work.
+func (g ownershipGuard) guardedCaller(ctx context.Context) (name string, isGuarded bool) {
 	caller := access.From(ctx)
 	return caller.Name, g.owners != nil && (caller.Role == access.Worker || caller.IsRestricted())
 }
@@ -46,23 +46,23 @@ func (g ownershipGuard) isForeignSession(ctx context.Context, session uint64) bo
 	if g.owners == nil {
 		return false
 	}
-	name, isRestricted := g.restrictedCaller(ctx)
+	name, isGuarded := g.guardedCaller(ctx)
 	isOwn := g.owners.Claim(name, session)
-	return isRestricted && !isOwn
+	return isGuarded && !isOwn
 }
 
 // recordGrants records that the caller has got these leases, so that it may act on their workflows.
 func (g ownershipGuard) recordGrants(ctx context.Context, grants []raftsched.Grant) {
-	if name, isRestricted := g.restrictedCaller(ctx); isRestricted && len(grants) > 0 {
+	if name, isGuarded := g.guardedCaller(ctx); isGuarded && len(grants) > 0 {
 		g.owners.Granted(name, grants)
 	}
 }
 
-// checkWorkflow refuses a restricted caller that has never had a lease in a workflow. method is
+// checkWorkflow refuses a guarded caller that has never had a lease in a workflow. method is
 // the name of the call, for the error.
 func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid.Workflow) error {
-	name, isRestricted := g.restrictedCaller(ctx)
-	if !isRestricted {
+	name, isGuarded := g.guardedCaller(ctx)
+	if !isGuarded {
 		return nil
 	}
 	worked, err := g.owners.Worked(ctx, name, []uid.Job{{Workflow: id}})
@@ -75,8 +75,8 @@ func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid
 // filterNews returns the news about workflows in which the caller has worked, and reuses the slice
 // for them. If it leaves any out, refusal says why. err is set only if the check itself fails.
 func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allowed []model.News, refusal, err error) {
-	name, isRestricted := g.restrictedCaller(ctx)
-	if !isRestricted {
+	name, isGuarded := g.guardedCaller(ctx)
+	if !isGuarded {
 		return news, nil, nil
 	}
 	jobs := make([]uid.Job, len(news))
@@ -101,8 +101,8 @@ func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allo
 // filterWorkflowIDs removes the workflows in which the caller has not worked recently. The id of a
 // workflow would let the caller read its results.
 func (g ownershipGuard) filterWorkflowIDs(ctx context.Context, ids [][]byte) [][]byte {
-	name, isRestricted := g.restrictedCaller(ctx)
-	return slices.DeleteFunc(ids, func(id []byte) bool { return isRestricted && !g.owners.Remembers(name, uid.Workflow(id)) })
+	name, isGuarded := g.guardedCaller(ctx)
+	return slices.DeleteFunc(ids, func(id []byte) bool { return isGuarded && !g.owners.Remembers(name, uid.Workflow(id)) })
 }
 
 func foreignWorkflowError(method, caller string, id uid.Workflow) error {
