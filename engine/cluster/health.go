@@ -92,7 +92,7 @@ func unusable(err error) string {
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("postgres has not answered within %v", examineTime)
 	case refusal != nil && refusal.SQLState() == sqlstate.ReadOnlyTransaction && errors.As(err, new(net.Error)):
-		return "one address of postgres cannot be reached, and another takes no writes: " + refusal.Error()
+		return "one address of postgres cannot be reached, and another is read-only: " + refusal.Error()
 	case refusal != nil:
 		return "postgres: " + store.WithAdvice(refusal).Error()
 	}
