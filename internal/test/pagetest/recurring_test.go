@@ -84,7 +84,7 @@ func TestSchedule(t *testing.T) {
 	p.writes("Queue", "billing")
 	p.writes("Arguments, as JSON", "seven")
 	p.click("Create schedule")
-	p.sees(`"seven" is not JSON`)
+	p.sees("This is not JSON; look at byte 1 of its 5")
 	p.accessible()
 	p.picture("recurring-refused")
 	p.writes("Arguments, as JSON", "7")
