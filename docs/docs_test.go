@@ -25,16 +25,18 @@ import (
 var imports = map[string]string{
 	"context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "iter": "iter", "os": "os",
 	"runtime": "runtime", "signal": "os/signal", "synctest": "testing/synctest", "syscall": "syscall",
-	"testing": "testing", "time": "time", "log": "log",
+	"testing": "testing", "time": "time", "log": "log", "sync": "sync",
 	"pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool",
-	"engine":  "github.com/heddle-io/heddle/engine",
-	"heddle":  "github.com/heddle-io/heddle/sdk",
-	"sdkotel": "github.com/heddle-io/heddle/sdk/sdkotel",
-	"sdkpgx":  "github.com/heddle-io/heddle/sdk/sdkpgx",
-	"sdksql":  "github.com/heddle-io/heddle/sdk/sdksql",
-	"sql":     "database/sql",
-	"sdktest": "github.com/heddle-io/heddle/sdk/sdktest",
-	"table":   "github.com/heddle-io/heddle/sdk/table",
+	"engine": "github.com/heddle-io/heddle/engine",
+	"heddle": "github.com/heddle-io/heddle/sdk",
+	"bytes":  "bytes", "gzip": "compress/gzip", "io": "io",
+	"sdkcodec": "github.com/heddle-io/heddle/sdk/sdkcodec",
+	"sdkotel":  "github.com/heddle-io/heddle/sdk/sdkotel",
+	"sdkpgx":   "github.com/heddle-io/heddle/sdk/sdkpgx",
+	"sdksql":   "github.com/heddle-io/heddle/sdk/sdksql",
+	"sql":      "database/sql",
+	"sdktest":  "github.com/heddle-io/heddle/sdk/sdktest",
+	"table":    "github.com/heddle-io/heddle/sdk/table",
 }
 
 var (

@@ -25,6 +25,8 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/cluster"
 	"github.com/heddle-io/heddle/engine/finish"
+	"github.com/heddle-io/heddle/engine/internal/audit"
+	"github.com/heddle-io/heddle/engine/internal/sso"
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/logs"
@@ -45,9 +47,11 @@ type Engine struct {
 	// New sets these.
 	clock       *dbClock
 	gate        *access.Gate
+	sso         *sso.Service // nil without Config.OIDC
 	server      server
 	inProcess   inProcessTransport
 	metrics     *engineMetrics
+	audit       *audit.Recorder
 	tally       live.Tally
 	workerNames workerNames
 
@@ -109,6 +113,13 @@ func New(cfg Config) (*Engine, error) {
 		fatal:       make(chan error, 1),
 		runTimeouts: defaultRunTimeouts,
 	}
+	if e.cfg.OIDC != nil {
+		service, err := sso.New(e.cfg.OIDC.withDefaults(), e.cfg.PublicURL, e.log)
+		if err != nil {
+			return nil, fmt.Errorf("engine: %w", err)
+		}
+		e.sso = service
+	}
 	gate, err := e.newGate()
 	if err != nil {
 		return nil, fmt.Errorf("engine: %w", err)
@@ -119,6 +130,7 @@ func New(cfg Config) (*Engine, error) {
 	e.server.init(e)
 	e.inProcess.init()
 	e.metrics = newEngineMetrics(e)
+	e.audit = e.newAuditRecorder()
 	return e, nil
 }
 

@@ -101,6 +101,7 @@ func (s *server) openAPI() error {
 	config := api.DefaultConfig()
 	config.Limits = e.cfg.sizeLimits()
 	config.SessionTTL = e.cfg.SessionTTL
+	config.HidePayloads = e.cfg.HidePayloads
 	config.Logger = e.log
 	config.MaxRequest = max(config.MaxRequest, 2*e.cfg.MaxBody+64<<10)
 	config.AllowOrigins = e.cfg.lowerCaseOrigins()
@@ -108,6 +109,7 @@ func (s *server) openAPI() error {
 	config.PublicURL = e.cfg.PublicURL
 	config.Prefix = e.cfg.Prefix
 	config.Gate = e.gate
+	config.SSO = e.sso
 	config.Page = e.newAdminPage
 	config.Dev = e.cfg.Demo != nil
 	handler, err := api.New(config, api.Deps{
@@ -130,6 +132,8 @@ func (s *server) openAPI() error {
 		Ping:       e.cluster.Ping,
 		Cluster:    e.cluster,
 		Metrics:    e.metrics.handler(),
+		Audit:      e.audit,
+		Claims:     e.store,
 		Parts:      e.store,
 		Ends:       e.leader.Ends(),
 		Backlogs:   backlogReader{e.views, e.pages, e.node},

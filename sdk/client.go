@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -32,12 +33,16 @@ type ClientConfig struct {
 	// Token is sent as a bearer token. Leave it empty if the engines need none.
 	// It must not contain line breaks, such as the one at the end of a file. A
 	// worker needs a token with the role worker. A handler that submits work
-	// needs a client whose token has the role operator.
+	// needs the role worker+submitter, and a program that only submits, posts
+	// and waits needs the role submitter.
 	Token string
 	// TLS configures https addresses. If nil, the system's root certificates are
 	// used.
 	TLS *tls.Config
-	// HTTPClient replaces the built-in HTTP client; TLS is then ignored. It must
+	// CAFile names a file with CA certificates in PEM, which replace TLS.RootCAs.
+	// The client follows changes of the file, so a new CA needs no restart.
+	CAFile string
+	// HTTPClient replaces the built-in HTTP client; TLS and CAFile are then ignored. It must
 	// not set a timeout for requests.
 	HTTPClient connect.HTTPClient
 	// Interceptors see every call.
@@ -52,17 +57,21 @@ type ClientConfig struct {
 	RetryFor time.Duration
 	// Logger of the client and its workers. Default [slog.Default].
 	Logger *slog.Logger
+	// Codecs encode the payloads of the client and its workers, in this order. Plain payloads stay readable.
+	// Middleware sees plain values, and interceptors see encoded ones.
+	Codecs []Codec
 }
 
 // Client submits and controls work. It is safe for concurrent use, and one per
 // process is enough. It starts no goroutine that outlives a call.
 type Client struct {
 	cfg               ClientConfig
+	codecs            payload.Chain
 	engines           *rpc.Engines
 	submitter         *submitter
 	groupWaiter       groupWaiter
 	submit            SubmitFunc
-	transports        *rpc.Transports // nil if the user has set HTTPClient
+	transports        rpc.RoundTripper // nil if the user has set HTTPClient
 	outage            rpc.OutageLog
 	noWorkerWarnings  logthrottle.Log // limits the warnings about jobs that no worker takes
 	uniqueKeysChecked atomic.Bool     // all engines are known to support unique keys
@@ -83,6 +92,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if strings.ContainsFunc(cfg.Token, unicode.IsControl) {
 		errs = append(errs, errors.New("token: contains a line break or another control character; remove it")) // the error must not quote the token
 	}
+	codecs, err := payload.NewChain(cfg.Codecs)
+	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -92,10 +103,17 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	c := &Client{cfg: cfg}
+	if codecs != nil {
+		payload.NoteClientWithCodecs()
+	}
+	c := &Client{cfg: cfg, codecs: codecs}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
-		c.transports = rpc.NewTransports(cfg.TLS, len(cfg.Addrs))
+		transports, err := rpc.NewRoundTripper(cfg.TLS, cfg.CAFile, len(cfg.Addrs))
+		if err != nil {
+			return nil, fmt.Errorf("CAFile: %w", err)
+		}
+		c.transports = transports
 		c.cfg.HTTPClient = &http.Client{
 			Transport: c.transports,
 			// After a redirect the call would arrive without its body.
@@ -126,6 +144,9 @@ func (c *Client) newEngine(addr string) *rpc.Engine {
 	opts := []connect.ClientOption{
 		// This turns compression off. Client and engine are usually close, so it would cost more time than it saves.
 		connect.WithAcceptCompression("gzip", nil, nil),
+	}
+	if c.codecs != nil {
+		opts = append(opts, connect.WithInterceptors(codecInterceptor(c.codecs)))
 	}
 	if c.cfg.Token != "" {
 		opts = append(opts, connect.WithInterceptors(bearerInterceptor(c.cfg.Token)))

@@ -2,7 +2,6 @@ package heddle
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -51,8 +50,10 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 	if key == "" {
 		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
 	}
-	_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: key}, value, opts)
-	return err
+	return c.tryUniqueKey(key, func(stored string) error {
+		_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: stored}, value, opts)
+		return err
+	})
 }
 
 // PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
@@ -121,7 +122,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 
 // postWithStart is PostOrStart without middleware. waitsLater is true if a second post will wait for the reply.
 func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions, waitsLater bool) (*Run, error) {
-	start, err := newSubmission(ctx, c, flow)
+	start, err := newSubmission(ctx, c, flow, codecsFor(ctx, c))
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +196,7 @@ func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
 			return true, fmt.Errorf("%w: %s", ErrNoResult, why)
 		}
 		if len(res.GetReply()) > 0 {
-			err = json.Unmarshal(res.GetReply(), into)
+			err = unmarshalPayload(res.GetReply(), into)
 		}
 		return true, err
 	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
@@ -232,7 +233,7 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 	case !res.GetPublished():
 		return fmt.Errorf("published: %w: the flow has not published anything yet", ErrNoResult)
 	}
-	if err := json.Unmarshal(res.GetState(), into); err != nil {
+	if err := unmarshalPayload(res.GetState(), into); err != nil {
 		return fmt.Errorf("published: %w", err)
 	}
 	return nil

@@ -22,8 +22,8 @@ import (
 
 // bulkClient returns a client for many jobs. It speaks Protobuf, which is faster than the JSON of the others.
 func bulkClient(e *dial.Engine) heddlev1connect.WorkflowServiceClient {
-	addr, caller, interceptor := e.Connection()
-	return heddlev1connect.NewWorkflowServiceClient(caller, addr, connect.WithInterceptors(interceptor))
+	addr, caller, interceptors := e.Connection()
+	return heddlev1connect.NewWorkflowServiceClient(caller, addr, connect.WithInterceptors(interceptors...))
 }
 
 // patiently repeats a call until the engine answers. The call must be safe to repeat.
@@ -108,7 +108,7 @@ func (r *fileRun) stream(ctx context.Context, head *heddlev1.Submission, graph *
 // submitAll submits workflows in one call, and returns the ids of those that were not refused.
 func (r *fileRun) submitAll(ctx context.Context, all ...*heddlev1.Submission) (ids []string, err error) {
 	// An engine that has never answered is more likely a wrong address than a restart.
-	if _, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{})); err != nil {
+	if _, err := r.e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{})); err != nil && !isDenied(err) {
 		return nil, err
 	}
 	var res *connect.Response[heddlev1.SubmitResponse]

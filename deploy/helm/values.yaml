@@ -13,6 +13,11 @@ imagePullSecrets: []
 #   metrics-token  one with the role viewer, if serviceMonitor is enabled
 existingSecret: ""
 
+# Where the URL of the database is, if not in that Secret under the key postgres. An operator for Postgres makes a Secret of its own.
+postgres:
+  existingSecret: ""
+  key: postgres
+
 # The Postgres schema of Heddle's tables. Each release in a database needs its own.
 schema: heddle
 
@@ -39,6 +44,9 @@ engine:
   # Such as for the CA of Postgres, or its password file.
   volumes: []
   volumeMounts: []
+  # Containers that start before the engine and stop after it, such as Cloud SQL's proxy. The Job for migrations has them too.
+  # Give each a securityContext, and a startupProbe if the engine needs it at once.
+  sidecars: []
   serviceAccountName: "" # of an account that exists; Heddle does not call Kubernetes
   podAnnotations: {}
   podLabels: {}
@@ -62,6 +70,7 @@ worker:
     limits: {memory: 512Mi}
   volumes: []
   volumeMounts: []
+  sidecars: []
   serviceAccountName: ""
   podAnnotations: {}
   podLabels: {}
@@ -74,14 +83,28 @@ migrations:
   # A Job migrates the tables before Helm installs or upgrades anything. Its pod has the settings of "engine".
   # Set this to false if the Secret or Postgres come with the same release: the engines then migrate when they start.
   job: true
-  # Another Secret with the key postgres, if the Job uses another role than the engines.
+  # Another Secret and its key, if the Job uses another role than the engines.
   existingSecret: ""
+  key: postgres
   podAnnotations: {} # in the place of those of "engine"
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt, as cert-manager makes it. The certificate must have the name SERVICE.NAMESPACE.svc.
   # If empty, calls inside the cluster are not encrypted, except those between engines.
   existingSecret: ""
+
+# Single sign-on for people: see docs/operations/sso.md. It needs the Ingress, or HEDDLE_PUBLIC_URL in engine.env.
+oidc:
+  issuer: "" # such as https://login.example.com
+  clientID: ""
+  # A Secret with the keys oidc-client-secret (empty for a public client) and oidc-login-secret. If empty, existingSecret has them.
+  existingSecret: ""
+  roles: {} # of groups, as in {support: viewer, platform: admin}
+  # If these are empty, the engine's defaults apply.
+  scopes: []
+  nameClaim: ""
+  groupsClaim: ""
+  loginTTL: "" # such as 1h
 
 service:
   type: ClusterIP

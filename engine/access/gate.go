@@ -35,6 +35,8 @@ type Config struct {
 	// Tokens, if set, are demanded of everybody, on this machine too: what comes
 	// from here may have come through a proxy.
 	Tokens *Tokens
+	// Logins, if set, are accepted beside tokens. Callers on this machine then need one of them too.
+	Logins Logins
 	// Authorize, if set, decides instead of everything above: who sent a
 	// request, and as what. An error is told to the caller, who is refused.
 	Authorize func(*http.Request) (name string, role Role, err error)
@@ -71,7 +73,9 @@ func NewGate(cfg Config) *Gate {
 func (g *Gate) ReadOnly() bool { return g.cfg.ReadOnly }
 
 // Masks reports whether arguments and results are kept from a caller.
-func (g *Gate) Masks(c Caller) bool { return g.cfg.HidePayloads && !c.Role.Includes(Worker) }
+func (g *Gate) Masks(c Caller) bool {
+	return g.cfg.HidePayloads && !c.Role.Includes(Worker) && c.Role != Submitter
+}
 
 // Wrap stands before a handler. It refuses what a page of another origin made a
 // browser send, and else hands on who sent a request: who may do what is the
@@ -101,11 +105,13 @@ func asked(r *http.Request) bool {
 }
 
 // Require stands before a handler that is no service, behind Wrap: callers
-// without the role are refused.
+// without the role are refused, and so are those with a scope.
 func Require(role Role, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := From(r.Context())
 		switch err := Refusal(r.Context()); {
+		case !caller.Scope.IsZero():
+			http.Error(w, fmt.Sprintf("this call needs a token without a scope, but %s is limited to %s", caller.Name, caller.Scope), http.StatusForbidden)
 		case caller.Role.Includes(role):
 			next.ServeHTTP(w, r)
 		case err != nil:
@@ -132,7 +138,7 @@ func (g *Gate) identify(r *http.Request) (Caller, error) {
 		return Caller{Name: ownProcess, Role: Admin}, nil
 	}
 	var stranger error
-	if g.cfg.Tokens == nil && g.cfg.Authorize == nil {
+	if !g.CanLogin() && g.cfg.Authorize == nil {
 		stranger = g.stranger(r)
 	}
 	node := r.Header.Get(header.Forwarded)
@@ -141,7 +147,7 @@ func (g *Gate) identify(r *http.Request) (Caller, error) {
 		proof = bySecret
 	}
 	if said := r.Header.Get(callerHeader); proof != unproven && node != "" && said != "" {
-		return vouched(said), nil
+		return g.narrowedByOwnFile(r, vouched(said)), nil
 	}
 	if proof == bySecret && node == "" {
 		return Caller{Name: "cluster", Role: Admin, Peer: true}, nil
@@ -165,15 +171,12 @@ func (g *Gate) own(r *http.Request, stranger error) (Caller, error) {
 			name = Anonymous
 		}
 		return Caller{Name: name, Role: role}, nil
-	case g.cfg.Tokens != nil:
+	case g.CanLogin():
 		if secret, ok := bearer(r); ok {
-			if c, known := g.cfg.Tokens.find(secret); known {
-				return c, nil
-			}
-			return Caller{Name: Anonymous}, errToken
+			return g.findHolder(secret)
 		}
 		if secret, ok := cookie(r); ok {
-			if c, known := g.cfg.Tokens.find(secret); known {
+			if c, err := g.findHolder(secret); err == nil {
 				return c, nil
 			}
 		}
@@ -189,7 +192,7 @@ func (g *Gate) own(r *http.Request, stranger error) (Caller, error) {
 // open: nothing is configured by which nodes could prove themselves, nor by
 // which anybody else could. Then a node is believed what everybody is.
 func (g *Gate) open() bool {
-	return g.cfg.Secret == "" && g.cfg.PeerCert == nil && g.cfg.Tokens == nil && g.cfg.Authorize == nil
+	return g.cfg.Secret == "" && g.cfg.PeerCert == nil && !g.CanLogin() && g.cfg.Authorize == nil
 }
 
 // proof is how another node has proved to have sent a request.
@@ -223,7 +226,7 @@ func (g *Gate) Vouch(ctx context.Context, h http.Header) {
 		h.Del(name)
 	}
 	c := From(ctx)
-	h.Set(callerHeader, c.Role.String()+" "+url.QueryEscape(c.Name))
+	h.Set(callerHeader, rightsWord(c)+" "+url.QueryEscape(c.Name))
 	if g.cfg.Secret != "" {
 		h.Set(SecretHeader, g.cfg.Secret)
 	}
@@ -241,11 +244,20 @@ func (g *Gate) Vouch(ctx context.Context, h http.Header) {
 func vouched(said string) Caller {
 	word, name, _ := strings.Cut(said, " ")
 	c := Caller{Name: Anonymous, Peer: true}
-	if role, err := ParseRole(word); err == nil {
-		c.Role = role
-	}
+	c.Role, c.Scope = parseRightsWord(word)
 	if name, err := url.QueryUnescape(name); err == nil && name != "" {
 		c.Name = name
+	}
+	return c
+}
+
+// narrowedByOwnFile corrects what an engine of an earlier release says of a caller. Such an engine cannot read a token
+// file once that has a scope or an expiry, and goes on with what it has read before.
+func (g *Gate) narrowedByOwnFile(r *http.Request, c Caller) Caller {
+	_, owner, hasToken := g.shownToken(r)
+	hasExpired := owner.Role == Nobody
+	if hasToken && owner.Name == c.Name && !c.IsRestricted() && (owner.IsRestricted() || hasExpired) {
+		c.Role, c.Scope = owner.Role, owner.Scope
 	}
 	return c
 }
@@ -280,12 +292,12 @@ func (g *Gate) Login(secret, base string, secure bool) (Caller, *http.Cookie, er
 	switch {
 	case g.cfg.Authorize != nil:
 		return Caller{}, nil, errors.New("this engine is part of another program, which decides who may use it; there is nothing to log in with")
-	case g.cfg.Tokens == nil:
+	case !g.CanLogin():
 		return Caller{}, nil, errors.New("this engine has no tokens to log in with" + toLetIn)
 	}
-	c, ok := g.cfg.Tokens.find(secret)
-	if !ok {
-		return Caller{}, nil, errToken
+	c, err := g.findHolder(secret)
+	if err != nil {
+		return Caller{}, nil, err
 	}
 	set := g.Logout(base, secure)
 	set.Value, set.MaxAge = base64.RawURLEncoding.EncodeToString([]byte(secret)), 0
@@ -297,8 +309,10 @@ func (g *Gate) Logout(base string, secure bool) *http.Cookie {
 	return &http.Cookie{Name: cookieName, Path: base + "/", HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode, MaxAge: -1}
 }
 
-// CanLogin reports whether there are tokens to log in with.
-func (g *Gate) CanLogin() bool { return g.cfg.Authorize == nil && g.cfg.Tokens != nil }
+// CanLogin reports whether there are tokens to log in with, or single sign-on.
+func (g *Gate) CanLogin() bool {
+	return g.cfg.Authorize == nil && (g.cfg.Tokens != nil || g.cfg.Logins != nil)
+}
 
 // Secure reports whether a request came over TLS, here or at a proxy before.
 func Secure(r *http.Request) bool {

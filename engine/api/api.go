@@ -50,9 +50,10 @@ func withMiddleware(services http.Handler, config Config, deps Deps) http.Handle
 	if deps.Parts != nil {
 		handler = &intake.Joiner{Next: handler, Intake: limited, Parts: deps.Parts, UnknownMethodError: unknownMethodError, Logger: config.Logger}
 	}
+	handler = withAuditedCaller(handler)
 	withGate := handler
 	if config.Gate != nil {
-		withGate = config.Gate.Wrap(handler)
+		withGate = config.Gate.Wrap(endWithToken(handler, config.Gate))
 	}
 	handler = &readTokenHandler{
 		withGate:       withGate,
@@ -61,7 +62,7 @@ func withMiddleware(services http.Handler, config Config, deps Deps) http.Handle
 		allowedOrigins: config.AllowOrigins,
 		errorWriter:    connect.NewErrorWriter(),
 	}
-	return withMountPoint(handler)
+	return withAudit(withMountPoint(handler), deps.Audit)
 }
 
 // minCompressedBytes is the size from which responses to clients are compressed.
@@ -70,13 +71,17 @@ const minCompressedBytes = 1 << 10
 // registerServices adds the RPC services to mux.
 func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	outerInterceptors := slices.Clip(config.Interceptors)
+	if deps.Audit != nil {
+		outerInterceptors = slices.Concat([]connect.Interceptor{auditInterceptor{}}, outerInterceptors)
+	}
 	if config.Gate != nil {
 		outerInterceptors = append(outerInterceptors, authorizer{config.Gate})
 	}
+	reach := reachGuard{claims: deps.Claims, reader: deps.Reader, owners: deps.Owners}
 	common := connect.WithHandlerOptions(
 		connect.WithRecover(panicHandler(config.Logger)),
 		connect.WithInterceptors(outerInterceptors...),
-		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}),
+		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}, reach),
 		connect.WithReadMaxBytes(config.MaxRequest),
 		connect.WithCodec(strictJSONCodec{"json"}),
 		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
@@ -90,6 +95,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	workflows := &workflowService{
 		limits:    config.Limits,
 		ownership: ownership,
+		reach:     reach,
 		errors:    errorInterceptor{config.Logger},
 		scheduler: deps.Scheduler,
 		reader:    deps.Reader,
@@ -131,14 +137,16 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		commander:  deps.Commander,
 		logs:       deps.Logs,
 		leadership: deps.Routing.Leadership,
+
+		hidesPayloads: config.HidePayloads,
 	}
 	mux.Handle(rpc.NewWorkflowServiceHandler(workflows, compressed))
 	mux.Handle(rpc.NewJobServiceHandler(jobs, compressed))
 	mux.Handle(rpc.NewProgressServiceHandler(progress, compressed))
 	mux.Handle(rpc.NewWorkerServiceHandler(workers, uncompressed))
-	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, dev: config.Dev}, compressed))
+	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, sso: config.SSO, dev: config.Dev}, compressed))
 	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL}, compressed))
-	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views}, compressed))
+	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views, deps.Audit}, compressed))
 	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Views, deps.Backlogs, deps.Scheduler}, compressed))
 	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Views, deps.Flows, deps.Commander, config.Limits}, compressed))
 	mux.Handle(rpc.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, compressed))
@@ -170,7 +178,7 @@ func registerReflection(mux *http.ServeMux, option connect.HandlerOption) {
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, option))
 }
 
-// registerPlainHTTP adds what is not an RPC: the metrics, the health checks and the admin page.
+// registerPlainHTTP adds what is not an RPC: the metrics, the health checks, single sign-on and the admin page.
 func registerPlainHTTP(mux *http.ServeMux, config Config, deps Deps) error {
 	if deps.Metrics != nil {
 		metrics := deps.Metrics
@@ -181,6 +189,9 @@ func registerPlainHTTP(mux *http.ServeMux, config Config, deps Deps) error {
 	}
 	mux.HandleFunc("GET /healthz", serveHealth)
 	mux.HandleFunc("GET /readyz", readinessHandler(deps))
+	if config.SSO != nil {
+		config.SSO.Register(mux, config.Gate)
+	}
 	if config.Page == nil {
 		mux.HandleFunc("GET /{$}", serveWelcome)
 		return nil

@@ -41,6 +41,7 @@ var errorMappings = []errorMapping{
 	{ErrUnknownSession, connect.CodeNotFound, 0},
 	{model.ErrNotFound, connect.CodeNotFound, 0},
 	{model.ErrAlreadyExists, connect.CodeAlreadyExists, 0},
+	{model.ErrDenied, connect.CodePermissionDenied, 0},
 	{model.ErrChanged, connect.CodeAborted, 0},
 	{ErrStaleLease, connect.CodeAborted, 0},
 	{model.ErrStale, connect.CodeAborted, 0},
@@ -156,8 +157,7 @@ func publicError(mapping errorMapping, err error) error {
 // other error. It recognizes the driver's errors by their methods, since this package must not
 // import the driver.
 func outageError(err error) *connect.Error {
-	var postgresErr interface{ SQLState() string }
-	if errors.As(err, &postgresErr) {
+	if postgresErr := sqlstate.Find(err); postgresErr != nil {
 		return sqlStateError(postgresErr.SQLState())
 	}
 	var networkErr net.Error

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -89,6 +90,9 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 	if sub.Unique == nil {
 		return nil, wire.Invalid("submission.unique", "is empty")
 	}
+	if req.Msg.GetRestricted() {
+		sub.By = &model.Restriction{Caller: req.Msg.GetAuthor()}
+	}
 	caller := access.From(ctx)
 	caller.Name = req.Msg.GetAuthor()
 	run, err := s.commander.Replace(access.With(ctx, caller), holder, &sub)
@@ -100,14 +104,19 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 
 // Reach succeeds if the database answers this engine. A leader that gets no answer from the
 // database asks the others, to learn whether one of them does.
-func (s *peerService) Reach(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
+func (s *peerService) Reach(ctx context.Context, req *connect.Request[heddlev1.PeerServiceReachRequest]) (*connect.Response[heddlev1.PeerServiceReachResponse], error) {
 	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
+	}
+	if req.Msg.GetLogIn() {
+		if err := s.cluster.LogIn(ctx); err != nil {
+			return nil, connect.NewError(connect.CodeUnavailable, err)
+		}
 	}
 	if err := s.cluster.Reach(ctx); err != nil {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
-	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{}), nil
+	return connect.NewResponse(&heddlev1.PeerServiceReachResponse{LoggedIn: req.Msg.GetLogIn()}), nil
 }
 
 // databaseCheckTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.

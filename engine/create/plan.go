@@ -19,6 +19,8 @@ type Plan struct {
 	Unique  *model.Unique // nil if it has no unique key
 	Digest  []byte        // nil for a lone job
 	Nodes   int32         // the number of nodes, without the root
+	// By is set if a restricted caller submits it.
+	By *model.Restriction
 
 	Batches  []BatchRow // the root comes first; a lone job has none
 	Jobs     []JobRow
@@ -35,6 +37,7 @@ type Plan struct {
 	Ready []dispatch.Row
 	Lanes Lanes
 
+	Author            string          // who has submitted it; if empty, the audit gets no entry
 	HadDoubtfulCommit bool            // an earlier try to write it has ended with a doubtful COMMIT (C11)
 	Result            model.Submitted // the result for the submitter
 	OnResult          func()          // the committer calls it when the result is set

@@ -49,6 +49,8 @@ type Submission struct {
 	ID   uid.Workflow
 	Name string
 	Root NewBatch
+	// Author is who has written it into the inbox, or whose message starts it, for the audit. Otherwise it is empty.
+	Author string
 	// Lone is true for a single job that gets no row in the table workflows.
 	Lone bool
 	// Repeat is true if the client may have sent the submission before. The store then skips the fast path, which
@@ -59,6 +61,8 @@ type Submission struct {
 	Nodes   []NewNode // in depth-first order, in which they are numbered from 1
 	Edges   []dag.Edge
 	Unique  *Unique // nil if the submission has no unique key
+	// By is set if a restricted caller submits it, and so comes to own the run.
+	By *Restriction
 }
 
 // Chunk is a part of a graph: a piece of a streamed submission, or the nodes that are added to a workflow.

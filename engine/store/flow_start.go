@@ -29,7 +29,9 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		results[i].Err = model.ErrKeyBusy // unless its run is created below
 		if !keyIsStarted[posts[i].Key] {
 			keyIsStarted[posts[i].Key] = true
-			submissions = append(submissions, *posts[i].Start)
+			start := *posts[i].Start
+			start.Author = posts[i].By
+			submissions = append(submissions, start)
 			postIndexes = append(postIndexes, i)
 		}
 	}
@@ -41,6 +43,9 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 	err := s.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
 		creation, err = s.CreateWithin(ctx, tx, submissions)
 		if err != nil {
+			return err
+		}
+		if err := addSubmitters(ctx, db.New(tx), creation.created); err != nil {
 			return err
 		}
 		var messages messageParams
@@ -61,7 +66,7 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 				messages.add(&message, result, topLevelFlowNode)
 			}
 		}
-		if err := inheritUnreadMessages(ctx, db.New(tx), messages.WorkflowIds); err != nil {
+		if err := inheritUnreadMessages(ctx, db.New(tx), submissions, messages.WorkflowIds); err != nil {
 			return err
 		}
 		_, err = tx.Exec(ctx, db.PutMessagesSQL, messages.args()...)
@@ -78,14 +83,20 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 
 // inheritUnreadMessages is for new runs whose unique key a failed run had before. It gives them the messages which that
 // run has left unread and which follow the key. Otherwise later messages would overtake those.
-func inheritUnreadMessages(ctx context.Context, q *db.Queries, newRuns []uid.Workflow) error {
+func inheritUnreadMessages(ctx context.Context, q *db.Queries, submissions []model.Submission, newRuns []uid.Workflow) error {
 	rows, err := q.FailedRunsWithMail(ctx, db.FailedRunsWithMailParams{Ids: newRuns, MaxMessages: flow.MaxUnreadMessages, MaxBytes: flow.MaxUnreadBytes})
 	if err != nil || len(rows) == 0 {
 		return err
 	}
 	var handOvers handOverParams
 	for _, row := range rows {
-		handOvers.add(row.Failed, row.ID, messagesToHandOver{followingKey: true})
+		allowed, err := mayInheritMessages(ctx, q, submissions, row.ID, row.Failed)
+		if err != nil {
+			return err
+		}
+		if allowed {
+			handOvers.add(row.Failed, row.ID, messagesToHandOver{followingKey: true})
+		}
 	}
 	return q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(handOvers))
 }

@@ -93,6 +93,8 @@ var rules = []rule{
 		why: "who reads no tables does not carry the encodings"},
 	{from: "./...", except: []string{"./sdk/sdkotel", "./examples/...", "./internal/test/..."}, never: []string{"go.opentelemetry.io/..."},
 		why: "a program that does not import sdkotel links nothing of OpenTelemetry"},
+	{from: "./sdk/...", never: []string{"github.com/coreos/go-oidc/...", "github.com/go-jose/...", "golang.org/x/oauth2/..."},
+		why: "single sign-on is for people; users' programs send tokens"},
 	{from: "./sdk/table", never: []string{"./sdk", "./internal/...", "connectrpc.com/...", "google.golang.org/..."},
 		why: "a table is read without an engine"},
 	{from: "./internal/...", except: []string{"./internal/test/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./cmd/...", "./internal/test/..."},
@@ -103,7 +105,7 @@ var rules = []rule{
 		why: "the ready-made worker is a user of the SDK like any other"},
 	{from: "./cmd/internal/workfile/...", never: []string{"./engine/...", "./sdk", "./raftsched/...", "./cmd/internal/enginecmd", "./internal/test/...", "./cmd/internal/readyworker"},
 		why: "a file is checked without an engine or a worker"},
-	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
+	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/tokenfile", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
 		why: "what the commands share depends neither on the engine nor on the SDK"},
 	{from: "./internal/port", never: []string{"./engine/...", "./raftsched/...", "./sdk/...", "connectrpc.com/...", "github.com/hashicorp/...", "github.com/jackc/pgx/..."},
 		why: "the port tells connections apart; what is said on them is not its business"},
@@ -142,7 +144,7 @@ func TestForbiddenImports(t *testing.T) {
 // server itself belongs to its connection.
 func TestWhoUsesGeneratedSQL(t *testing.T) {
 	users := map[string][]string{
-		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/flows", "./engine/internal/problems", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
+		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/flows", "./engine/internal/problems", "./engine/internal/reach", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
 		"./internal/gen/server": {"./engine/pg"},
 	}
 	for pkg, reach := range packages(t, "./...") {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -51,6 +52,7 @@ func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	if err := proto.Unmarshal(body, msg); err != nil {
 		e.t.Fatalf("sdktest: read the schedule: %v", err)
 	}
+	msg.Work.Unique = e.storedUniqueKey(s.Work, msg.Work.GetUnique())
 	defer e.lock()()
 	rules, err := recur.New(msg, e.now)
 	if err != nil {
@@ -148,6 +150,9 @@ func (s *Schedule) start(at time.Time) {
 	work := proto.CloneOf(s.work)
 	work.Id = uuid.Must(uuid.NewV7()).String()
 	s.rules.Stamp(work, at, s.lastRan())
+	if uniqueFor := work.GetUniqueFor(); uniqueFor != nil {
+		work.UniqueFor = durationpb.New(s.rules.KeyHoldTime(at, s.e.now, uniqueFor.AsDuration()))
+	}
 	r, err := s.e.submit(work)
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)

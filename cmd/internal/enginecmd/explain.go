@@ -7,8 +7,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/envflag"
 	"github.com/heddle-io/heddle/internal/pgembed"
@@ -40,9 +38,8 @@ func (p program) explain(err error) {
 			say(h.what)
 		}
 	}
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) {
-		if cure := sqlstate.Of(refused.Code).Cure; cure != "" {
+	if refused := sqlstate.Find(err); refused != nil {
+		if cure := sqlstate.Of(refused.SQLState()).Cure; cure != "" {
 			flag := fmt.Sprintf("--postgres (or %s)", envflag.Variable("postgres"))
 			say(strings.ReplaceAll(cure, "--postgres", flag))
 		}
@@ -53,11 +50,13 @@ func (p program) explain(err error) {
 var flagOf = map[string]string{
 	"Postgres": "postgres", "Schema": "schema", "MaxConns": "max-conns", "DataDir": "data-dir", "NodeID": "node-id",
 	"Listen": "listen", "Pprof": "pprof", "SessionTTL": "session-ttl", "Flushers": "flushers", "Retention": "retention",
-	"MaxBody": "max-body", "MaxNodes": "max-nodes", "OnProblem": "on-problem",
+	"MaxBody": "max-body", "MaxNodes": "max-nodes", "OnProblem": "on-problem", "RetentionRules": "retention-rules", "AuditRetention": "audit-retention",
 	"Discover": "discover", "DiscoverListen": "discover-listen", "DiscoverAdvertise": "discover-advertise",
 	"Adopt": "adopt", "Advertise": "advertise", "Peers": "peers", "ClusterExpect": "cluster-expect", "RaftProfile": "raft-profile",
 	"Tokens": "tokens", "Anonymous": "allow-anonymous", "ClusterSecret": "cluster-secret",
 	"PublicURL": "public-url", "PublicTLSCert": "public-tls-cert", "PublicTLSKey": "public-tls-key",
+	"OIDC.Issuer": "oidc-issuer", "OIDC.ClientID": "oidc-client-id", "OIDC.Roles": "oidc-roles",
+	"OIDC.LoginSecret": "oidc-login-secret", "OIDC.LoginTTL": "oidc-login-ttl",
 	"TLSCert": "tls-cert", "TLSKey": "tls-key", "TLSCA": "tls-ca", "AllowPlaintext": "allow-plaintext",
 }
 

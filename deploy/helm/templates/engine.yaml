@@ -39,12 +39,15 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: HEDDLE_POSTGRES
-              valueFrom: {secretKeyRef: {name: {{ .Values.existingSecret | quote }}, key: postgres}}
+              valueFrom: {secretKeyRef: {{ include "heddle.postgres" . }}}
             {{- $named := list }}
             {{- range .Values.engine.env }}{{ $named = append $named .name }}{{ end }}
             {{- if and .Values.ingress.enabled (not (has "HEDDLE_PUBLIC_URL" $named)) }}
             - name: HEDDLE_PUBLIC_URL
               value: {{ printf "https://%s" .Values.ingress.host | quote }}
+            {{- end }}
+            {{- if or (.Values.oidc).issuer (.Values.oidc).clientID (.Values.oidc).roles }}
+            {{- include "heddle.oidcEnv" (list . $named) | trim | nindent 12 }}
             {{- end }}
             {{- with .Values.engine.env }}
             {{- toYaml . | nindent 12 }}

@@ -42,6 +42,21 @@ type Audit struct {
 	Args       []byte
 }
 
+type AuditTrail struct {
+	At         pgtype.Timestamptz
+	ID         int64
+	Times      int64
+	Node       int32
+	Nodes      int32
+	Type       string
+	Author     string
+	Action     string
+	Note       string
+	Address    string
+	RunsPrefix []byte
+	Runs       []uid.Workflow
+}
+
 type Batch struct {
 	WorkflowID       uid.Workflow
 	StartedAt        pgtype.Timestamptz
@@ -463,6 +478,11 @@ type Route struct {
 	Kind  string
 }
 
+type RunOwner struct {
+	WorkflowID uid.Workflow
+	Owner      string
+}
+
 type Schedule struct {
 	ID        int64
 	CreatedAt pgtype.Timestamptz
@@ -582,6 +602,7 @@ type Submission struct {
 	Parts      int32
 	CreatedAt  pgtype.Timestamptz
 	Body       []byte
+	WrittenBy  *string
 }
 
 type Tag struct {

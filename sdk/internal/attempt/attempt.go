@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 )
 
 // LoneJobPath is the path by which Backend.Results finds the job of a run that was submitted as one job,
@@ -54,10 +55,17 @@ type Attempt struct {
 	// WrapStep wraps the work of each step that runs, in a job or a flow. It may be nil.
 	WrapStep func(name string, do StepFunc) StepFunc
 
+	// Codecs are those of the worker. The Backend applies them itself; they are here for what a handler writes in its own transaction.
+	Codecs payload.Chain
+	// MeasureStored returns the size of a value after the codecs. It may be nil.
+	MeasureStored func(value []byte) int
+
 	// RoundResult is set when the round of a flow has ended. It stays nil for other jobs.
 	RoundResult *RoundResult
 	// NoJobLogs keeps the handler's log lines from the Backend. They are still printed.
 	NoJobLogs bool
+	// PayloadsHidden is true if the engine hides payloads from viewers, so that errors must not quote them.
+	PayloadsHidden bool
 	// ReplaceLogAttr rewrites the attributes of the lines that go to the Backend. It may be nil.
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 

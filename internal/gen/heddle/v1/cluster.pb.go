@@ -1212,7 +1212,9 @@ func (*PeerServiceHintResponse) Descriptor() ([]byte, []int) {
 }
 
 type PeerServiceReachRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node must also log in anew. Otherwise it is enough that its open connections are served.
+	LogIn         bool `protobuf:"varint,1,opt,name=log_in,json=logIn,proto3" json:"log_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1247,8 +1249,17 @@ func (*PeerServiceReachRequest) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
+func (x *PeerServiceReachRequest) GetLogIn() bool {
+	if x != nil {
+		return x.LogIn
+	}
+	return false
+}
+
 type PeerServiceReachResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node has logged in anew. Earlier releases ignore log_in, and never set this.
+	LoggedIn      bool `protobuf:"varint,1,opt,name=logged_in,json=loggedIn,proto3" json:"logged_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1283,6 +1294,13 @@ func (*PeerServiceReachResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
+func (x *PeerServiceReachResponse) GetLoggedIn() bool {
+	if x != nil {
+		return x.LoggedIn
+	}
+	return false
+}
+
 type PeerServiceReplaceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The run that holds the key.
@@ -1290,7 +1308,9 @@ type PeerServiceReplaceRequest struct {
 	// An encoded heddle.v1.Submission.
 	Submission []byte `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
 	// Who submitted it, for the record.
-	Author        string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	// The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach.
+	Restricted    bool `protobuf:"varint,4,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1344,6 +1364,13 @@ func (x *PeerServiceReplaceRequest) GetAuthor() string {
 		return x.Author
 	}
 	return ""
+}
+
+func (x *PeerServiceReplaceRequest) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 type PeerServiceReplaceResponse struct {
@@ -1584,15 +1611,20 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\bcascades\x18\x02 \x01(\bR\bcascades\x12\x1d\n" +
 	"\n" +
 	"expires_us\x18\x03 \x01(\x03R\texpiresUs\"\x19\n" +
-	"\x17PeerServiceHintResponse\"\x19\n" +
-	"\x17PeerServiceReachRequest\"\x1a\n" +
-	"\x18PeerServiceReachResponse\"k\n" +
+	"\x17PeerServiceHintResponse\"0\n" +
+	"\x17PeerServiceReachRequest\x12\x15\n" +
+	"\x06log_in\x18\x01 \x01(\bR\x05logIn\"7\n" +
+	"\x18PeerServiceReachResponse\x12\x1b\n" +
+	"\tlogged_in\x18\x01 \x01(\bR\bloggedIn\"\x8b\x01\n" +
 	"\x19PeerServiceReplaceRequest\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x1e\n" +
 	"\n" +
 	"submission\x18\x02 \x01(\fR\n" +
 	"submission\x12\x16\n" +
-	"\x06author\x18\x03 \x01(\tR\x06author\".\n" +
+	"\x06author\x18\x03 \x01(\tR\x06author\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x04 \x01(\bR\n" +
+	"restricted\".\n" +
 	"\x1aPeerServiceReplaceResponse\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"6\n" +
 	"\x1aPeerServiceDescribeRequest\x12\x18\n" +

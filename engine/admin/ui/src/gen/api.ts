@@ -9,13 +9,16 @@ export type Timestamp = string;
 /** Seconds with an "s" behind them. */
 export type Duration = string;
 
-export type Role = "ROLE_UNSPECIFIED" | "ROLE_VIEWER" | "ROLE_OPERATOR" | "ROLE_ADMIN" | "ROLE_WORKER";
+export type Role = "ROLE_UNSPECIFIED" | "ROLE_VIEWER" | "ROLE_OPERATOR" | "ROLE_ADMIN" | "ROLE_WORKER" | "ROLE_SUBMITTER" | "ROLE_SUBMITTING_WORKER";
 
 export interface AccessServiceWhoAmIRequest {
 }
 
 export interface AccessServiceWhoAmIResponse {
-  /** Name of the caller's token, or "anonymous" without one. */
+  /**
+   * Name of the caller's token, or "anonymous" without one. After single sign-on,
+   * the name of the person, followed by " (sso)".
+   */
   name?: string;
   role?: Role;
   /** The caller has to log in: it sent no token, and the engine requires one. */
@@ -28,15 +31,27 @@ export interface AccessServiceWhoAmIResponse {
   dev?: boolean;
   /** Path under which the API is mounted, without a slash at the end. */
   base?: string;
+  /** Where a browser begins single sign-on. Empty if the engine has none. */
+  ssoUrl?: string;
+  /** The engine has single sign-on, and no token file. */
+  ssoOnly?: boolean;
 }
 
 export interface AccessServiceLoginRequest {
   token?: string;
+  /** Instead of a token: the code that a person has got at sso_url + "?challenge=...". */
+  code?: string;
+  /** With a code: the secret from which the challenge was made, by S256 of RFC 7636. */
+  verifier?: string;
 }
 
 export interface AccessServiceLoginResponse {
   name?: string;
   role?: Role;
+  /** Only for a code: the login, to be sent like a token. */
+  token?: string;
+  /** Only for a code: when the login expires. */
+  expiresAt?: Timestamp;
 }
 
 export interface AccessServiceLogoutRequest {
@@ -593,21 +608,44 @@ export interface Deed {
   workflowId?: string;
   workflow?: string;
   node?: number;
-  /** To how many nodes it was done. A change of very many comes in several parts. */
+  /** To how many nodes or whole runs it was done. A change of very many comes in several parts. */
   nodes?: number;
   /** The unique key of the run, if that has one. */
   unique?: string;
+  /** "change", "submission", "read", "refusal" or "login". */
+  type?: string;
+  /** The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT". */
+  address?: string;
+  /** How many refusals the entry stands for. It is 1 for the other types. */
+  times?: Int64;
+  /** The ids of the runs that it was done to, at most 100. */
+  runs?: string[];
 }
 
 export interface AuditServiceListRequest {
   /** 1 to 500. 0: 50. */
   pageSize?: number;
   pageToken?: string;
+  /** Some of the types of a Deed. If empty: "change". */
+  types?: string[];
+  /** The whole name of a caller. */
+  author?: string;
+  /** A part of an action, such as "cancel". */
+  action?: string;
+  /** The id of a run, which may have been deleted. */
+  workflowId?: string;
+  /** The entries from this time on, and before that one. */
+  since?: Timestamp;
+  until?: Timestamp;
 }
 
 export interface AuditServiceListResponse {
   deeds?: Deed[];
   nextPageToken?: string;
+  /** Set if the search has ended at this time before the page was full. The next page continues it. */
+  searchedBackTo?: Timestamp;
+  /** The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions. */
+  types?: string[];
 }
 
 export interface Queue {
@@ -2021,9 +2059,13 @@ export interface PeerServiceHintResponse {
 }
 
 export interface PeerServiceReachRequest {
+  /** The node must also log in anew. Otherwise it is enough that its open connections are served. */
+  logIn?: boolean;
 }
 
 export interface PeerServiceReachResponse {
+  /** The node has logged in anew. Earlier releases ignore log_in, and never set this. */
+  loggedIn?: boolean;
 }
 
 export interface PeerServiceReplaceRequest {
@@ -2033,6 +2075,8 @@ export interface PeerServiceReplaceRequest {
   submission?: Bytes;
   /** Who submitted it, for the record. */
   author?: string;
+  /** The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach. */
+  restricted?: boolean;
 }
 
 export interface PeerServiceReplaceResponse {
@@ -2580,6 +2624,8 @@ export interface PollResponse {
   nowUs?: Int64;
   maxBody?: number;
   keepsNotes?: boolean;
+  /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
+  hidesPayloads?: boolean;
 }
 
 /** Lease is a granted job. */
