@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/heddle-io/heddle/cmd/internal/atomicfile"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/internal/keyfile"
@@ -72,7 +72,7 @@ func (p *program) addCodecKey(path string) error {
 func (p *program) useCodecKey(path, name string) error {
 	err := editKeyFile(path, func(file *keyfile.File) (*keyfile.File, error) {
 		if file == nil {
-			return nil, errors.New(`there is no such file; make one with "heddle codec add-key"`)
+			return nil, errors.New(`no such file; create it with "heddle codec add-key"`)
 		}
 		name = cmp.Or(name, file.LastKey)
 		return file, file.Use(name)
@@ -83,29 +83,8 @@ func (p *program) useCodecKey(path, name string) error {
 	return err
 }
 
-// editKeyFile replaces a key file as a whole, so that a crash cannot lose keys. edit gets nil if there is no file yet.
-// The draft beside the file also keeps two commands from editing it at once.
+// editKeyFile applies edit to a key file. If the file does not exist yet, edit is called with nil.
 func editKeyFile(path string, edit func(*keyfile.File) (*keyfile.File, error)) error {
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	draft, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s.new exists; if no other command is changing the keys, move it away", path)
-	} else if err != nil {
-		return err
-	}
-	err = errors.Join(writeEditedKeys(draft, path, edit), draft.Close())
-	if err == nil {
-		err = os.Rename(draft.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", path, err), os.Remove(draft.Name()))
-	}
-	return nil
-}
-
-func writeEditedKeys(draft *os.File, path string, edit func(*keyfile.File) (*keyfile.File, error)) error {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -114,18 +93,17 @@ func writeEditedKeys(draft *os.File, path string, edit func(*keyfile.File) (*key
 	if len(text) > 0 {
 		file, err = keyfile.Parse(text)
 		if err != nil {
-			return err
-		}
-		if err := copyAccess(draft, path); err != nil {
-			return err
+			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	file, err = edit(file)
-	if err != nil {
-		return err
+	if err == nil {
+		err = atomicfile.Replace(path, text, file.Text())
 	}
-	_, err = draft.Write(file.Text())
-	return errors.Join(err, draft.Sync())
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
 }
 
 // payloadInterceptor encrypts and decrypts payloads with the keys in a file, whose name may be empty. A payload that

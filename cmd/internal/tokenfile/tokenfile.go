@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/cmd/internal/atomicfile"
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/internal/savedtext"
 )
@@ -132,37 +132,6 @@ func (f *File) Rotate(next access.Token, now time.Time, overlap time.Duration) (
 	return secret, line, nil
 }
 
-// replace gives the file a new text in one step, so that no engine reads half of it. The file keeps its owner and mode.
-func (f *File) replace(text string) (err error) {
-	path, err := filepath.EvalSymlinks(f.path)
-	if err != nil {
-		return err
-	}
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	draft, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("another rotation is under way; if none is, delete %s.lock", path)
-	} else if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(draft.Name()))
-		}
-	}()
-	_, err = draft.WriteString(text)
-	if err := errors.Join(err, copyOwner(draft, info), draft.Chmod(info.Mode().Perm()), draft.Sync(), draft.Close()); err != nil {
-		return err
-	}
-	current, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if string(current) != f.saved {
-		return errors.New("somebody else has just written it; try again")
-	}
-	return os.Rename(draft.Name(), path)
+func (f *File) replace(text string) error {
+	return atomicfile.Replace(f.path, []byte(f.saved), []byte(text))
 }

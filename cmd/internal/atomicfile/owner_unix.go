@@ -1,13 +1,13 @@
 //go:build unix
 
-package tokenfile
+package atomicfile
 
 import (
 	"os"
 	"syscall"
 )
 
-// copyOwner gives a file the user and the group of another. The engine often reads the token file through its group.
+// copyOwner copies the user and group of a file, since programs often read it through its group.
 func copyOwner(to *os.File, from os.FileInfo) error {
 	stat := from.Sys().(*syscall.Stat_t)
 	return to.Chown(int(stat.Uid), int(stat.Gid))
