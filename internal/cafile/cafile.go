@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/savedtext"
 )
 
 // rereadInterval is the least time between two reads of a file.
@@ -57,7 +59,7 @@ func (f *File) read() error {
 		return nil
 	}
 	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(bytes.TrimPrefix(content, []byte("\uFEFF"))) {
+	if !pool.AppendCertsFromPEM(savedtext.AsUTF8(content)) {
 		return fmt.Errorf("there is no PEM certificate in %s", f.path)
 	}
 	f.content, f.pool = content, pool

@@ -3,7 +3,6 @@
 package keyfile
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/savedtext"
 )
 
 // None is the name in the line "use" of a file whose keys only decrypt.
@@ -68,12 +69,9 @@ func Parse(text []byte) (*File, error) {
 	return f, nil
 }
 
-// splitLines takes a file as editors and shells save it. All that counts in it is ASCII, so UTF-16 only has to lose its zero bytes.
+// splitLines accepts the encodings and line breaks in which editors and shells save files.
 func splitLines(text []byte) []string {
-	for _, byteOrderMark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
-		text = bytes.TrimPrefix(text, []byte(byteOrderMark))
-	}
-	plain := strings.ReplaceAll(string(text), "\x00", "")
+	plain := string(savedtext.AsUTF8(text))
 	plain = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(plain)
 	return strings.Split(strings.TrimRight(plain, "\n"), "\n")
 }
