@@ -136,10 +136,12 @@ func (p *program) delete() *cobra.Command {
 			case w.GetUnique() != "":
 				pl.warnings = append(pl.warnings, fmt.Sprintf("without %s, nothing holds its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 				shared, err := keyHadOtherRuns(ctx, c.e, w)
-				if err != nil {
+				switch {
+				case isDenied(err):
+					pl.warnings = append(pl.warnings, "any other runs that have had that key stay; finding them needs a token without a scope")
+				case err != nil:
 					return err
-				}
-				if shared {
+				case shared:
 					pl.warnings = append(pl.warnings, "other runs have had that key, and they stay; to delete all of them: "+p.command("delete", "unique:"+w.GetUnique()))
 				}
 			}

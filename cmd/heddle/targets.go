@@ -128,9 +128,6 @@ func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error
 // keyHadOtherRuns reports whether runs outside the chain of a run have had its unique key.
 func keyHadOtherRuns(ctx context.Context, e *dial.Engine, run *heddlev1.Workflow) (bool, error) {
 	res, err := e.Workflows.List(ctx, connect.NewRequest(&heddlev1.ListRequest{Unique: run.GetUnique(), WholeFlows: true, PageSize: 2}))
-	if isDenied(err) { // a token with a scope cannot list runs
-		return false, nil
-	}
 	if err != nil {
 		return false, err
 	}

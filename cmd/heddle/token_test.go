@@ -80,10 +80,11 @@ func TestCommandsWithRestrictedTokens(t *testing.T) {
 	as("submitter", "explain "+id[:13])
 	for _, command := range []string{
 		"list queue:shop", "show " + id[:13], "show cart-7", "logs " + id, "queue pause shop",
-		"cancel --dry-run " + id, "cancel --force --yes " + id, "retry --yes " + id, "cancel --yes cart-7", "delete --yes cart-7",
+		"cancel --dry-run " + id, "cancel --force --yes " + id, "retry --yes " + id, "cancel --yes cart-7",
 	} {
 		as("operator", command)
 	}
+	wantSaid(t, url, "delete --yes cart-7 --token "+secrets["operator"], exitDone, "any other runs that have had that key stay")
 }
 
 func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
