@@ -31,6 +31,7 @@ CREATE INDEX audit_trail_by_run ON audit_trail (runs_prefix) WHERE runs_prefix I
 -- Keeps who did what when rows leave the table audit, also if an engine of an earlier release removes them. The notes and
 -- arguments of a run are its data, and go with it. Signals, decisions and appends have entries in the trail from the
 -- start, without the name of a customer who has decided.
+-- The statement is built from text only to name the schema of its own table, whatever search_path the caller has.
 CREATE FUNCTION heddle_keep_audit() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
     IF NOT EXISTS (SELECT FROM removed) THEN

@@ -81,7 +81,7 @@ func (r *fileRun) printAccount(ctx context.Context, s sight) error {
 	}
 	a, err := run.Account(ctx)
 	if isDenied(err) { // A submitter learns the outcome, but cannot list the rows.
-		r.tell("this token cannot list the jobs of the run, so there is no account of them")
+		r.tell("the account is not shown, because this token cannot list the run's jobs")
 		a, err = nil, nil
 	}
 	if err != nil {

@@ -2,7 +2,7 @@ package flow
 
 import "fmt"
 
-// These are the room that each signal has in a mailbox. The column mailboxes.filling has half of each, so a change
+// These limit the unread messages of each signal. The column mailboxes.filling has half of each, so a change
 // needs a migration.
 const (
 	MaxUnreadMessages = 10_000

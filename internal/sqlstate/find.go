@@ -30,7 +30,7 @@ func Find(err error) Error {
 }
 
 func wrappedErrors(err error) (all []Error) {
-	switch e := err.(type) { //nolint:errorlint // errors.As would stop at the first
+	switch e := err.(type) { //nolint:errorlint // errors.As finds only the first host's error, and Find needs those of all hosts
 	case Error:
 		return []Error{e}
 	case interface{ Unwrap() error }:

@@ -39,7 +39,7 @@ func (e *Engine) useLogin(env func(string) string) {
 func (e *Engine) SaveLogin(env func(string) string, login string) error {
 	path := e.loginFile(env)
 	if !filepath.IsAbs(path) {
-		return errors.New("there is no home directory; set HOME or XDG_CONFIG_HOME")
+		return errors.New("cannot find your home directory; set HOME or XDG_CONFIG_HOME")
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
