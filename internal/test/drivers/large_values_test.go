@@ -36,7 +36,7 @@ const minioUser, minioPassword = "heddle", "only-for-this-test"
 func startMinIO(t *testing.T, dir string, client *minio.Client) (kill func()) {
 	t.Helper()
 	if _, err := exec.LookPath("minio"); err != nil && os.Getenv("HEDDLE_MINIO") != "required" {
-		t.Skip("minio is not installed")
+		t.Skip("minio is not installed; CI sets HEDDLE_MINIO=required, so it never skips this test")
 	}
 	server := exec.CommandContext(t.Context(), "minio", "server", "--quiet", "--address", client.EndpointURL().Host, dir)
 	server.Env = []string{

@@ -31,7 +31,7 @@ func startChromium(t *testing.T) context.Context {
 	if os.Getenv("HEDDLE_BROWSER") == "required" {
 		t.Fatal("no chromium on the PATH")
 	}
-	t.Skip("no chromium on the PATH; install it to test single sign-on")
+	t.Skip("no chromium on the PATH; CI sets HEDDLE_BROWSER=required, so it never skips this test")
 	return nil
 }
 
