@@ -174,7 +174,11 @@ func (cmd Command) parse() (config, error) {
 		if err != nil {
 			return c, fmt.Errorf("--engine: %w", err)
 		}
-		*engines, c.token, *ca = strings.Join(named.Addrs, ","), named.Token, named.CA
+		if !named.TokenIsLogin { // with a person's login, the worker would have their name and rights, and stop when it expires
+			c.token = named.Token
+		}
+		*engines = strings.Join(named.Addrs, ",")
+		*ca = named.CA
 		*codecKeys = named.CodecKeys
 	}
 	var faults []error
