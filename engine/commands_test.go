@@ -96,6 +96,8 @@ func (h *hands) exec(sql string, args ...any) {
 func (h *hands) awaitWaiters(what string, n int) {
 	h.t.Helper()
 	poll(h.t, fmt.Sprintf("%d sessions that wait for a %s", n, what), func() bool {
+		// In a transaction, pg_stat_activity would go on listing only the sessions that its first read has found.
+		h.exec(`SELECT pg_stat_clear_snapshot()`)
 		var count int
 		err := h.conn.QueryRow(context.Background(), `SELECT count(*) FROM pg_stat_activity
 			WHERE datname = current_database() AND wait_event_type = 'Lock' AND wait_event = ANY($1)`, locksOf[what]).Scan(&count)
