@@ -32,6 +32,9 @@ func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, from int32) (*
 // KeepsNotes implements api.Flows.
 func (r flowReader) KeepsNotes() bool { return r.leader.KeepsFlowNotes() }
 
+// WorkTogether implements api.Flows.
+func (r flowReader) WorkTogether() bool { return r.leader.FlowsWorkTogether() }
+
 // Path implements api.Flows.
 func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {
 	if _, err := r.leader.Admit(lease); err != nil {

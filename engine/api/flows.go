@@ -47,6 +47,7 @@ func (s *flowService) Export(ctx context.Context, req *connect.Request[heddlev1.
 	for _, openFlow := range res.GetFlows() {
 		openFlow.State.MaxBody = announcedMaxBody(s.limits)
 		openFlow.State.KeepsNotes = s.flows.KeepsNotes()
+		openFlow.State.Together = s.flows.WorkTogether()
 	}
 	return connect.NewResponse(res), nil
 }

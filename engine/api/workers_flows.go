@@ -22,6 +22,8 @@ type Flows interface {
 	Read(ctx context.Context, lease LeaseRef, from int32) (*heddlev1.FlowState, error)
 	// KeepsNotes reports whether every engine that may lead stores the notes of flows.
 	KeepsNotes() bool
+	// WorkTogether reports whether every engine that may lead knows what needs FlowState.together.
+	WorkTogether() bool
 	// Path returns the path of the leased flow in its workflow. It returns nil if the flow or a
 	// batch around it has no name.
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
@@ -64,6 +66,7 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 	}
 	state.MaxBody = announcedMaxBody(s.limits)
 	state.KeepsNotes = s.flows.KeepsNotes()
+	state.Together = s.flows.WorkTogether()
 	return state, nil
 }
 

@@ -32,24 +32,20 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 	if err != nil {
 		return nil, err
 	}
+	hasFlows := slices.ContainsFunc(leases, (*heddlev1.Lease).GetFlow)
 	return connect.NewResponse(&heddlev1.PollResponse{
 		Epoch:         epoch,
 		Leases:        leases,
 		NowUs:         s.scheduler.Now(),
 		MaxBody:       announcedMaxBody(s.limits),
-		KeepsNotes:    s.mustAnnounceNotes(leases),
+		KeepsNotes:    hasFlows && s.flows.KeepsNotes(),
+		Together:      hasFlows && s.flows.WorkTogether(),
 		HidesPayloads: s.hidesPayloads,
 	}), nil
 }
 
 // announcedMaxBody returns the size limit of arguments and results, capped to fit a field of 32 bits.
 func announcedMaxBody(limits wire.Limits) int32 { return int32(min(limits.MaxBody, 1<<30)) }
-
-// mustAnnounceNotes reports whether the response to a poll has to say that the engines store the
-// notes of flows. That only matters if one of the leases is for a flow.
-func (s *workerService) mustAnnounceNotes(leases []*heddlev1.Lease) bool {
-	return slices.ContainsFunc(leases, (*heddlev1.Lease).GetFlow) && s.flows.KeepsNotes()
-}
 
 // convertPoll checks and converts a poll.
 func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {

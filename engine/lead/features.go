@@ -138,6 +138,9 @@ func (l *Leader) requireFlows(ctx context.Context) error {
 // no such release can lead, and does no I/O.
 func (l *Leader) KeepsFlowNotes() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesFlowNotes }
 
+// FlowsWorkTogether reports whether rounds may use what needs fsm.AbilitiesTogether. It does no I/O.
+func (l *Leader) FlowsWorkTogether() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesTogether }
+
 // requireFeature returns nil once the cluster uses a feature, and waits up to featureTimeout for that. It fails at
 // once if a member is known to lack the feature.
 func (l *Leader) requireFeature(ctx context.Context, f *feature) error {

@@ -30,8 +30,8 @@ const (
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
 	// 5: mailboxes that belong to a chain, and operations by where flows stand. 6: jobs that are left out.
-	// 7: the owners of runs.
-	AbilitiesNow   = AbilitiesOwners
+	// 7: the owners of runs. 8: runs that follow each other, and flows that work together.
+	AbilitiesNow   = AbilitiesTogether
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
@@ -46,6 +46,8 @@ const (
 	AbilitiesLeaveOut = 6
 	// AbilitiesOwners gives the owners of a run to the runs that follow it.
 	AbilitiesOwners = 7
+	// AbilitiesTogether ends the waits for other runs, and delivers what flows send to each other.
+	AbilitiesTogether = 8
 )
 
 // Features this build understands, each up to a level. What changes the meaning

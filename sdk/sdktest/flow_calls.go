@@ -44,7 +44,7 @@ func (b backend) readState() *heddlev1.FlowState {
 	state := &heddlev1.FlowState{
 		NowUs: r.e.now.UnixMicro(), Life: n.Life, Era: f.era, Stopping: n.Stopping || n.Cancelled, Overdue: f.overdue,
 		Unreached: f.unreached, MaxBody: attempt.DefaultMaxResultBytes, Again: f.again, Calls: make([]*heddlev1.Call, len(f.calls)),
-		KeepsNotes: true, CutOff: r.jobs[b.id].cutOff, Undos: f.owed.undos, Waived: f.owed.waived, Continued: f.again != nil || r.isSingle(b.id) && r.origin != r.id,
+		KeepsNotes: true, Together: true, CutOff: r.jobs[b.id].cutOff, Undos: f.owed.undos, Waived: f.owed.waived, Continued: f.again != nil || r.isSingle(b.id) && r.origin != r.id,
 	}
 	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten
 	if f.published != nil {

@@ -101,6 +101,7 @@ var _ attempt.FlowBackend = (*preview)(nil)
 
 func (p *preview) play(ctx context.Context, handler func(context.Context, []byte) ([]byte, error), lease *heddlev1.Lease) {
 	p.state.KeepsNotes = true // the engines will store notes by the time the release runs
+	p.state.Together = true
 	if p.state.GetMaxBody() == 0 {
 		p.state.MaxBody = attempt.DefaultMaxResultBytes
 	}

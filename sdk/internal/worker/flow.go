@@ -154,7 +154,7 @@ func (j *job) StateOfNewFlow() *heddlev1.FlowState {
 	if !j.Lease.GetFirst() || j.engineNowUs == 0 {
 		return nil
 	}
-	return &heddlev1.FlowState{NowUs: j.engineNowUs, MaxBody: j.maxBody, KeepsNotes: j.keepsNotes}
+	return &heddlev1.FlowState{NowUs: j.engineNowUs, MaxBody: j.maxBody, KeepsNotes: j.keepsNotes, Together: j.together}
 }
 
 // KnowsFlows reports whether the job comes from an engine that runs flows. Only those send their time in the response to a poll.

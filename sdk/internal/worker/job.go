@@ -36,11 +36,12 @@ type job struct {
 	watchdog    *attempt.Watchdog  // nil unless the job has a heartbeat timeout
 
 	// These are for flows. engineNowUs is the engine's time in the response to the poll or to ReadCalls, and engineNowAt
-	// is the worker's time when that arrived. maxBody and keepsNotes come with the poll, and are as in FlowState.
+	// is the worker's time when that arrived. maxBody, keepsNotes and together come with the poll, and are as in FlowState.
 	engineNowUs int64
 	engineNowAt time.Time
 	maxBody     int32
 	keepsNotes  bool
+	together    bool
 
 	// running is true until the handler returns, or the worker gives it up. The worker's mutex guards it.
 	running bool

@@ -159,6 +159,7 @@ func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
 		j.engineNowAt = now
 		j.maxBody = res.GetMaxBody()
 		j.keepsNotes = res.GetKeepsNotes()
+		j.together = res.GetTogether()
 		j.PayloadsHidden = res.GetHidesPayloads()
 		if _, isDuplicate := s.leased[j.key]; isDuplicate {
 			continue

@@ -904,8 +904,10 @@ type FlowState struct {
 	CutOff bool `protobuf:"varint,22,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
 	// how many of its eras began with such a retry. See docs/protocol.md.
-	Forgotten     map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	CountedEras   int32            `protobuf:"varint,31,opt,name=counted_eras,json=countedEras,proto3" json:"counted_eras,omitempty"`
+	Forgotten   map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	CountedEras int32            `protobuf:"varint,31,opt,name=counted_eras,json=countedEras,proto3" json:"counted_eras,omitempty"`
+	// Like keeps_notes, for the fields and types of calls that say that they need it.
+	Together      bool `protobuf:"varint,32,opt,name=together,proto3" json:"together,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1092,6 +1094,13 @@ func (x *FlowState) GetCountedEras() int32 {
 		return x.CountedEras
 	}
 	return 0
+}
+
+func (x *FlowState) GetTogether() bool {
+	if x != nil {
+		return x.Together
+	}
+	return false
 }
 
 // Round is what a round stores: before or after a step, or with its report. It is stored
@@ -1575,7 +1584,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x17\n" +
 	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\xeb\x05\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\"\x87\x06\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1600,7 +1609,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\tcontinued\x18\x13 \x01(\bR\tcontinued\x12\x17\n" +
 	"\acut_off\x18\x16 \x01(\bR\x06cutOff\x12A\n" +
 	"\tforgotten\x18\x1e \x03(\v2#.heddle.v1.FlowState.ForgottenEntryR\tforgotten\x12!\n" +
-	"\fcounted_eras\x18\x1f \x01(\x05R\vcountedEras\x1a<\n" +
+	"\fcounted_eras\x18\x1f \x01(\x05R\vcountedEras\x12\x1a\n" +
+	"\btogether\x18  \x01(\bR\btogether\x1a<\n" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +

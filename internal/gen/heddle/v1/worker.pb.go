@@ -446,6 +446,7 @@ type PollResponse struct {
 	NowUs      int64 `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
 	MaxBody    int32 `protobuf:"varint,4,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
 	KeepsNotes bool  `protobuf:"varint,5,opt,name=keeps_notes,json=keepsNotes,proto3" json:"keeps_notes,omitempty"`
+	Together   bool  `protobuf:"varint,7,opt,name=together,proto3" json:"together,omitempty"`
 	// The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload.
 	HidesPayloads bool `protobuf:"varint,6,opt,name=hides_payloads,json=hidesPayloads,proto3" json:"hides_payloads,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -513,6 +514,13 @@ func (x *PollResponse) GetMaxBody() int32 {
 func (x *PollResponse) GetKeepsNotes() bool {
 	if x != nil {
 		return x.KeepsNotes
+	}
+	return false
+}
+
+func (x *PollResponse) GetTogether() bool {
+	if x != nil {
+		return x.Together
 	}
 	return false
 }
@@ -2716,14 +2724,15 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\bmax_jobs\x18\x03 \x01(\x05R\amaxJobs\x12.\n" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xc8\x01\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xe4\x01\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
 	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
 	"\x06now_us\x18\x03 \x01(\x03R\x05nowUs\x12\x19\n" +
 	"\bmax_body\x18\x04 \x01(\x05R\amaxBody\x12\x1f\n" +
 	"\vkeeps_notes\x18\x05 \x01(\bR\n" +
-	"keepsNotes\x12%\n" +
+	"keepsNotes\x12\x1a\n" +
+	"\btogether\x18\a \x01(\bR\btogether\x12%\n" +
 	"\x0ehides_payloads\x18\x06 \x01(\bR\rhidesPayloads\"\x99\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +

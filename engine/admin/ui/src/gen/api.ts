@@ -2283,6 +2283,8 @@ export interface FlowState {
    */
   forgotten?: Record<string, number>;
   countedEras?: number;
+  /** Like keeps_notes, for the fields and types of calls that say that they need it. */
+  together?: boolean;
 }
 
 /**
@@ -2624,6 +2626,7 @@ export interface PollResponse {
   nowUs?: Int64;
   maxBody?: number;
   keepsNotes?: boolean;
+  together?: boolean;
   /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
   hidesPayloads?: boolean;
 }
