@@ -301,7 +301,8 @@ func (e *encoder) setWork(job *Job, spec *heddlev1.NodeSpec) {
 	}
 	w := job.wait
 	if e.runAt != nil && w.GetFor() != nil { // the wait must not end before it has lasted that long after RunAt
-		w = &heddlev1.WaitSpec{Signal: w.GetSignal(), For: w.GetFor(), Question: w.GetQuestion(), Until: timestamppb.New(e.runAt.AsTime().Add(w.GetFor().AsDuration()))}
+		w = proto.CloneOf(w)
+		w.Until = timestamppb.New(e.runAt.AsTime().Add(w.GetFor().AsDuration()))
 	}
 	spec.Node = &heddlev1.NodeSpec_Wait{Wait: w}
 }
@@ -318,7 +319,7 @@ func (e *encoder) jobSpec(job *Job) *heddlev1.JobSpec {
 
 // jobSize estimates the encoded size of the job whose options were encoded last.
 func (e *encoder) jobSize(job *Job) int {
-	return nodeBytes + len(job.kind) + len(job.args) + len(job.opts.Queue) + len(job.opts.Name) + e.optionsBytes
+	return nodeBytes + len(job.kind) + len(job.args) + len(job.opts.Queue) + len(job.opts.Name) + e.optionsBytes + len(job.wait.GetEnded().GetPath())
 }
 
 // encodeNode encodes a node and, if it is a batch, its members.

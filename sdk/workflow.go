@@ -342,7 +342,7 @@ func (n *Node) addParent(p Parent) {
 	case c.node == nil && !n.builder.allowsExisting:
 		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a workflow", c.path))
 	case c.node != nil && c.node.builder != n.builder:
-		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing", c.node.location()))
+		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing, or Ended", c.node.location()))
 	default:
 		n.parents = append(n.parents, c)
 		if c.node != nil {

@@ -824,7 +824,7 @@ func (x *BatchSpec) GetPriority() int32 {
 	return 0
 }
 
-// WaitSpec is a node that no worker runs: it waits for a signal, a decision or a time.
+// WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time.
 type WaitSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The signal that ends it, such as "order.paid": at most 200 bytes. The node's result
@@ -836,7 +836,10 @@ type WaitSpec struct {
 	// The same as a time. If `for` is set, too, the later one counts.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
 	// People decide whether the workflow goes on. Exclusive with signal.
-	Question      *Question `protobuf:"bytes,4,opt,name=question,proto3" json:"question,omitempty"`
+	Question *Question `protobuf:"bytes,4,opt,name=question,proto3" json:"question,omitempty"`
+	// The node ends when this has ended, with the same outcome, result and error. It fails if its time is over first.
+	// Exclusive with signal and question. Needs engines that support waits for other runs.
+	Ended         *Target `protobuf:"bytes,40,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -899,6 +902,166 @@ func (x *WaitSpec) GetQuestion() *Question {
 	return nil
 }
 
+func (x *WaitSpec) GetEnded() *Target {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+// Target is the run, or the node of a run, for whose end a wait is waiting.
+type Target struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of a run, or of one of its nodes, as in "<workflow id>/<node>". Set either id or unique.
+	// In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
+	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
+	// The path of a node in that run. Empty: the run itself.
+	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// The engine sets this for a restricted caller, and never returns it.
+	Reach         *TargetReach `protobuf:"bytes,4,opt,name=reach,proto3" json:"reach,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Target) Reset() {
+	*x = Target{}
+	mi := &file_heddle_v1_common_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Target) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Target) ProtoMessage() {}
+
+func (x *Target) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Target.ProtoReflect.Descriptor instead.
+func (*Target) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Target) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Target) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *Target) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Target) GetReach() *TargetReach {
+	if x != nil {
+		return x.Reach
+	}
+	return nil
+}
+
+// TargetReach says which runs the caller who has made a wait may read.
+type TargetReach struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Caller string                 `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
+	Queues []string               `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
+	Tenant string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// It may read all runs in its scope.
+	SeesScope bool `protobuf:"varint,4,opt,name=sees_scope,json=seesScope,proto3" json:"sees_scope,omitempty"`
+	// It may take the jobs of its queues.
+	RunsJobs      bool `protobuf:"varint,5,opt,name=runs_jobs,json=runsJobs,proto3" json:"runs_jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TargetReach) Reset() {
+	*x = TargetReach{}
+	mi := &file_heddle_v1_common_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TargetReach) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TargetReach) ProtoMessage() {}
+
+func (x *TargetReach) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TargetReach.ProtoReflect.Descriptor instead.
+func (*TargetReach) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TargetReach) GetCaller() string {
+	if x != nil {
+		return x.Caller
+	}
+	return ""
+}
+
+func (x *TargetReach) GetQueues() []string {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *TargetReach) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TargetReach) GetSeesScope() bool {
+	if x != nil {
+		return x.SeesScope
+	}
+	return false
+}
+
+func (x *TargetReach) GetRunsJobs() bool {
+	if x != nil {
+		return x.RunsJobs
+	}
+	return false
+}
+
 // Question is what people are asked.
 type Question struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -914,7 +1077,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_heddle_v1_common_proto_msgTypes[5]
+	mi := &file_heddle_v1_common_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1089,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[5]
+	mi := &file_heddle_v1_common_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1102,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Question) GetTitle() string {
@@ -983,7 +1146,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_heddle_v1_common_proto_msgTypes[6]
+	mi := &file_heddle_v1_common_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1158,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[6]
+	mi := &file_heddle_v1_common_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1171,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Field) GetName() string {
@@ -1066,7 +1229,7 @@ type ParentRef struct {
 
 func (x *ParentRef) Reset() {
 	*x = ParentRef{}
-	mi := &file_heddle_v1_common_proto_msgTypes[7]
+	mi := &file_heddle_v1_common_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1241,7 @@ func (x *ParentRef) String() string {
 func (*ParentRef) ProtoMessage() {}
 
 func (x *ParentRef) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[7]
+	mi := &file_heddle_v1_common_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1254,7 @@ func (x *ParentRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParentRef.ProtoReflect.Descriptor instead.
 func (*ParentRef) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ParentRef) GetPath() string {
@@ -1148,7 +1311,7 @@ type NodeSpec struct {
 
 func (x *NodeSpec) Reset() {
 	*x = NodeSpec{}
-	mi := &file_heddle_v1_common_proto_msgTypes[8]
+	mi := &file_heddle_v1_common_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1323,7 @@ func (x *NodeSpec) String() string {
 func (*NodeSpec) ProtoMessage() {}
 
 func (x *NodeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[8]
+	mi := &file_heddle_v1_common_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1336,7 @@ func (x *NodeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSpec.ProtoReflect.Descriptor instead.
 func (*NodeSpec) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeSpec) GetName() string {
@@ -1327,7 +1490,7 @@ type Edge struct {
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_heddle_v1_common_proto_msgTypes[9]
+	mi := &file_heddle_v1_common_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1502,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[9]
+	mi := &file_heddle_v1_common_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1515,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Edge) GetParent() int32 {
@@ -1387,7 +1550,7 @@ type Graph struct {
 
 func (x *Graph) Reset() {
 	*x = Graph{}
-	mi := &file_heddle_v1_common_proto_msgTypes[10]
+	mi := &file_heddle_v1_common_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1562,7 @@ func (x *Graph) String() string {
 func (*Graph) ProtoMessage() {}
 
 func (x *Graph) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[10]
+	mi := &file_heddle_v1_common_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1575,7 @@ func (x *Graph) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graph.ProtoReflect.Descriptor instead.
 func (*Graph) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Graph) GetNodes() []*NodeSpec {
@@ -1448,7 +1611,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_heddle_v1_common_proto_msgTypes[11]
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1623,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[11]
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1636,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Counts) GetTotal() int64 {
@@ -1622,14 +1785,16 @@ type Job struct {
 	// Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone.
 	Handled bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
 	// WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
-	LeftOut       bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	LeftOut bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
+	Target        *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_heddle_v1_common_proto_msgTypes[12]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1641,7 +1806,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[12]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +1819,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Job) GetId() string {
@@ -1972,6 +2137,13 @@ func (x *Job) GetLeftOut() bool {
 	return false
 }
 
+func (x *Job) GetTarget() *Target {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
 // Standing says where an open flow stands, and what it is waiting for.
 type Standing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1992,7 +2164,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2176,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2189,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Standing) GetCall() string {
@@ -2083,7 +2255,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2267,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2280,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stuck) GetSince() *timestamppb.Timestamp {
@@ -2181,7 +2353,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2365,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2378,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Step) GetName() string {
@@ -2281,7 +2453,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2465,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2478,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2384,7 +2556,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2568,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2581,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -2511,7 +2683,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2695,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2708,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -2618,12 +2790,25 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x0ftolerance_count\x18\x01 \x01(\x05R\x0etoleranceCount\x12+\n" +
 	"\x11tolerance_percent\x18\x02 \x01(\x01R\x10tolerancePercent\x12\x12\n" +
 	"\x04open\x18\x03 \x01(\bR\x04open\x12\x1a\n" +
-	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\xb2\x01\n" +
+	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\xdb\x01\n" +
 	"\bWaitSpec\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12+\n" +
 	"\x03for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03for\x120\n" +
 	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12/\n" +
-	"\bquestion\x18\x04 \x01(\v2\x13.heddle.v1.QuestionR\bquestion\"^\n" +
+	"\bquestion\x18\x04 \x01(\v2\x13.heddle.v1.QuestionR\bquestion\x12'\n" +
+	"\x05ended\x18( \x01(\v2\x11.heddle.v1.TargetR\x05ended\"r\n" +
+	"\x06Target\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06unique\x18\x02 \x01(\tR\x06unique\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12,\n" +
+	"\x05reach\x18\x04 \x01(\v2\x16.heddle.v1.TargetReachR\x05reach\"\x91\x01\n" +
+	"\vTargetReach\x12\x16\n" +
+	"\x06caller\x18\x01 \x01(\tR\x06caller\x12\x16\n" +
+	"\x06queues\x18\x02 \x03(\tR\x06queues\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x1d\n" +
+	"\n" +
+	"sees_scope\x18\x04 \x01(\bR\tseesScope\x12\x1b\n" +
+	"\truns_jobs\x18\x05 \x01(\bR\brunsJobs\"^\n" +
 	"\bQuestion\x12\x14\n" +
 	"\x05title\x18\x01 \x01(\tR\x05title\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12(\n" +
@@ -2672,7 +2857,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xd1\v\n" +
+	" \x01(\x03R\askipped\"\xfc\v\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2728,7 +2913,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bstanding\x180 \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12\x19\n" +
 	"\blive_run\x181 \x01(\tR\aliveRun\x12\x18\n" +
 	"\ahandled\x182 \x01(\bR\ahandled\x12\x19\n" +
-	"\bleft_out\x183 \x01(\bR\aleftOut\"\xd4\x01\n" +
+	"\bleft_out\x183 \x01(\bR\aleftOut\x12)\n" +
+	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\"\xd4\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +
@@ -2848,7 +3034,7 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
@@ -2861,80 +3047,85 @@ var file_heddle_v1_common_proto_goTypes = []any{
 	(*JobSpec)(nil),               // 8: heddle.v1.JobSpec
 	(*BatchSpec)(nil),             // 9: heddle.v1.BatchSpec
 	(*WaitSpec)(nil),              // 10: heddle.v1.WaitSpec
-	(*Question)(nil),              // 11: heddle.v1.Question
-	(*Field)(nil),                 // 12: heddle.v1.Field
-	(*ParentRef)(nil),             // 13: heddle.v1.ParentRef
-	(*NodeSpec)(nil),              // 14: heddle.v1.NodeSpec
-	(*Edge)(nil),                  // 15: heddle.v1.Edge
-	(*Graph)(nil),                 // 16: heddle.v1.Graph
-	(*Counts)(nil),                // 17: heddle.v1.Counts
-	(*Job)(nil),                   // 18: heddle.v1.Job
-	(*Standing)(nil),              // 19: heddle.v1.Standing
-	(*Stuck)(nil),                 // 20: heddle.v1.Stuck
-	(*Step)(nil),                  // 21: heddle.v1.Step
-	(*Attempt)(nil),               // 22: heddle.v1.Attempt
-	(*Event)(nil),                 // 23: heddle.v1.Event
-	(*FormerArgs)(nil),            // 24: heddle.v1.FormerArgs
-	nil,                           // 25: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 26: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*Target)(nil),                // 11: heddle.v1.Target
+	(*TargetReach)(nil),           // 12: heddle.v1.TargetReach
+	(*Question)(nil),              // 13: heddle.v1.Question
+	(*Field)(nil),                 // 14: heddle.v1.Field
+	(*ParentRef)(nil),             // 15: heddle.v1.ParentRef
+	(*NodeSpec)(nil),              // 16: heddle.v1.NodeSpec
+	(*Edge)(nil),                  // 17: heddle.v1.Edge
+	(*Graph)(nil),                 // 18: heddle.v1.Graph
+	(*Counts)(nil),                // 19: heddle.v1.Counts
+	(*Job)(nil),                   // 20: heddle.v1.Job
+	(*Standing)(nil),              // 21: heddle.v1.Standing
+	(*Stuck)(nil),                 // 22: heddle.v1.Stuck
+	(*Step)(nil),                  // 23: heddle.v1.Step
+	(*Attempt)(nil),               // 24: heddle.v1.Attempt
+	(*Event)(nil),                 // 25: heddle.v1.Event
+	(*FormerArgs)(nil),            // 26: heddle.v1.FormerArgs
+	nil,                           // 27: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	26, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	26, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	26, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	28, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	28, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	28, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
 	6,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	26, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	26, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	26, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	26, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	25, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	26, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	27, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	28, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	28, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	28, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	28, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	27, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	28, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	29, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
 	7,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	26, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	27, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
-	11, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
-	12, // 16: heddle.v1.Question.fields:type_name -> heddle.v1.Field
-	3,  // 17: heddle.v1.Field.type:type_name -> heddle.v1.FieldType
-	0,  // 18: heddle.v1.ParentRef.on:type_name -> heddle.v1.Outcome
-	8,  // 19: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
-	9,  // 20: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
-	10, // 21: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
-	8,  // 22: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
-	13, // 23: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
-	14, // 24: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
-	15, // 25: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
-	1,  // 26: heddle.v1.Job.state:type_name -> heddle.v1.State
-	27, // 27: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	27, // 28: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	27, // 29: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	27, // 30: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 31: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	22, // 32: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	23, // 33: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	21, // 34: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	24, // 35: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
-	5,  // 36: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
-	20, // 37: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
-	19, // 38: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
-	4,  // 39: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
-	27, // 40: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
-	27, // 41: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
-	27, // 42: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	26, // 43: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	27, // 44: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	27, // 45: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	27, // 46: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	27, // 47: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 48: heddle.v1.Event.state:type_name -> heddle.v1.State
-	27, // 49: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	28, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	29, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	13, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
+	11, // 16: heddle.v1.WaitSpec.ended:type_name -> heddle.v1.Target
+	12, // 17: heddle.v1.Target.reach:type_name -> heddle.v1.TargetReach
+	14, // 18: heddle.v1.Question.fields:type_name -> heddle.v1.Field
+	3,  // 19: heddle.v1.Field.type:type_name -> heddle.v1.FieldType
+	0,  // 20: heddle.v1.ParentRef.on:type_name -> heddle.v1.Outcome
+	8,  // 21: heddle.v1.NodeSpec.job:type_name -> heddle.v1.JobSpec
+	9,  // 22: heddle.v1.NodeSpec.batch:type_name -> heddle.v1.BatchSpec
+	10, // 23: heddle.v1.NodeSpec.wait:type_name -> heddle.v1.WaitSpec
+	8,  // 24: heddle.v1.NodeSpec.flow:type_name -> heddle.v1.JobSpec
+	15, // 25: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
+	16, // 26: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
+	17, // 27: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
+	1,  // 28: heddle.v1.Job.state:type_name -> heddle.v1.State
+	29, // 29: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	29, // 30: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	29, // 31: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	29, // 32: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 33: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	24, // 34: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	25, // 35: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	23, // 36: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	26, // 37: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	5,  // 38: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
+	22, // 39: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	21, // 40: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
+	11, // 41: heddle.v1.Job.target:type_name -> heddle.v1.Target
+	4,  // 42: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
+	29, // 43: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
+	29, // 44: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	29, // 45: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	28, // 46: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	29, // 47: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	29, // 48: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	29, // 49: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	29, // 50: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 51: heddle.v1.Event.state:type_name -> heddle.v1.State
+	29, // 52: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -2943,20 +3134,20 @@ func file_heddle_v1_common_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_msgTypes[0].OneofWrappers = []any{}
-	file_heddle_v1_common_proto_msgTypes[8].OneofWrappers = []any{
+	file_heddle_v1_common_proto_msgTypes[10].OneofWrappers = []any{
 		(*NodeSpec_Job)(nil),
 		(*NodeSpec_Batch)(nil),
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
-	file_heddle_v1_common_proto_msgTypes[14].OneofWrappers = []any{}
+	file_heddle_v1_common_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -507,8 +507,10 @@ type FlowCall struct {
 	// The call has not succeeded, but its work may have been done.
 	MayHaveRun bool `protobuf:"varint,22,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	// Of a child that is a flow: as in Job.
-	Mark          Mark `protobuf:"varint,23,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
-	Stuck         bool `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	Mark  Mark `protobuf:"varint,23,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	Stuck bool `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// Of a call that waits for another run.
+	Target        *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -709,6 +711,13 @@ func (x *FlowCall) GetStuck() bool {
 		return x.Stuck
 	}
 	return false
+}
+
+func (x *FlowCall) GetTarget() *Target {
+	if x != nil {
+		return x.Target
+	}
+	return nil
 }
 
 // FlowMessage is a message in the mailbox of a flow.
@@ -1786,7 +1795,7 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
-	"\asignals\x18\x04 \x03(\tR\asignals\"\xee\x05\n" +
+	"\asignals\x18\x04 \x03(\tR\asignals\"\x99\x06\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1816,7 +1825,8 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\fmay_have_run\x18\x16 \x01(\bR\n" +
 	"mayHaveRun\x12#\n" +
 	"\x04mark\x18\x17 \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12\x14\n" +
-	"\x05stuck\x18\x18 \x01(\bR\x05stuck\"\x88\x03\n" +
+	"\x05stuck\x18\x18 \x01(\bR\x05stuck\x12)\n" +
+	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\"\x88\x03\n" +
 	"\vFlowMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x0e\n" +
@@ -1948,13 +1958,14 @@ var file_heddle_v1_flow_view_proto_goTypes = []any{
 	(State)(0),                                  // 23: heddle.v1.State
 	(*Counts)(nil),                              // 24: heddle.v1.Counts
 	(Mark)(0),                                   // 25: heddle.v1.Mark
-	(MessageState)(0),                           // 26: heddle.v1.MessageState
-	(*JobFilter)(nil),                           // 27: heddle.v1.JobFilter
-	(*Lease)(nil),                               // 28: heddle.v1.Lease
-	(*FlowState)(nil),                           // 29: heddle.v1.FlowState
-	(*Workflow)(nil),                            // 30: heddle.v1.Workflow
-	(*Count)(nil),                               // 31: heddle.v1.Count
-	(*Standing)(nil),                            // 32: heddle.v1.Standing
+	(*Target)(nil),                              // 26: heddle.v1.Target
+	(MessageState)(0),                           // 27: heddle.v1.MessageState
+	(*JobFilter)(nil),                           // 28: heddle.v1.JobFilter
+	(*Lease)(nil),                               // 29: heddle.v1.Lease
+	(*FlowState)(nil),                           // 30: heddle.v1.FlowState
+	(*Workflow)(nil),                            // 31: heddle.v1.Workflow
+	(*Count)(nil),                               // 32: heddle.v1.Count
+	(*Standing)(nil),                            // 33: heddle.v1.Standing
 }
 var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	20, // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
@@ -1970,46 +1981,47 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	21, // 10: heddle.v1.FlowCall.finished_at:type_name -> google.protobuf.Timestamp
 	24, // 11: heddle.v1.FlowCall.members:type_name -> heddle.v1.Counts
 	25, // 12: heddle.v1.FlowCall.mark:type_name -> heddle.v1.Mark
-	21, // 13: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
-	26, // 14: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
-	27, // 15: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
-	8,  // 16: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
-	21, // 17: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
-	28, // 18: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
-	29, // 19: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
-	30, // 20: heddle.v1.FlowServiceRunsResponse.runs:type_name -> heddle.v1.Workflow
-	13, // 21: heddle.v1.FlowServiceStandingsResponse.kinds:type_name -> heddle.v1.FlowKindStandings
-	31, // 22: heddle.v1.FlowKindStandings.open:type_name -> heddle.v1.Count
-	31, // 23: heddle.v1.FlowKindStandings.stuck:type_name -> heddle.v1.Count
-	31, // 24: heddle.v1.FlowKindStandings.undoing:type_name -> heddle.v1.Count
-	31, // 25: heddle.v1.FlowKindStandings.open_marks:type_name -> heddle.v1.Count
-	21, // 26: heddle.v1.FlowKindStandings.oldest:type_name -> google.protobuf.Timestamp
-	14, // 27: heddle.v1.FlowKindStandings.rows:type_name -> heddle.v1.StandingRow
-	32, // 28: heddle.v1.StandingRow.standing:type_name -> heddle.v1.Standing
-	22, // 29: heddle.v1.StandingRow.type:type_name -> heddle.v1.CallType
-	25, // 30: heddle.v1.StandingRow.mark:type_name -> heddle.v1.Mark
-	21, // 31: heddle.v1.StandingRow.ended_at:type_name -> google.protobuf.Timestamp
-	31, // 32: heddle.v1.StandingRow.flows:type_name -> heddle.v1.Count
-	27, // 33: heddle.v1.StandingRow.filter:type_name -> heddle.v1.JobFilter
-	15, // 34: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
-	15, // 35: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
-	0,  // 36: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	9,  // 37: heddle.v1.FlowService.Runs:input_type -> heddle.v1.FlowServiceRunsRequest
-	6,  // 38: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	11, // 39: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
-	16, // 40: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
-	18, // 41: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
-	1,  // 42: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	10, // 43: heddle.v1.FlowService.Runs:output_type -> heddle.v1.FlowServiceRunsResponse
-	7,  // 44: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	12, // 45: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
-	17, // 46: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
-	19, // 47: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
-	42, // [42:48] is the sub-list for method output_type
-	36, // [36:42] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	26, // 13: heddle.v1.FlowCall.target:type_name -> heddle.v1.Target
+	21, // 14: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
+	27, // 15: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
+	28, // 16: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
+	8,  // 17: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
+	21, // 18: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
+	29, // 19: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
+	30, // 20: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
+	31, // 21: heddle.v1.FlowServiceRunsResponse.runs:type_name -> heddle.v1.Workflow
+	13, // 22: heddle.v1.FlowServiceStandingsResponse.kinds:type_name -> heddle.v1.FlowKindStandings
+	32, // 23: heddle.v1.FlowKindStandings.open:type_name -> heddle.v1.Count
+	32, // 24: heddle.v1.FlowKindStandings.stuck:type_name -> heddle.v1.Count
+	32, // 25: heddle.v1.FlowKindStandings.undoing:type_name -> heddle.v1.Count
+	32, // 26: heddle.v1.FlowKindStandings.open_marks:type_name -> heddle.v1.Count
+	21, // 27: heddle.v1.FlowKindStandings.oldest:type_name -> google.protobuf.Timestamp
+	14, // 28: heddle.v1.FlowKindStandings.rows:type_name -> heddle.v1.StandingRow
+	33, // 29: heddle.v1.StandingRow.standing:type_name -> heddle.v1.Standing
+	22, // 30: heddle.v1.StandingRow.type:type_name -> heddle.v1.CallType
+	25, // 31: heddle.v1.StandingRow.mark:type_name -> heddle.v1.Mark
+	21, // 32: heddle.v1.StandingRow.ended_at:type_name -> google.protobuf.Timestamp
+	32, // 33: heddle.v1.StandingRow.flows:type_name -> heddle.v1.Count
+	28, // 34: heddle.v1.StandingRow.filter:type_name -> heddle.v1.JobFilter
+	15, // 35: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	15, // 36: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	0,  // 37: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
+	9,  // 38: heddle.v1.FlowService.Runs:input_type -> heddle.v1.FlowServiceRunsRequest
+	6,  // 39: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	11, // 40: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
+	16, // 41: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
+	18, // 42: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
+	1,  // 43: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	10, // 44: heddle.v1.FlowService.Runs:output_type -> heddle.v1.FlowServiceRunsResponse
+	7,  // 45: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	12, // 46: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
+	17, // 47: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
+	19, // 48: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
+	43, // [43:49] is the sub-list for method output_type
+	37, // [37:43] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_view_proto_init() }

@@ -100,7 +100,9 @@ type Card struct {
 	Width  float64 `protobuf:"fixed64,15,opt,name=width,proto3" json:"width,omitempty"`
 	Height float64 `protobuf:"fixed64,16,opt,name=height,proto3" json:"height,omitempty"`
 	// The group of the batch card that contains this card, or -1 if there is none.
-	Box           int32 `protobuf:"varint,17,opt,name=box,proto3" json:"box,omitempty"`
+	Box int32 `protobuf:"varint,17,opt,name=box,proto3" json:"box,omitempty"`
+	// Of a card that shows a single wait for another run.
+	Target        *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +254,13 @@ func (x *Card) GetBox() int32 {
 		return x.Box
 	}
 	return 0
+}
+
+func (x *Card) GetTarget() *Target {
+	if x != nil {
+		return x.Target
+	}
+	return nil
 }
 
 type CardEdge struct {
@@ -1538,7 +1547,7 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\fGraphRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\x9e\x03\n" +
+	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\xc9\x03\n" +
 	"\x04Card\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x05R\x05batch\x12\x14\n" +
@@ -1558,7 +1567,8 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x05state\x18\x0e \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
 	"\x05width\x18\x0f \x01(\x01R\x05width\x12\x16\n" +
 	"\x06height\x18\x10 \x01(\x01R\x06height\x12\x10\n" +
-	"\x03box\x18\x11 \x01(\x05R\x03box\"R\n" +
+	"\x03box\x18\x11 \x01(\x05R\x03box\x12)\n" +
+	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\"R\n" +
 	"\bCardEdge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x05R\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x05R\x02to\x12\x0e\n" +
@@ -1704,41 +1714,43 @@ var file_heddle_v1_picture_proto_goTypes = []any{
 	(*EventsResponse)(nil),        // 18: heddle.v1.EventsResponse
 	(*Counts)(nil),                // 19: heddle.v1.Counts
 	(State)(0),                    // 20: heddle.v1.State
-	(*Edge)(nil),                  // 21: heddle.v1.Edge
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
-	(*Event)(nil),                 // 23: heddle.v1.Event
+	(*Target)(nil),                // 21: heddle.v1.Target
+	(*Edge)(nil),                  // 22: heddle.v1.Edge
+	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*Event)(nil),                 // 24: heddle.v1.Event
 }
 var file_heddle_v1_picture_proto_depIdxs = []int32{
 	19, // 0: heddle.v1.Card.counts:type_name -> heddle.v1.Counts
 	20, // 1: heddle.v1.Card.state:type_name -> heddle.v1.State
-	1,  // 2: heddle.v1.GraphResponse.cards:type_name -> heddle.v1.Card
-	2,  // 3: heddle.v1.GraphResponse.edges:type_name -> heddle.v1.CardEdge
-	20, // 4: heddle.v1.LineageNode.state:type_name -> heddle.v1.State
-	7,  // 5: heddle.v1.LineageResponse.nodes:type_name -> heddle.v1.LineageNode
-	21, // 6: heddle.v1.LineageResponse.edges:type_name -> heddle.v1.Edge
-	20, // 7: heddle.v1.PathStep.state:type_name -> heddle.v1.State
-	22, // 8: heddle.v1.PathStep.released_at:type_name -> google.protobuf.Timestamp
-	22, // 9: heddle.v1.PathStep.started_at:type_name -> google.protobuf.Timestamp
-	22, // 10: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
-	10, // 11: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
-	22, // 12: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
-	22, // 13: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
-	22, // 14: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
-	22, // 15: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
-	22, // 16: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
-	22, // 17: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
-	20, // 18: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
-	14, // 19: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
-	22, // 20: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
-	22, // 21: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
-	13, // 22: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
-	15, // 23: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
-	23, // 24: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	21, // 2: heddle.v1.Card.target:type_name -> heddle.v1.Target
+	1,  // 3: heddle.v1.GraphResponse.cards:type_name -> heddle.v1.Card
+	2,  // 4: heddle.v1.GraphResponse.edges:type_name -> heddle.v1.CardEdge
+	20, // 5: heddle.v1.LineageNode.state:type_name -> heddle.v1.State
+	7,  // 6: heddle.v1.LineageResponse.nodes:type_name -> heddle.v1.LineageNode
+	22, // 7: heddle.v1.LineageResponse.edges:type_name -> heddle.v1.Edge
+	20, // 8: heddle.v1.PathStep.state:type_name -> heddle.v1.State
+	23, // 9: heddle.v1.PathStep.released_at:type_name -> google.protobuf.Timestamp
+	23, // 10: heddle.v1.PathStep.started_at:type_name -> google.protobuf.Timestamp
+	23, // 11: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
+	10, // 12: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
+	23, // 13: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
+	23, // 14: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
+	23, // 15: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
+	23, // 16: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
+	23, // 17: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
+	23, // 18: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
+	20, // 19: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
+	14, // 20: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
+	23, // 21: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
+	23, // 22: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
+	13, // 23: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
+	15, // 24: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
+	24, // 25: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_picture_proto_init() }

@@ -1653,7 +1653,8 @@ type Reason struct {
 	// "ended", "running", "parents", "batch", "time", "workflow paused",
 	// "queue paused", "no worker for this queue", "no worker for this kind",
 	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued".
+	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
+	// "run" (it waits for another run), "circle" (runs wait for each other).
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The same in a sentence.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`

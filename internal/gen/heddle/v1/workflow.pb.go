@@ -1335,8 +1335,10 @@ func (x *Batch) GetFinishedAt() *timestamppb.Timestamp {
 }
 
 type GetRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WorkflowId    string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Also list the open waits for this run and its nodes.
+	WithWaiters   bool `protobuf:"varint,40,opt,name=with_waiters,json=withWaiters,proto3" json:"with_waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1378,9 +1380,19 @@ func (x *GetRequest) GetWorkflowId() string {
 	return ""
 }
 
+func (x *GetRequest) GetWithWaiters() bool {
+	if x != nil {
+		return x.WithWaiters
+	}
+	return false
+}
+
 type GetResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workflow      *Workflow              `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Workflow *Workflow              `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	// At most 100. A restricted caller gets only those in its reach.
+	Waiters       []*Waiter `protobuf:"bytes,40,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	MoreWaiters   bool      `protobuf:"varint,41,opt,name=more_waiters,json=moreWaiters,proto3" json:"more_waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1422,6 +1434,108 @@ func (x *GetResponse) GetWorkflow() *Workflow {
 	return nil
 }
 
+func (x *GetResponse) GetWaiters() []*Waiter {
+	if x != nil {
+		return x.Waiters
+	}
+	return nil
+}
+
+func (x *GetResponse) GetMoreWaiters() bool {
+	if x != nil {
+		return x.MoreWaiters
+	}
+	return false
+}
+
+// Waiter is an open wait for a run, or for one of its nodes.
+type Waiter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The run that has the wait, and its name.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	Workflow   string `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	// The wait, and its name.
+	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// The wait has not been reached yet.
+	Blocked       bool    `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Target        *Target `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiter) Reset() {
+	*x = Waiter{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiter) ProtoMessage() {}
+
+func (x *Waiter) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiter.ProtoReflect.Descriptor instead.
+func (*Waiter) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Waiter) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *Waiter) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
+}
+
+func (x *Waiter) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Waiter) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Waiter) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *Waiter) GetTarget() *Target {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
 type FindRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Unique        string                 `protobuf:"bytes,1,opt,name=unique,proto3" json:"unique,omitempty"`
@@ -1431,7 +1545,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1557,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1570,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FindRequest) GetUnique() string {
@@ -1477,7 +1591,7 @@ type FindResponse struct {
 
 func (x *FindResponse) Reset() {
 	*x = FindResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1603,7 @@ func (x *FindResponse) String() string {
 func (*FindResponse) ProtoMessage() {}
 
 func (x *FindResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1616,7 @@ func (x *FindResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindResponse.ProtoReflect.Descriptor instead.
 func (*FindResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FindResponse) GetWorkflowId() string {
@@ -1534,7 +1648,7 @@ type FindIdsRequest struct {
 
 func (x *FindIdsRequest) Reset() {
 	*x = FindIdsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1660,7 @@ func (x *FindIdsRequest) String() string {
 func (*FindIdsRequest) ProtoMessage() {}
 
 func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1673,7 @@ func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsRequest.ProtoReflect.Descriptor instead.
 func (*FindIdsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FindIdsRequest) GetPrefix() string {
@@ -1587,7 +1701,7 @@ type FindIdsResponse struct {
 
 func (x *FindIdsResponse) Reset() {
 	*x = FindIdsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1713,7 @@ func (x *FindIdsResponse) String() string {
 func (*FindIdsResponse) ProtoMessage() {}
 
 func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1726,7 @@ func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsResponse.ProtoReflect.Descriptor instead.
 func (*FindIdsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindIdsResponse) GetIds() []string {
@@ -1647,7 +1761,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1773,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1786,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListRequest) GetStates() []State {
@@ -1757,7 +1871,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1883,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1896,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListResponse) GetWorkflows() []*Workflow {
@@ -1820,7 +1934,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1946,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +1959,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -1896,7 +2010,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2022,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2035,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -1961,7 +2075,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2087,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2100,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2005,7 +2119,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2131,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2144,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2056,7 +2170,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2182,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2195,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2133,7 +2247,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2259,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2272,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2222,7 +2336,7 @@ type WaitManyRequest struct {
 
 func (x *WaitManyRequest) Reset() {
 	*x = WaitManyRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2348,7 @@ func (x *WaitManyRequest) String() string {
 func (*WaitManyRequest) ProtoMessage() {}
 
 func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2361,7 @@ func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
 func (*WaitManyRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
@@ -2276,7 +2390,7 @@ type AwaitedRun struct {
 
 func (x *AwaitedRun) Reset() {
 	*x = AwaitedRun{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2402,7 @@ func (x *AwaitedRun) String() string {
 func (*AwaitedRun) ProtoMessage() {}
 
 func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2415,7 @@ func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
 func (*AwaitedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AwaitedRun) GetWorkflowId() []byte {
@@ -2328,7 +2442,7 @@ type WaitManyResponse struct {
 
 func (x *WaitManyResponse) Reset() {
 	*x = WaitManyResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2454,7 @@ func (x *WaitManyResponse) String() string {
 func (*WaitManyResponse) ProtoMessage() {}
 
 func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2467,7 @@ func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
 func (*WaitManyResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WaitManyResponse) GetEnds() []*RunEnd {
@@ -2378,7 +2492,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2504,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2517,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RunEnd) GetPlace() int32 {
@@ -2448,7 +2562,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2574,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2587,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -2511,7 +2625,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2637,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2650,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Result) GetNode() int32 {
@@ -2592,7 +2706,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2718,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2731,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -2652,7 +2766,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2778,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2791,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -2728,7 +2842,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2854,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2867,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -2797,7 +2911,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +2923,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +2936,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -2891,7 +3005,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +3017,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +3030,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -2945,7 +3059,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3071,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3084,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -3030,7 +3144,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3156,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3169,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 type DismissMarkRequest struct {
@@ -3073,7 +3187,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3199,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3212,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -3137,7 +3251,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3263,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3276,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 type SignalRequest struct {
@@ -3185,7 +3299,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3311,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3324,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -3280,7 +3394,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3406,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3419,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3357,7 +3471,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3483,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3496,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -3480,7 +3594,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3606,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3619,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -3585,7 +3699,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3597,7 +3711,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3610,7 +3724,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -3649,7 +3763,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3661,7 +3775,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3674,7 +3788,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -3718,7 +3832,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3844,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3857,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -3782,7 +3896,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3794,7 +3908,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3807,7 +3921,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 type LeaveOutRequest struct {
@@ -3830,7 +3944,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3956,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3969,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -3913,7 +4027,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4039,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4052,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -3973,7 +4087,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4099,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4112,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -4030,7 +4144,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4156,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4169,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 type PauseRequest struct {
@@ -4067,7 +4181,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4193,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4092,7 +4206,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -4110,7 +4224,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4236,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4249,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 type ResumeRequest struct {
@@ -4147,7 +4261,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4273,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4286,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -4190,7 +4304,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4316,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4329,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 type DeleteRequest struct {
@@ -4229,7 +4343,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4241,7 +4355,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4254,7 +4368,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -4281,7 +4395,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4407,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4420,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -4331,7 +4445,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4457,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4470,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -4413,7 +4527,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +4539,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +4552,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -4582,13 +4696,24 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt\"-\n" +
+	"finishedAt\"P\n" +
 	"\n" +
 	"GetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
-	"workflowId\">\n" +
+	"workflowId\x12!\n" +
+	"\fwith_waiters\x18( \x01(\bR\vwithWaiters\"\x8e\x01\n" +
 	"\vGetResponse\x12/\n" +
-	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\"%\n" +
+	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
+	"\awaiters\x18( \x03(\v2\x11.heddle.v1.WaiterR\awaiters\x12!\n" +
+	"\fmore_waiters\x18) \x01(\bR\vmoreWaiters\"\xb2\x01\n" +
+	"\x06Waiter\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1a\n" +
+	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x18\n" +
+	"\ablocked\x18\x05 \x01(\bR\ablocked\x12)\n" +
+	"\x06target\x18\x06 \x01(\v2\x11.heddle.v1.TargetR\x06target\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06unique\x18\x01 \x01(\tR\x06unique\"E\n" +
 	"\fFindResponse\x12\x1f\n" +
@@ -4895,7 +5020,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -4912,203 +5037,207 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*Batch)(nil),                 // 12: heddle.v1.Batch
 	(*GetRequest)(nil),            // 13: heddle.v1.GetRequest
 	(*GetResponse)(nil),           // 14: heddle.v1.GetResponse
-	(*FindRequest)(nil),           // 15: heddle.v1.FindRequest
-	(*FindResponse)(nil),          // 16: heddle.v1.FindResponse
-	(*FindIdsRequest)(nil),        // 17: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 18: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 19: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 20: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 21: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 22: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 23: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 24: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 25: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 26: heddle.v1.WaitResponse
-	(*WaitManyRequest)(nil),       // 27: heddle.v1.WaitManyRequest
-	(*AwaitedRun)(nil),            // 28: heddle.v1.AwaitedRun
-	(*WaitManyResponse)(nil),      // 29: heddle.v1.WaitManyResponse
-	(*RunEnd)(nil),                // 30: heddle.v1.RunEnd
-	(*ResultsRequest)(nil),        // 31: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 32: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 33: heddle.v1.ResultsResponse
-	(*CancelRequest)(nil),         // 34: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 35: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 36: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 37: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 38: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 39: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 40: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 41: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 42: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 43: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 44: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 45: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 46: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 47: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 48: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 49: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 50: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 51: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 52: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 53: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 54: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 55: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 56: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 57: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 58: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 59: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 60: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 61: heddle.v1.MembersResponse
-	nil,                           // 62: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 63: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 64: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 65: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 66: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 67: google.protobuf.Duration
-	(State)(0),                    // 68: heddle.v1.State
-	(*Counts)(nil),                // 69: heddle.v1.Counts
-	(Mark)(0),                     // 70: heddle.v1.Mark
-	(*Stuck)(nil),                 // 71: heddle.v1.Stuck
-	(*Standing)(nil),              // 72: heddle.v1.Standing
-	(*Job)(nil),                   // 73: heddle.v1.Job
-	(*Edge)(nil),                  // 74: heddle.v1.Edge
-	(Outcome)(0),                  // 75: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 76: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 77: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 78: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 79: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 80: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 81: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 82: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 83: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 84: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 85: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 86: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 87: heddle.v1.EventsResponse
+	(*Waiter)(nil),                // 15: heddle.v1.Waiter
+	(*FindRequest)(nil),           // 16: heddle.v1.FindRequest
+	(*FindResponse)(nil),          // 17: heddle.v1.FindResponse
+	(*FindIdsRequest)(nil),        // 18: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 19: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 20: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 21: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 22: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 23: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 24: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 25: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 26: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 27: heddle.v1.WaitResponse
+	(*WaitManyRequest)(nil),       // 28: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 29: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 30: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 31: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 32: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 33: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 34: heddle.v1.ResultsResponse
+	(*CancelRequest)(nil),         // 35: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 36: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 37: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 38: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 39: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 40: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 41: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 42: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 43: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 44: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 45: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 46: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 47: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 48: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 49: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 50: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 51: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 52: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 53: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 54: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 55: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 56: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 57: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 58: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 59: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 60: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 61: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 62: heddle.v1.MembersResponse
+	nil,                           // 63: heddle.v1.Submission.HeadersEntry
+	(*JobSpec)(nil),               // 64: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 65: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 66: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 67: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 68: google.protobuf.Duration
+	(State)(0),                    // 69: heddle.v1.State
+	(*Counts)(nil),                // 70: heddle.v1.Counts
+	(Mark)(0),                     // 71: heddle.v1.Mark
+	(*Stuck)(nil),                 // 72: heddle.v1.Stuck
+	(*Standing)(nil),              // 73: heddle.v1.Standing
+	(*Target)(nil),                // 74: heddle.v1.Target
+	(*Job)(nil),                   // 75: heddle.v1.Job
+	(*Edge)(nil),                  // 76: heddle.v1.Edge
+	(Outcome)(0),                  // 77: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 78: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 79: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 80: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 81: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 82: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 83: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 84: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 85: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 86: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 87: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 88: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 89: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	63, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	64, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	63, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	65, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	62, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	66, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	67, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	64, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	65, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	64, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	66, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	63, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	67, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	68, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	64, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	64, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	65, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	65, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	68, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	66, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	66, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	69, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	69, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	69, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	67, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	67, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	70, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	70, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	70, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	71, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	72, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	68, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	69, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	66, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	66, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	71, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	72, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	73, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	69, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	70, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	67, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	67, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	68, // 28: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	66, // 29: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	66, // 30: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	11, // 31: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	66, // 32: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	68, // 33: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	73, // 34: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	12, // 35: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	74, // 36: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	11, // 37: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	67, // 38: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 39: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	68, // 40: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	28, // 41: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	67, // 42: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	30, // 43: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	75, // 44: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	32, // 45: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	68, // 46: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 47: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	67, // 48: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 49: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	68, // 50: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	73, // 51: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 52: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 53: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 54: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 55: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 56: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	15, // 57: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	17, // 58: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	19, // 59: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	76, // 60: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	21, // 61: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	23, // 62: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	25, // 63: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	27, // 64: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	31, // 65: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	34, // 66: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	36, // 67: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	38, // 68: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	40, // 69: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	42, // 70: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	44, // 71: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	46, // 72: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	48, // 73: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	50, // 74: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	52, // 75: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	54, // 76: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	56, // 77: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	58, // 78: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	77, // 79: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	60, // 80: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	78, // 81: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	79, // 82: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	80, // 83: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	81, // 84: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 85: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 86: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 87: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 88: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	16, // 89: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	18, // 90: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	20, // 91: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	82, // 92: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	22, // 93: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	24, // 94: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	26, // 95: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	29, // 96: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	33, // 97: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	35, // 98: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	37, // 99: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	39, // 100: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	41, // 101: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	43, // 102: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	45, // 103: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	47, // 104: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	49, // 105: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	51, // 106: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	53, // 107: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	55, // 108: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	57, // 109: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	59, // 110: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	83, // 111: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	61, // 112: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	84, // 113: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	85, // 114: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	86, // 115: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	87, // 116: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	85, // [85:117] is the sub-list for method output_type
-	53, // [53:85] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	15, // 28: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	74, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	69, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	67, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	67, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	11, // 33: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	67, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	69, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	75, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	12, // 37: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	76, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	11, // 39: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	68, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	9,  // 41: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	69, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	29, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	68, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	31, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	77, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	33, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	69, // 48: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 49: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	68, // 50: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 51: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	69, // 52: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	75, // 53: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 54: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 55: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 56: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 57: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 58: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	16, // 59: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	18, // 60: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	20, // 61: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	78, // 62: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	22, // 63: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	24, // 64: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	26, // 65: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	28, // 66: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	32, // 67: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	35, // 68: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	37, // 69: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	39, // 70: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	41, // 71: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	43, // 72: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	45, // 73: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	47, // 74: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	49, // 75: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	51, // 76: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	53, // 77: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	55, // 78: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	57, // 79: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	59, // 80: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	79, // 81: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	61, // 82: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	80, // 83: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	81, // 84: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	82, // 85: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	83, // 86: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 87: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 88: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 89: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 90: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	17, // 91: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	19, // 92: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	21, // 93: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	84, // 94: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	23, // 95: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	25, // 96: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	27, // 97: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	30, // 98: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	34, // 99: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	36, // 100: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	38, // 101: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	40, // 102: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	42, // 103: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	44, // 104: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	46, // 105: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	48, // 106: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	50, // 107: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	52, // 108: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	54, // 109: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	56, // 110: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	58, // 111: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	60, // 112: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	85, // 113: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	62, // 114: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	86, // 115: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	87, // 116: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	88, // 117: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	89, // 118: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	87, // [87:119] is the sub-list for method output_type
+	55, // [55:87] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -5133,7 +5262,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   61,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

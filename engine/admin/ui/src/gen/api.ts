@@ -181,7 +181,7 @@ export interface BatchSpec {
   priority?: number;
 }
 
-/** WaitSpec is a node that no worker runs: it waits for a signal, a decision or a time. */
+/** WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time. */
 export interface WaitSpec {
   /**
    * The signal that ends it, such as "order.paid": at most 200 bytes. The node's result
@@ -197,6 +197,37 @@ export interface WaitSpec {
   until?: Timestamp;
   /** People decide whether the workflow goes on. Exclusive with signal. */
   question?: Question;
+  /**
+   * The node ends when this has ended, with the same outcome, result and error. It fails if its time is over first.
+   * Exclusive with signal and question. Needs engines that support waits for other runs.
+   */
+  ended?: Target;
+}
+
+/** Target is the run, or the node of a run, for whose end a wait is waiting. */
+export interface Target {
+  /**
+   * The id of a run, or of one of its nodes, as in "<workflow id>/<node>". Set either id or unique.
+   * In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
+   */
+  id?: string;
+  /** A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached. */
+  unique?: string;
+  /** The path of a node in that run. Empty: the run itself. */
+  path?: string;
+  /** The engine sets this for a restricted caller, and never returns it. */
+  reach?: TargetReach;
+}
+
+/** TargetReach says which runs the caller who has made a wait may read. */
+export interface TargetReach {
+  caller?: string;
+  queues?: string[];
+  tenant?: string;
+  /** It may read all runs in its scope. */
+  seesScope?: boolean;
+  /** It may take the jobs of its queues. */
+  runsJobs?: boolean;
 }
 
 /** Question is what people are asked. */
@@ -394,6 +425,8 @@ export interface Job {
   handled?: boolean;
   /** WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that. */
   leftOut?: boolean;
+  /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
+  target?: Target;
 }
 
 /** Standing says where an open flow stands, and what it is waiting for. */
@@ -885,7 +918,8 @@ export interface Reason {
    * "ended", "running", "parents", "batch", "time", "workflow paused",
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued".
+   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
+   * "run" (it waits for another run), "circle" (runs wait for each other).
    */
   code?: string;
   /** The same in a sentence. */
@@ -963,6 +997,8 @@ export interface Card {
   height?: number;
   /** The group of the batch card that contains this card, or -1 if there is none. */
   box?: number;
+  /** Of a card that shows a single wait for another run. */
+  target?: Target;
 }
 
 export interface CardEdge {
@@ -1344,10 +1380,28 @@ export interface Batch {
 
 export interface GetRequest {
   workflowId?: string;
+  /** Also list the open waits for this run and its nodes. */
+  withWaiters?: boolean;
 }
 
 export interface GetResponse {
   workflow?: Workflow;
+  /** At most 100. A restricted caller gets only those in its reach. */
+  waiters?: Waiter[];
+  moreWaiters?: boolean;
+}
+
+/** Waiter is an open wait for a run, or for one of its nodes. */
+export interface Waiter {
+  /** The run that has the wait, and its name. */
+  workflowId?: string;
+  workflow?: string;
+  /** The wait, and its name. */
+  node?: number;
+  name?: string;
+  /** The wait has not been reached yet. */
+  blocked?: boolean;
+  target?: Target;
 }
 
 export interface FindRequest {
@@ -3052,6 +3106,8 @@ export interface FlowCall {
   /** Of a child that is a flow: as in Job. */
   mark?: Mark;
   stuck?: boolean;
+  /** Of a call that waits for another run. */
+  target?: Target;
 }
 
 /** FlowMessage is a message in the mailbox of a flow. */
