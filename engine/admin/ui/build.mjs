@@ -8,7 +8,7 @@ const out = process.argv[2] ?? new URL("../dist", import.meta.url).pathname;
 const budget = 100_000; // bytes, gzipped, of everything the page loads at first
 const first = ["app.js", "app.css", "index.html"];
 // src/NAME becomes NAME.js, which is loaded when its page is opened.
-const later = ["approvals", "audit", "cluster", "csv", "find", "first", "flow", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers"];
+const later = ["approvals", "audit", "batches", "cluster", "csv", "find", "first", "flow", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers"];
 
 const options = {
   absWorkingDir: new URL(".", import.meta.url).pathname,

@@ -3,8 +3,6 @@ import { accessError, me, whoAmI } from "./access.ts";
 import { Loading, Notice } from "./components/notice.tsx";
 import { Frame } from "./frame.tsx";
 import { useLoad } from "./load.ts";
-import { BatchPage } from "./pages/batch.tsx";
-import { BatchesPage } from "./pages/batches.tsx";
 import { JobPage } from "./pages/job.tsx";
 import { JobsPage } from "./pages/jobs.tsx";
 import { NotFound } from "./pages/notfound.tsx";
@@ -39,7 +37,7 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
   if (third !== undefined) {
     const id = `${second}/${third}`;
     if (first === "jobs") return <JobPage key={id} id={id} />;
-    if (first === "batches" && /^\d+$/.test(third)) return <BatchPage key={id} workflowId={second!} node={Number(third)} />;
+    if (first === "batches" && /^\d+$/.test(third)) return <Part key={first} name={first} at={id} />;
     return <NotFound />;
   }
   if (second !== undefined) {
@@ -50,7 +48,7 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
   }
   switch (first) {
     case "jobs": return <JobsPage />;
-    case "batches": return <BatchesPage />;
+    case "batches": return <Part key={first} name={first} />;
     case "workflows": return <WorkflowsPage />;
     case "flows": return <Part name="standings" />;
     case "recurring": return <Part name={first} />;
@@ -72,6 +70,7 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
 const parts = {
   approvals: () => import("./approvals/index.tsx"),
   audit: () => import("./audit/index.tsx"),
+  batches: () => import("./batches/index.tsx"),
   cluster: () => import("./cluster/index.tsx"),
   find: () => import("./find/index.tsx"),
   kinds: () => import("./kinds/index.tsx"),
