@@ -51,15 +51,15 @@ SELECT id, kind FROM routes WHERE kind LIKE 'flow:%' AND (@kind::text = '' OR ki
 WITH RECURSIVE found AS (
     SELECT r.route::int4 AS route, d.digit::int4 AS digit, n.stand_group::text AS name, 1 AS nth
       FROM (SELECT unnest(@routes::int4[]) AS route) r
-     CROSS JOIN (SELECT generate_series(0, 8) AS digit) d
+     CROSS JOIN (SELECT generate_series(0, 9) AS digit) d
      CROSS JOIN LATERAL (SELECT s.stand_group FROM standings s
-                          WHERE s.route = r.route AND s.stand_group >= d.digit::text AND s.stand_group < (d.digit + 1)::text AND (s.state = 0 OR s.attempt > 0)
+                          WHERE s.route = r.route AND s.stand_group >= d.digit::text AND s.stand_group < chr(ascii('1') + d.digit) AND (s.state = 0 OR s.attempt > 0)
                           ORDER BY s.stand_group LIMIT 1) n
     UNION ALL
     SELECT f.route, f.digit, n.stand_group::text, f.nth + 1
       FROM found f
      CROSS JOIN LATERAL (SELECT s.stand_group FROM standings s
-                          WHERE s.route = f.route AND s.stand_group > f.name AND s.stand_group < (f.digit + 1)::text AND (s.state = 0 OR s.attempt > 0)
+                          WHERE s.route = f.route AND s.stand_group > f.name AND s.stand_group < chr(ascii('1') + f.digit) AND (s.state = 0 OR s.attempt > 0)
                           ORDER BY s.stand_group LIMIT 1) n
      WHERE f.nth <= @most::int4
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Future is a job or a batch that a flow has started, or a question that it has asked. It is
+// Future is a job or a batch that a flow has started, a question that it has asked, or an [Await]. It is
 // valid in the round that made it: keep it in a local variable of the function.
 type Future[R any] struct {
 	call       *round.Call
@@ -31,7 +31,7 @@ func (x *Future[R]) Get() (R, error) {
 	return x.readAnswer(x.call)
 }
 
-// Cancel asks the job, batch or question to stop. It may still succeed: Get has the outcome.
+// Cancel asks the job, batch, question or wait to stop. It may still succeed: Get has the outcome.
 func (x *Future[R]) Cancel() { x.call.Cancel() }
 
 // Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.Results] and [PostOptions].
@@ -46,7 +46,7 @@ func (x *Future[R]) Path() string {
 type callError struct {
 	name     string
 	end      *OutcomeError
-	sentinel error // ErrRejected or ErrUndecided for an approval, and otherwise nil
+	sentinel error // ErrRejected or ErrUndecided for an approval, ErrDenied for an Await, or nil
 }
 
 func newCallError(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {

@@ -37,6 +37,8 @@ const (
 	WaitingForFailingJob WaitingFor = "failing"
 	// WaitingForApproval: the flow has asked people.
 	WaitingForApproval WaitingFor = "approval"
+	// WaitingForRun: the flow is waiting for another run, as at an [Await].
+	WaitingForRun WaitingFor = "run"
 	// WaitingForFirst: the flow is at a [Flow.First].
 	WaitingForFirst WaitingFor = "first"
 	// WaitingForWorker: the next round is due or running.

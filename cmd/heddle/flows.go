@@ -29,6 +29,7 @@ var waitingTexts = map[heddlev1.WaitingFor]string{
 	heddlev1.WaitingFor_WAITING_FOR_FIRST:       "the first of several",
 	heddlev1.WaitingFor_WAITING_FOR_WORKER:      "a round",
 	heddlev1.WaitingFor_WAITING_FOR_FIX:         "a fix: stuck",
+	heddlev1.WaitingFor_WAITING_FOR_RUN:         "another run",
 }
 
 func (p *program) flows() *cobra.Command {

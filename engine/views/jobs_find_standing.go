@@ -227,7 +227,7 @@ func groupsAt(routes []int32, call string) []standingGroup {
 	var groups []standingGroup
 	for _, route := range routes {
 		groups = append(groups, standingGroup{route, groupReleased}, standingGroup{route, groupUnknown})
-		for digit := '1'; digit <= '8'; digit++ {
+		for digit := '1'; digit <= '9'; digit++ {
 			groups = append(groups, standingGroup{route, string(digit) + "f" + call}, standingGroup{route, string(digit) + "t" + call})
 		}
 	}

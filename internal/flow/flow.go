@@ -32,7 +32,12 @@ const (
 
 // HasNode reports whether calls of a type have a node in the workflow.
 func HasNode(t heddlev1.CallType) bool {
-	return t >= heddlev1.CallType_CALL_TYPE_CHILD && t <= heddlev1.CallType_CALL_TYPE_APPROVAL
+	return t >= heddlev1.CallType_CALL_TYPE_CHILD && t <= heddlev1.CallType_CALL_TYPE_APPROVAL || t == heddlev1.CallType_CALL_TYPE_AWAIT
+}
+
+// HasWaitNode reports whether the node of such a call is a wait, which does no work and may never end.
+func HasWaitNode(t heddlev1.CallType) bool {
+	return t == heddlev1.CallType_CALL_TYPE_APPROVAL || t == heddlev1.CallType_CALL_TYPE_AWAIT
 }
 
 // Spec returns the job or the flow of a submission or a node, or nil if it is neither.

@@ -161,7 +161,7 @@ func (r *Remains) lastWork() map[int32]bool {
 
 // IsWork reports whether calls of a type can change the world: steps, children and batches, but not waits.
 func IsWork(t heddlev1.CallType) bool {
-	return t == heddlev1.CallType_CALL_TYPE_STEP || HasNode(t) && t != heddlev1.CallType_CALL_TYPE_APPROVAL
+	return t == heddlev1.CallType_CALL_TYPE_STEP || HasNode(t) && !HasWaitNode(t)
 }
 
 // MarkText returns a mark as people read it, such as "undo failed". It is empty for no mark.

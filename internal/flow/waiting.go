@@ -12,6 +12,7 @@ var WaitingWords = map[heddlev1.WaitingFor]string{
 	heddlev1.WaitingFor_WAITING_FOR_FIRST:       "first",
 	heddlev1.WaitingFor_WAITING_FOR_WORKER:      "worker",
 	heddlev1.WaitingFor_WAITING_FOR_FIX:         "fix",
+	heddlev1.WaitingFor_WAITING_FOR_RUN:         "run",
 }
 
 // WaitingForWord returns what one of WaitingWords means, or nil.

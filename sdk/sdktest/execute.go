@@ -25,6 +25,10 @@ import (
 func (r *Run) execute(id dag.ID) {
 	e, j := r.e, r.jobs[id]
 	e.t.Helper()
+	if j.wait.GetEnded() != nil {
+		r.endRunWait(id)
+		return
+	}
 	if j.wait != nil {
 		r.wake(id)
 		return

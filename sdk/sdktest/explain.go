@@ -119,6 +119,8 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		return one("signal", "%s is waiting for the signal %q", r.called(id), j.wait.GetSignal())
 	case n.State == dag.Released && j.wait.GetQuestion() != nil:
 		return one("approval", "%s is waiting for somebody to decide: %q", r.called(id), j.wait.GetQuestion().GetTitle())
+	case n.State == dag.Released && j.wait.GetEnded() != nil:
+		return r.explainRunWait(id)
 	case n.State == dag.Released && j.full != "":
 		return one("limit", "%s", j.full)
 	case n.State == dag.Released && j.due.After(r.e.now):

@@ -54,6 +54,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	if flow.AgainHasBegun.Applies() {
 		next.sim.Begin(1)
 	}
+	r.keepAsEarlier()
 	*r.state = *next.state // so the key, the schedule and every Run have the new run
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
@@ -64,6 +65,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	}
 	j.deadline, j.expires = old.deadline, old.deadline
 	r.queue(&e.waiting, 1, e.now)
+	r.becomeTarget()
 }
 
 // changeOptions replaces the options of a flow by those that are set.

@@ -99,7 +99,7 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	}
 	c, id := proto.CloneOf(stored), dag.ID(stored.GetNode())
 	j, n := r.jobs[id], r.sim.Node(id)
-	c.Args, c.CancelRequested = j.spec.GetArgs(), n.Cancelled || n.Stopping
+	c.Args, c.CancelRequested = j.args(), n.Cancelled || n.Stopping
 	// A batch that was cancelled before it was complete is filled anew after a retry.
 	c.Filling = c.GetFilling() || n.Filling && c.GetLife() < life && !c.GetUsed()
 	c.Outcome, c.EndedUs, c.Result, c.Error = 0, 0, nil, ""

@@ -59,6 +59,7 @@ type job struct {
 	wait        *heddlev1.WaitSpec // nil: it runs
 	flow        *flowState         // nil: it is not a flow
 	sent        *sent              // before it began to wait
+	runWait     runWait            // of a wait for another run
 	turn        int                // outcomes written and lives begun
 	attempt     int                // counted, over all lives
 	tries       int                // counted, in this life
@@ -121,6 +122,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 // start queues the jobs that wait for nothing.
 func (r *Run) start() {
 	r.e.started = append(r.e.started, r)
+	r.becomeTarget()
 	for _, n := range r.sim.Nodes() {
 		if !n.IsBatch && n.State == dag.Released {
 			r.release(n.ID)
@@ -199,7 +201,7 @@ func (r *Run) resolve(scope dag.ID, path string) (dag.ID, error) {
 		return dag.Root, nil
 	}
 	if path == attempt.LoneJobPath {
-		if r.lone {
+		if r.lone || r.isShortForm() {
 			return 1, nil
 		}
 		return dag.Root, nil
@@ -231,6 +233,10 @@ func (r *Run) below(batch dag.ID, path string) (dag.ID, bool) {
 // release queues a job that the rules have released.
 func (r *Run) release(id dag.ID) {
 	j := r.jobs[id]
+	if j.wait.GetEnded() != nil {
+		r.beginRunWait(id)
+		return
+	}
 	if j.wait != nil {
 		due := r.due(j.wait)
 		if j.sent != nil {
@@ -308,6 +314,7 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 		}
 	}
 	r.free()
+	r.e.notifyWaiters(r.state)
 	return d, nil
 }
 

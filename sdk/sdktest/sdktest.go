@@ -111,6 +111,7 @@ type Engine struct {
 
 	schedules []*Schedule
 	limits    limits
+	targets   targets
 }
 
 var _ heddle.Registry = (*Engine)(nil)
@@ -125,7 +126,8 @@ func New(t testing.TB) *Engine {
 		handlers: make(map[string]heddle.HandlerFunc), calls: make(map[string][][]byte),
 		holders: make(map[string]*holder), latest: make(map[string]*Run), accepted: make(map[string]*Run),
 		messages: make(map[messageKey]*message), unreached: make(map[string]bool),
-		limits: limits{rules: make(map[string]heddle.Limit), put: make(map[string]heddle.Limit), used: make(map[string]*used)},
+		limits:  limits{rules: make(map[string]heddle.Limit), put: make(map[string]heddle.Limit), used: make(map[string]*used)},
+		targets: newTargets(),
 	}
 }
 

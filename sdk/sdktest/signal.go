@@ -108,13 +108,13 @@ func (r *Run) due(w *heddlev1.WaitSpec) time.Time {
 	if at := w.GetUntil().AsTime(); w.GetUntil() != nil && at.After(due) {
 		due = at
 	}
-	if forSomebody(w) && w.GetFor() == nil && w.GetUntil() == nil {
+	if (forSomebody(w) || w.GetEnded() != nil) && w.GetFor() == nil && w.GetUntil() == nil {
 		return time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 	}
 	return due
 }
 
-// forSomebody: the node does not only wait for a time.
+// forSomebody: the node waits for a signal or a decision.
 func forSomebody(w *heddlev1.WaitSpec) bool { return w.GetSignal() != "" || w.GetQuestion() != nil }
 
 // wake ends a node that waits: its signal is there, or its time is over.

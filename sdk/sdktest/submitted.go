@@ -183,6 +183,7 @@ func (e *Engine) accept(s *heddlev1.Submission) (*Run, error) {
 		return nil, err
 	}
 	e.accepted[s.GetId()] = r
+	e.notifyWaiters(nil) // the id may have joined another run, or be waiting for its key
 	if r.submitted != "joined" {
 		e.note(s, r)
 	}

@@ -192,6 +192,10 @@ func (r *Run) Submitted() string { return r.submitted }
 // if there is none.
 func (e *Engine) Find(key string) *Run {
 	defer e.lock()()
+	return e.findByKey(key)
+}
+
+func (e *Engine) findByKey(key string) *Run {
 	if hashed := e.codecChain().UniqueKey(key); e.latest[hashed] != nil {
 		key = hashed
 	}

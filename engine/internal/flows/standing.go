@@ -83,6 +83,8 @@ func waitingFor(at *heddlev1.Call, awaited *heddlev1.Awaited) heddlev1.WaitingFo
 		return heddlev1.WaitingFor_WAITING_FOR_FIRST
 	case at.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL:
 		return heddlev1.WaitingFor_WAITING_FOR_APPROVAL
+	case at.GetType() == heddlev1.CallType_CALL_TYPE_AWAIT:
+		return heddlev1.WaitingFor_WAITING_FOR_RUN
 	case awaited == nil, awaitsNodes(awaited):
 		return heddlev1.WaitingFor_WAITING_FOR_JOB
 	case len(awaited.GetSignals()) > 0:

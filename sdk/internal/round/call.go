@@ -91,7 +91,7 @@ var callTypeNames = map[heddlev1.CallType]string{
 	heddlev1.CallType_CALL_TYPE_CHILD: "a job", heddlev1.CallType_CALL_TYPE_MAP: "a Map", heddlev1.CallType_CALL_TYPE_BATCH: "a Batch",
 	heddlev1.CallType_CALL_TYPE_APPROVAL: "an approval", heddlev1.CallType_CALL_TYPE_STEP: "a step", heddlev1.CallType_CALL_TYPE_SLEEP: "a sleep",
 	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of the undoing",
-	heddlev1.CallType_CALL_TYPE_SINCE: "a Since",
+	heddlev1.CallType_CALL_TYPE_SINCE: "a Since", heddlev1.CallType_CALL_TYPE_AWAIT: "an Await",
 }
 
 func describeCall(t heddlev1.CallType, kind string) string {
@@ -258,7 +258,7 @@ func (r *Round) noteAnswerRead(c *Call) {
 	}
 }
 
-// ChildSpec describes a call that starts one job, flow or approval.
+// ChildSpec describes a call that starts one job, flow or wait.
 type ChildSpec struct {
 	CallKey
 	Args []byte
@@ -317,7 +317,7 @@ func (r *Round) neverStoredCall(name string) *Call {
 
 // checkRenamed makes the flow stuck if a new child looks like a stored one under another name. The child would run twice.
 func (r *Round) checkRenamed(name string, child *ChildSpec) {
-	if r.leftToReplay <= 0 || child.Difference == nil {
+	if r.leftToReplay <= 0 || child.Difference == nil || !flow.IsWork(child.Type) {
 		return
 	}
 	for _, c := range r.calls {

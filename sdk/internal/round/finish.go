@@ -158,9 +158,9 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 	return why
 }
 
-// mayNeverEnd reports whether a call could stay open for ever once the function has ended: a question, or a batch that nobody fills any more.
+// mayNeverEnd reports whether a call could stay open for ever once the function has ended: a question, an Await, or a batch that nobody fills any more.
 func mayNeverEnd(c *Call) bool {
-	return c.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL || c.GetFilling()
+	return flow.HasWaitNode(c.GetType()) || c.GetFilling()
 }
 
 // awaitOpenNodes returns nil if the nodes of all calls have ended. Otherwise it cancels those that shouldCancel picks,

@@ -46,7 +46,7 @@ const examples: Record<TokenName, string> = {
   error: "error:timeout", tag: "tag:urgent", unique: "unique:order-7", created: "created:2h", ended: "ended:2h", like: 'like:"timeout after …"',
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
   undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",
-  at: "at:label", for: "for:message, for:time, for:job, for:failing, for:approval, for:first, for:worker or for:fix", since: "since:..2d",
+  at: "at:label", for: "for:message, for:time, for:job, for:failing, for:approval, for:run, for:first, for:worker or for:fix", since: "since:..2d",
   attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00",
 };
 

@@ -284,6 +284,8 @@ const (
 	WaitingFor_WAITING_FOR_WORKER WaitingFor = 7
 	// The flow is stuck.
 	WaitingFor_WAITING_FOR_FIX WaitingFor = 8
+	// Another run. The engine stores these values as one digit, so a further one needs a migration.
+	WaitingFor_WAITING_FOR_RUN WaitingFor = 9
 )
 
 // Enum value maps for WaitingFor.
@@ -298,6 +300,7 @@ var (
 		6: "WAITING_FOR_FIRST",
 		7: "WAITING_FOR_WORKER",
 		8: "WAITING_FOR_FIX",
+		9: "WAITING_FOR_RUN",
 	}
 	WaitingFor_value = map[string]int32{
 		"WAITING_FOR_UNSPECIFIED": 0,
@@ -309,6 +312,7 @@ var (
 		"WAITING_FOR_FIRST":       6,
 		"WAITING_FOR_WORKER":      7,
 		"WAITING_FOR_FIX":         8,
+		"WAITING_FOR_RUN":         9,
 	}
 )
 
@@ -3002,7 +3006,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x16FIELD_TYPE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10FIELD_TYPE_LINES\x10\x01\x12\x15\n" +
 	"\x11FIELD_TYPE_NUMBER\x10\x02\x12\x15\n" +
-	"\x11FIELD_TYPE_YES_NO\x10\x03*\xe8\x01\n" +
+	"\x11FIELD_TYPE_YES_NO\x10\x03*\xfd\x01\n" +
 	"\n" +
 	"WaitingFor\x12\x1b\n" +
 	"\x17WAITING_FOR_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -3013,7 +3017,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x14WAITING_FOR_APPROVAL\x10\x05\x12\x15\n" +
 	"\x11WAITING_FOR_FIRST\x10\x06\x12\x16\n" +
 	"\x12WAITING_FOR_WORKER\x10\a\x12\x13\n" +
-	"\x0fWAITING_FOR_FIX\x10\b*k\n" +
+	"\x0fWAITING_FOR_FIX\x10\b\x12\x13\n" +
+	"\x0fWAITING_FOR_RUN\x10\t*k\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x10MARK_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMARK_UNDONE\x10\x01\x12\x14\n" +

@@ -31,7 +31,7 @@ const (
 	CallType_CALL_TYPE_MAP      CallType = 2
 	CallType_CALL_TYPE_BATCH    CallType = 3
 	CallType_CALL_TYPE_APPROVAL CallType = 4
-	// The others exist only as calls. A round ends them.
+	// These six exist only as calls. A round ends them.
 	CallType_CALL_TYPE_STEP    CallType = 5
 	CallType_CALL_TYPE_SLEEP   CallType = 6
 	CallType_CALL_TYPE_RECEIVE CallType = 7
@@ -40,6 +40,8 @@ const (
 	CallType_CALL_TYPE_UNDO CallType = 9
 	// The flow has taken the new branch of a change. Needs FlowState.keeps_notes.
 	CallType_CALL_TYPE_SINCE CallType = 10
+	// Its node is a wait for the end of another run. Needs FlowState.together.
+	CallType_CALL_TYPE_AWAIT CallType = 11
 )
 
 // Enum value maps for CallType.
@@ -56,6 +58,7 @@ var (
 		8:  "CALL_TYPE_FIRST",
 		9:  "CALL_TYPE_UNDO",
 		10: "CALL_TYPE_SINCE",
+		11: "CALL_TYPE_AWAIT",
 	}
 	CallType_value = map[string]int32{
 		"CALL_TYPE_UNSPECIFIED": 0,
@@ -69,6 +72,7 @@ var (
 		"CALL_TYPE_FIRST":       8,
 		"CALL_TYPE_UNDO":        9,
 		"CALL_TYPE_SINCE":       10,
+		"CALL_TYPE_AWAIT":       11,
 	}
 )
 
@@ -1650,7 +1654,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\x12\x16\n" +
 	"\x06places\x18\x02 \x03(\x05R\x06places\x12\x18\n" +
 	"\asignals\x18\x03 \x03(\tR\asignals\x12\x19\n" +
-	"\buntil_us\x18\x04 \x01(\x03R\auntilUs*\xf8\x01\n" +
+	"\buntil_us\x18\x04 \x01(\x03R\auntilUs*\x8d\x02\n" +
 	"\bCallType\x12\x19\n" +
 	"\x15CALL_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fCALL_TYPE_CHILD\x10\x01\x12\x11\n" +
@@ -1663,7 +1667,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0fCALL_TYPE_FIRST\x10\b\x12\x12\n" +
 	"\x0eCALL_TYPE_UNDO\x10\t\x12\x13\n" +
 	"\x0fCALL_TYPE_SINCE\x10\n" +
-	"B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x12\x13\n" +
+	"\x0fCALL_TYPE_AWAIT\x10\vB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_proto_rawDescOnce sync.Once

@@ -74,7 +74,7 @@ export type Backoff = "BACKOFF_UNSPECIFIED" | "BACKOFF_EXPONENTIAL" | "BACKOFF_F
 export type FieldType = "FIELD_TYPE_UNSPECIFIED" | "FIELD_TYPE_LINES" | "FIELD_TYPE_NUMBER" | "FIELD_TYPE_YES_NO";
 
 /** WaitingFor is why a flow stands where it does. */
-export type WaitingFor = "WAITING_FOR_UNSPECIFIED" | "WAITING_FOR_MESSAGE" | "WAITING_FOR_TIME" | "WAITING_FOR_JOB" | "WAITING_FOR_FAILING_JOB" | "WAITING_FOR_APPROVAL" | "WAITING_FOR_FIRST" | "WAITING_FOR_WORKER" | "WAITING_FOR_FIX";
+export type WaitingFor = "WAITING_FOR_UNSPECIFIED" | "WAITING_FOR_MESSAGE" | "WAITING_FOR_TIME" | "WAITING_FOR_JOB" | "WAITING_FOR_FAILING_JOB" | "WAITING_FOR_APPROVAL" | "WAITING_FOR_FIRST" | "WAITING_FOR_WORKER" | "WAITING_FOR_FIX" | "WAITING_FOR_RUN";
 
 /** Mark says what became of the work of a flow that has ended without success. */
 export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
@@ -2147,7 +2147,7 @@ export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
 }
 
-export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE";
+export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE" | "CALL_TYPE_AWAIT";
 
 /** Call is one thing that a flow has asked for. */
 export interface Call {

@@ -1,0 +1,97 @@
+package heddle
+
+import (
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"strings"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// Await lets a flow wait for a job of this kind that somebody else has submitted. It is short for the
+// function [Await] with [Ended], and names the call after the kind, as in "await import".
+//
+//	rows, err := Import.Await(f, id).Get()
+//
+// The kind gives the result its type. Heddle does not check that the other run is of this kind.
+func (k Kind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
+	return startAwait[R](f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...))
+}
+
+// Await is [Kind.Await] for a flow. It follows that flow through Again.
+func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
+	return k.kind.Await(f, id, opts...)
+}
+
+// Await lets a flow wait for the end of another run, which [Ended] or [EndedKey] names. R is the type of
+// that run's result. Use [None] if it has none, or to ignore it.
+//
+//	_, err := heddle.Await[heddle.None](f, heddle.EndedKey("close-day")).Get()
+//
+// If the other run does not succeed, Get returns an [*OutcomeError] with its outcome and its error. If the wait
+// itself was cancelled, the Message there is empty. The error wraps [ErrDenied] if the worker's token may not
+// read that run.
+//
+// The other run is not a child. [Future.Cancel] only withdraws the wait, and so do Again and the end of the flow.
+//
+// The call is named "await", and numbered if it is repeated, unless the wait has a Name. If a numbered call
+// names another run than in an earlier round, the flow is stuck. So it is if the id is malformed.
+func Await[R any](f *Flow, ended Job) *Future[R] {
+	return startAwait[R](f, "await", ended)
+}
+
+func startAwait[R any](f *Flow, defaultName string, ended Job) *Future[R] {
+	awaited := ended.wait.GetEnded()
+	if awaited == nil {
+		f.round.ExitStuck("Await needs a wait from Ended or EndedKey; to run a job and wait for it, use Kind.Run")
+	}
+	key := round.CallKey{Name: cmp.Or(ended.opts.Name, defaultName), IsExact: ended.hasOwnName, Type: heddlev1.CallType_CALL_TYPE_AWAIT}
+	if _, isID := target.ParseID(awaited.GetId()); awaited.GetId() != "" && !isID {
+		// The error of Ended quotes the text, which may come from a payload.
+		f.round.ExitStuck("the call %q was given a text that is not the id of a run or a job; for a unique key, use EndedKey", key.Name)
+	}
+	c := f.round.StartAwait(round.ChildSpec{
+		CallKey:    key,
+		Difference: func(stored []byte) string { return targetDifference(f, stored, awaited) },
+		BuildNode:  nodeBuilder(f, ended),
+	})
+	return &Future[R]{call: c, readAnswer: func(c *round.Call) (R, error) { return answerOfAwait[R](f, c) }}
+}
+
+// targetDifference says how the arguments of a stored wait differ from a target, or returns "" if they name the same.
+func targetDifference(f *Flow, storedArgs []byte, awaited *heddlev1.Target) string {
+	var stored struct{ ID, Unique, Path string }
+	if json.Unmarshal(storedArgs, &stored) != nil {
+		return "" // they were erased, so there is nothing to compare
+	}
+	hashedKey := attempt.From(f.round.Context()).Codecs.UniqueKey(awaited.GetUnique())
+	switch {
+	case !strings.EqualFold(stored.ID, awaited.GetId()):
+		return "the id of the other run differs"
+	case stored.Unique != awaited.GetUnique() && stored.Unique != hashedKey:
+		return "the unique key of the other run differs"
+	case stored.Path != awaited.GetPath():
+		return "the path in the other run differs"
+	}
+	return ""
+}
+
+// answerOfAwait reads the answer of an Await that has ended.
+func answerOfAwait[R any](f *Flow, c *round.Call) (R, error) {
+	var zero R
+	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
+		failure := newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
+		if target.IsDenied(f.ID(), c.GetError()) {
+			failure.sentinel = ErrDenied
+		}
+		return zero, failure
+	}
+	if reflect.TypeFor[R]() == reflect.TypeFor[None]() {
+		return zero, nil // a result that the other run has lost must not hold up a flow that ignores it
+	}
+	return decodeOrExitStuck[R](c, c.GetResult()), nil
+}

@@ -1,0 +1,267 @@
+package sdktest
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// SubmitAfter submits a job or flow that starts once the run with this id has succeeded, as
+// [heddle.Client.SubmitAfter] does. Mistakes end the test.
+func (e *Engine) SubmitAfter(job heddle.Job, id string) *Run {
+	e.t.Helper()
+	run, err := e.Client().SubmitAfter(e.t.Context(), job, id)
+	if err != nil {
+		e.t.Fatalf("sdktest: %v", err)
+	}
+	defer e.lock()()
+	return e.targetByID(run.ID()).as(run.Submitted())
+}
+
+// isShortForm reports whether the run comes from SubmitAfter, and so has the result of its node 1.
+func (r *Run) isShortForm() bool {
+	return len(r.jobs) > 2 && r.jobs[1].spec != nil && r.jobs[1].name == "" && r.jobs[2].name == target.ShortFormName && r.jobs[2].wait.GetEnded() != nil
+}
+
+// targets lets waits for other runs find those runs, and the other way round.
+type targets struct {
+	started map[string]*Run // by id; all ids of a chain lead to its live run
+	earlier map[string]*Run // the runs that Again has ended, as they were then
+	// waiters has the released waits for each run. Those whose run does not exist are under nil.
+	waiters map[*state][]entry
+}
+
+func newTargets() targets {
+	return targets{started: map[string]*Run{}, earlier: map[string]*Run{}, waiters: map[*state][]entry{}}
+}
+
+// runWait is the state of a wait for another run.
+type runWait struct {
+	found     *Run   // nil until the run exists
+	foundID   string // which run of the chain a path refers to
+	reachedAt time.Time
+	limitAt   time.Time
+}
+
+// targetEnd is how a wait for another run ends.
+type targetEnd struct {
+	outcome dag.Outcome
+	result  []byte
+	err     string
+}
+
+// targetByID returns nil if no run has the id, or has been joined by it.
+func (e *Engine) targetByID(id string) *Run { return cmp.Or(e.accepted[id], e.targets.started[id]) }
+
+// becomeTarget makes a run that starts known to the waits for it.
+func (r *Run) becomeTarget() {
+	r.e.targets.started[r.ID()] = r
+	r.e.notifyWaiters(nil)
+	r.e.notifyWaiters(r.state)
+}
+
+// keepAsEarlier keeps the nodes of a run that Again is about to replace, since waits may name them.
+func (r *Run) keepAsEarlier() { r.e.targets.earlier[r.ID()] = &Run{state: new(*r.state)} }
+
+// beginRunWait is called when a wait for another run is released.
+func (r *Run) beginRunWait(id dag.ID) {
+	j := r.jobs[id]
+	j.runWait.reachedAt = r.e.now
+	j.runWait.limitAt = r.due(j.wait)
+	r.watchTarget(id)
+}
+
+// watchTarget queues a wait for the time at which it ends if nothing else happens.
+func (r *Run) watchTarget(id dag.ID) {
+	e, j := r.e, r.jobs[id]
+	if r.readTarget(id) != nil {
+		r.queue(&e.waiting, id, e.now)
+		return
+	}
+	var watched *state
+	due := j.runWait.limitAt
+	if j.runWait.found != nil {
+		watched = j.runWait.found.state
+	} else if graceOver := j.runWait.reachedAt.Add(target.Grace); graceOver.Before(due) {
+		due = graceOver
+	}
+	r.queue(&e.waiting, id, due)
+	e.targets.waiters[watched] = append(e.targets.waiters[watched], entry{run: r, node: id, job: j, turn: j.turn})
+}
+
+// notifyWaiters lets the waits for a run look at it again, or with nil those whose run did not exist.
+func (e *Engine) notifyWaiters(watched *state) {
+	waiters := e.targets.waiters[watched]
+	delete(e.targets.waiters, watched)
+	for _, w := range waiters {
+		switch {
+		case w.job.turn != w.turn || w.run.sim.Node(w.node).State != dag.Released:
+		case w.run.readTarget(w.node) != nil, watched == nil && w.job.runWait.found != nil:
+			w.run.watchTarget(w.node)
+		default:
+			e.targets.waiters[watched] = append(e.targets.waiters[watched], w)
+		}
+	}
+}
+
+// endRunWait ends a wait that is due. It reads the other run anew, because somebody may have retried that since it ended.
+func (r *Run) endRunWait(id dag.ID) {
+	r.e.t.Helper()
+	j, end := r.jobs[id], r.readTarget(id)
+	switch {
+	case end != nil:
+	case !r.e.now.Before(j.runWait.limitAt):
+		end = &targetEnd{outcome: dag.Failed, err: target.TimeIsOver}
+	case j.runWait.found == nil:
+		end = &targetEnd{outcome: dag.Failed, err: target.Missing(j.wait.GetEnded())}
+	default:
+		r.watchTarget(id)
+		return
+	}
+	j.result, j.err = end.result, end.err
+	r.end(id, end.outcome)
+}
+
+// findTarget looks for the run of a wait, unless it has found that before.
+func (e *Engine) findTarget(j *job) {
+	w, named := &j.runWait, j.wait.GetEnded()
+	if w.found != nil {
+		return
+	}
+	node, isID := target.ParseID(named.GetId())
+	id := uuid.UUID(node.Workflow).String()
+	if isID {
+		w.found = e.targetByID(id)
+	} else {
+		w.found = e.findByKey(named.GetUnique())
+	}
+	if e.targets.earlier[id] != nil {
+		w.foundID = id
+	} else if w.found != nil {
+		w.foundID = w.found.ID()
+	}
+}
+
+// readTarget returns how the target of a wait has ended, or nil if it is open or its run does not exist.
+func (r *Run) readTarget(id dag.ID) *targetEnd {
+	j := r.jobs[id]
+	r.e.findTarget(j)
+	other, named := j.runWait.found, j.wait.GetEnded()
+	switch {
+	case other == nil:
+		return nil
+	case j.awaitsWholeRun() && other.state == r.state:
+		return &targetEnd{outcome: dag.Failed, err: target.OwnRun}
+	case j.awaitsWholeRun():
+		return other.endAsTarget(dag.Root, named)
+	}
+	earlier := r.e.targets.earlier[j.runWait.foundID]
+	other = cmp.Or(earlier, other)
+	if node, exists := other.nodeOf(named); exists {
+		return other.endAsTarget(node, named)
+	}
+	if earlier != nil || other.over() {
+		return &targetEnd{outcome: dag.Failed, err: target.NoSuchNode(named)}
+	}
+	return nil
+}
+
+// awaitsWholeRun reports whether a wait has found its run, and names all of it.
+func (j *job) awaitsWholeRun() bool {
+	named, found := j.wait.GetEnded(), j.runWait.found
+	node, _ := target.ParseID(named.GetId())
+	return found != nil && named.GetPath() == "" && (node.Node == 0 || found.isSingle(dag.ID(node.Node)))
+}
+
+// nodeOf finds the node that a target names by its path or its number.
+func (r *Run) nodeOf(named *heddlev1.Target) (id dag.ID, exists bool) {
+	if named.GetPath() != "" {
+		return r.below(dag.Root, named.GetPath())
+	}
+	node, _ := target.ParseID(named.GetId())
+	return dag.ID(node.Node), int(node.Node) < len(r.jobs)
+}
+
+// endAsTarget returns what a wait for the node takes over, or nil if the node has not ended.
+func (r *Run) endAsTarget(id dag.ID, named *heddlev1.Target) *targetEnd {
+	if id == dag.Root && (r.alone() || r.isSingle(1)) {
+		id = 1
+	}
+	n := r.sim.Node(id)
+	switch {
+	case n.State != dag.Ended:
+		return nil
+	case n.Outcome != dag.Succeeded:
+		cause := r.causeOf(id)
+		return &targetEnd{outcome: n.Outcome, err: cmp.Or(cause.err, target.Unsuccessful(named, heddlev1.Outcome(n.Outcome)))}
+	case id == dag.Root && (r.lone || r.isShortForm()):
+		id = 1
+	}
+	return &targetEnd{outcome: dag.Succeeded, result: r.jobs[id].result}
+}
+
+// causeOf returns the job whose error stands for a node: the first one that has failed in a workflow, and else the node itself.
+func (r *Run) causeOf(id dag.ID) *job {
+	if id == dag.Root && r.sim.Node(id).Outcome == dag.Failed {
+		for _, n := range r.sim.Nodes() {
+			if !n.IsBatch && !n.Call && n.Outcome == dag.Failed {
+				return r.jobs[n.ID]
+			}
+		}
+	}
+	return r.jobs[id]
+}
+
+// args returns the arguments of a node as an engine stores them. Those of a wait for another run name that run.
+func (j *job) args() []byte {
+	named := j.wait.GetEnded()
+	if named == nil {
+		return j.spec.GetArgs()
+	}
+	args, _ := json.Marshal(map[string]string{"id": named.GetId(), "unique": named.GetUnique(), "path": named.GetPath()}) // texts always encode
+	return args
+}
+
+// explainRunWait says which run a released wait is waiting for.
+func (r *Run) explainRunWait(id dag.ID) []heddle.Reason {
+	j := r.jobs[id]
+	text := fmt.Sprintf("%s is waiting for the end of %s", r.called(id), target.Describe(j.wait.GetEnded()))
+	if j.runWait.found == nil {
+		text += ", which does not exist yet"
+	}
+	reasons := []heddle.Reason{{Code: "run", Text: text}}
+	if circle := j.wayTo(r, map[*state]bool{}); circle != nil {
+		reasons = append(reasons, heddle.Reason{Code: "circle", Text: "these runs are waiting for each other: " + strings.Join(circle, ", ")})
+	}
+	return reasons
+}
+
+// wayTo returns the ids of the runs through which a wait depends on the end of a run, or nil if it does not.
+func (j *job) wayTo(goal *Run, seen map[*state]bool) []string {
+	other := j.runWait.found
+	if !j.awaitsWholeRun() || seen[other.state] {
+		return nil
+	}
+	if other.state == goal.state {
+		return []string{other.ID()}
+	}
+	seen[other.state] = true
+	for _, n := range other.sim.Nodes() {
+		if n.State != dag.Released {
+			continue
+		}
+		if way := other.jobs[n.ID].wayTo(goal, seen); way != nil {
+			return append([]string{other.ID()}, way...)
+		}
+	}
+	return nil
+}
