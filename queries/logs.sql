@@ -115,10 +115,10 @@ DELETE FROM job_logs WHERE workflow_id = ANY(@ids::uuid[]) AND workflow_id BETWE
 DELETE FROM job_progress WHERE workflow_id = ANY(@ids::uuid[]) AND workflow_id BETWEEN @first::uuid AND @last::uuid;
 
 -- name: StoreReadToken :exec
-INSERT INTO read_tokens (hash, workflow_id, expires_at) VALUES (@hash, @workflow_id, @expires_at);
+INSERT INTO read_tokens (hash, workflow_id, expires_at, published_path) VALUES (@hash, @workflow_id, @expires_at, sqlc.narg(published_path));
 
 -- name: FindReadToken :many
-SELECT workflow_id, expires_at FROM read_tokens WHERE hash = @hash AND (expires_at IS NULL OR expires_at > now());
+SELECT workflow_id, expires_at, published_path FROM read_tokens WHERE hash = @hash AND (expires_at IS NULL OR expires_at > now());
 
 -- name: RemoveReadTokens :exec
 DELETE FROM read_tokens WHERE workflow_id = ANY(@ids::uuid[]);

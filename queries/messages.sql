@@ -38,13 +38,13 @@ SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r
 -- name: PutMessages :exec
 -- A route of 0 says that the message starts no run.
 INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
-                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts)
+                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts, headers)
 SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
-       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts
+       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts, r.headers
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal, unnest(@scopes::text[]) AS scope,
                unnest(@ids::text[]) AS id, unnest(@senders::text[]) AS sent_by, unnest(@bodies::bytea[]) AS body, unnest(@follow_keys::bool[]) AS follows_key,
                unnest(@starts::bytea[]) AS start, unnest(@routes::int4[]) AS route, unnest(@priorities::int2[]) AS priority, unnest(@attempts::int2[]) AS attempts,
-               unnest(@run_ats::timestamptz[]) AS run_at, unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts) r;
+               unnest(@run_ats::timestamptz[]) AS run_at, unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts, unnest(@headers::bytea[]) AS headers) r;
 
 -- name: TakeMessages :exec
 UPDATE messages m SET workflow_id = r.id, taken_by = r.place, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
@@ -157,9 +157,10 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
 -- name: ReadMail :many
 -- The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body
+       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body,
+       m.headers
   FROM mailboxes b
- CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
+ CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
                       WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT @max_rows) m
  WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = @id::uuid AND x.node = @node::int4), @id::uuid) AND b.node = @node::int4

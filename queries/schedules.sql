@@ -121,7 +121,8 @@ UPDATE schedules SET due_at = @now::timestamptz WHERE id = @id AND paused_at IS 
 UPDATE schedules SET runs = array_append(runs, @run::uuid) WHERE id = @id AND NOT runs @> ARRAY[@run::uuid];
 
 -- name: DeleteFires :exec
-DELETE FROM schedule_fires WHERE schedule = ANY(@ids::int8[]);
+WITH results AS (DELETE FROM last_results l WHERE l.schedule = ANY(@ids::int8[]))
+DELETE FROM schedule_fires f WHERE f.schedule = ANY(@ids::int8[]);
 
 -- name: DeleteSchedules :exec
 DELETE FROM schedules WHERE id = ANY(@ids::int8[]);
@@ -290,5 +291,6 @@ SELECT back.id, back.name, back.created_at, back.paused_at, back.decided_to, bac
 SELECT EXISTS (SELECT FROM removed_schedules WHERE name = @name);
 
 -- name: ForgetRemovedSchedules :exec
-WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) OR r.removed_at < @before::timestamptz RETURNING r.id)
+WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) OR r.removed_at < @before::timestamptz RETURNING r.id),
+     results AS (DELETE FROM last_results l WHERE l.schedule = ANY(ARRAY(SELECT gone.id FROM gone)))
 DELETE FROM schedule_fires f WHERE f.schedule = ANY(ARRAY(SELECT gone.id FROM gone));

@@ -186,6 +186,10 @@ var contents = map[string]string{
 
 	"jobs.stand_call": "", "jobs.stand_for": "", "jobs.stand_undoing": "", "jobs.stand_since": "", "jobs.stand_turn": "", "jobs.stand_writes": "",
 
+	"messages.headers":           "headers of messages",
+	"last_results":               "notes that keep the last results of schedules from retention",
+	"read_tokens.published_path": "rights of read tokens to published states",
+
 	"messages.start_route": "options for the runs that unread messages would start",
 	"mailboxes":            "", "flows.mailbox": "", "messages.follows_key": "", "messages.start_priority": "", "messages.start_attempts": "",
 	"messages.start_at": "", "messages.start_key": "", "messages.start_opts": "",

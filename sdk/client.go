@@ -47,10 +47,12 @@ type ClientConfig struct {
 	HTTPClient connect.HTTPClient
 	// Interceptors see every call.
 	Interceptors []connect.Interceptor
-	// Propagators carry context values from Submit to the handlers.
+	// Propagators carry context values from Submit to the handlers. They also write the headers of messages.
 	Propagators []Propagator
 	// Middleware wraps every submission, the first one outermost. That includes the flow of [Signal.PostOrStart].
 	Middleware []func(next SubmitFunc) SubmitFunc
+	// MessageMiddleware wraps every message and signal that the client or a flow of its workers sends, the first one outermost.
+	MessageMiddleware []func(next MessageFunc) MessageFunc
 	// RetryFor is how long a call is retried while no engine answers. Default
 	// 30 s; a negative value turns retries off. The context of the call may end
 	// it earlier.
@@ -71,6 +73,8 @@ type Client struct {
 	submitter         *submitter
 	groupWaiter       groupWaiter
 	submit            SubmitFunc
+	passMessage       MessageFunc      // nil without MessageMiddleware
+	headersChecked    atomic.Bool      // all engines are known to store the headers of messages
 	transports        rpc.RoundTripper // nil if the user has set HTTPClient
 	outage            rpc.OutageLog
 	noWorkerWarnings  logthrottle.Log // limits the warnings about jobs that no worker takes
@@ -94,6 +98,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	}
 	codecs, err := payload.NewChain(cfg.Codecs)
 	errs = append(errs, err)
+	passMessage, err := chainMessageMiddleware(cfg.MessageMiddleware)
+	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
@@ -106,7 +112,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if codecs != nil {
 		payload.NoteClientWithCodecs()
 	}
-	c := &Client{cfg: cfg, codecs: codecs}
+	c := &Client{cfg: cfg, codecs: codecs, passMessage: passMessage}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
 		transports, err := rpc.NewRoundTripper(cfg.TLS, cfg.CAFile, len(cfg.Addrs))

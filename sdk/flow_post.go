@@ -40,8 +40,10 @@ func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOpti
 	if err != nil {
 		return err
 	}
-	_, err = s.post(ctx, c, &heddlev1.PostRequest{WorkflowId: run.id}, value, opts)
-	return err
+	return s.prepare(ctx, c, OutgoingMessage{Method: "Post", RunID: run.id}, value, opts, func(ctx context.Context, p preparedPost) error {
+		_, err := s.post(ctx, c, &heddlev1.PostRequest{WorkflowId: run.id}, p)
+		return err
+	})
 }
 
 // PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does. If that run is stopping
@@ -50,9 +52,11 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 	if key == "" {
 		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
 	}
-	return c.tryUniqueKey(key, func(stored string) error {
-		_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: stored}, value, opts)
-		return err
+	return s.prepare(ctx, c, OutgoingMessage{Method: "PostTo", Key: key}, value, opts, func(ctx context.Context, p preparedPost) error {
+		return c.tryUniqueKey(key, func(stored string) error {
+			_, err := s.post(ctx, c, &heddlev1.PostRequest{Unique: stored}, p)
+			return err
+		})
 	})
 }
 
@@ -72,31 +76,59 @@ func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T
 	case flow.opts.Unique == "" && !flow.opts.UniqueByArgs:
 		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
 	}
-	if c == nil || len(c.cfg.Middleware) == 0 {
-		return s.postWithStart(ctx, c, flow, value, opts, false)
-	}
-	return s.postThroughMiddleware(ctx, c, flow, value, opts)
+	var run *Run
+	err := s.prepare(ctx, c, OutgoingMessage{Method: "PostOrStart", Key: flow.opts.Unique}, value, opts, func(ctx context.Context, p preparedPost) (err error) {
+		if c == nil || len(c.cfg.Middleware) == 0 {
+			run, err = s.postWithStart(ctx, c, flow, p, false)
+		} else {
+			run, err = s.postThroughMiddleware(ctx, c, flow, p)
+		}
+		return err
+	})
+	return run, err
 }
 
-// postThroughMiddleware lets the client's middleware see the flow as a submission. It waits for a reply only after that,
-// since neither the wait nor a rejection belongs to the submission.
-func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions) (*Run, error) {
+// preparedPost is a message that has passed the message middleware. Its options have an ID.
+type preparedPost struct {
+	PostOptions
+	value   []byte
+	headers messageHeaders
+}
+
+// prepare checks and encodes a message, and passes it through the message middleware to deliver. m says whom it is for.
+func (s Signal[T]) prepare(ctx context.Context, c *Client, m OutgoingMessage, value T, opts []PostOptions, deliver func(context.Context, preparedPost) error) (err error) {
 	var o PostOptions
 	if len(opts) > 0 {
 		o = opts[len(opts)-1]
 	}
 	if o.Reply != nil {
 		if err := checkPointer("PostOptions.Reply", o.Reply); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if o.ID == "" { // if middleware tries again, the message must not be posted twice
 		o.ID = uuid.NewString()
 	}
+	m.Signal = s.name
+	m.Path = o.Path
+	m.Value, err = encode(value)
+	if err != nil {
+		return invalid(fmt.Errorf("post %s: %w", s.name, err))
+	}
+	return c.sendMessage(ctx, m, func(ctx context.Context, headers messageHeaders) error {
+		return deliver(ctx, preparedPost{PostOptions: o, value: m.Value, headers: headers})
+	})
+}
+
+// postThroughMiddleware lets the client's middleware see the flow as a submission. It waits for a reply only after that,
+// since neither the wait nor a rejection belongs to the submission.
+func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Job, p preparedPost) (*Run, error) {
+	withoutReply := p
+	withoutReply.Reply = nil
 	var posted atomic.Bool
 	postingJob := flow
 	postingJob.post = func(ctx context.Context) (*Run, error) {
-		run, err := s.postWithStart(ctx, c, flow, value, []PostOptions{{ID: o.ID, Path: o.Path}}, o.Reply != nil)
+		run, err := s.postWithStart(ctx, c, flow, withoutReply, p.Reply != nil)
 		if err == nil {
 			posted.Store(true)
 		}
@@ -109,11 +141,11 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 	case !posted.Load():
 		return run, fmt.Errorf("post %s: %w: the client's middleware has returned no error, but the message was not posted; let it pass the flow %q on, and return the error that it gets",
 			s.name, ErrRefused, flow.kind)
-	case o.Reply == nil:
+	case p.Reply == nil:
 		return run, nil
 	}
 	// Posting with the same ID again only waits for the reply, also if the message has moved to another run since.
-	answering, err := s.postWithStart(ctx, c, flow, value, []PostOptions{o}, false)
+	answering, err := s.postWithStart(ctx, c, flow, p, false)
 	if answering != nil && (run == nil || answering.id != run.id) {
 		return answering, err
 	}
@@ -121,7 +153,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 }
 
 // postWithStart is PostOrStart without middleware. waitsLater is true if a second post will wait for the reply.
-func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value T, opts []PostOptions, waitsLater bool) (*Run, error) {
+func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, p preparedPost, waitsLater bool) (*Run, error) {
 	start, err := newSubmission(ctx, c, flow, codecsFor(ctx, c))
 	if err != nil {
 		return nil, err
@@ -130,7 +162,7 @@ func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value
 	if waitsLater { // a wait of any length tells the engine that the sender will learn if the message stays unread
 		req.Wait = durationpb.New(time.Microsecond)
 	}
-	res, err := s.post(ctx, c, req, value, opts)
+	res, err := s.post(ctx, c, req, p)
 	if res == nil {
 		return nil, err
 	}
@@ -143,43 +175,35 @@ func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, value
 
 // post sends a message. To wait for a reply, it repeats the request with the same id until there is one.
 // res is not nil once the engine has the message, even if err is not nil either.
-func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, value T, opts []PostOptions) (res *heddlev1.PostResponse, err error) {
-	var o PostOptions
-	if len(opts) > 0 {
-		o = opts[len(opts)-1]
-	}
+func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, p preparedPost) (res *heddlev1.PostResponse, err error) {
 	op := "post " + s.name
-	req.Value, err = encode(value)
-	if err != nil {
-		return nil, invalid(fmt.Errorf("%s: %w", op, err))
-	}
+	req.Value = p.value
 	req.Signal = s.name
-	req.Id = o.ID
-	req.Path = o.Path
-	if o.ID == "" {
-		req.Id = uuid.NewString()
-	}
-	if o.Reply != nil {
-		if err := checkPointer("PostOptions.Reply", o.Reply); err != nil {
-			return nil, err
-		}
+	req.Id = p.ID
+	req.Path = p.Path
+	if p.Reply != nil {
 		req.Wait = durationpb.New(longPollTime)
 	}
 	for {
-		next, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PostResponse, error) {
-			ctx, cancel := context.WithTimeout(ctx, req.GetWait().AsDuration()+responseMargin)
-			defer cancel()
-			return messageOf(rpc.API(e).Workflows.Post(ctx, connect.NewRequest(req)))
+		var next *heddlev1.PostResponse
+		err := c.requestWithHeaders(ctx, op, p.headers, func(headers map[string]string) (err error) {
+			req.Headers = headers
+			next, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.PostResponse, error) {
+				ctx, cancel := context.WithTimeout(ctx, req.GetWait().AsDuration()+responseMargin)
+				defer cancel()
+				return messageOf(rpc.API(e).Workflows.Post(ctx, connect.NewRequest(req)))
+			})
+			return err
 		})
 		if err != nil {
 			return res, err
 		}
 		next.Started = next.GetStarted() || res.GetStarted()
 		res = next
-		if o.Reply == nil {
+		if p.Reply == nil {
 			return res, nil
 		}
-		if done, err := readReply(res, o.Reply); done {
+		if done, err := readReply(res, p.Reply); done {
 			if err != nil {
 				err = fmt.Errorf("%s: %w", op, err)
 			}

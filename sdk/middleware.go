@@ -2,7 +2,10 @@ package heddle
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -27,6 +30,22 @@ type Registry interface {
 // SubmitFunc submits w, which is a [Job] or a [*Workflow]. [Job.Kind], [Job.Options] and
 // [Workflow.Name] tell middleware what it is.
 type SubmitFunc func(ctx context.Context, w Work) (*Run, error)
+
+var errForeignContext = errors.New("middleware has called next with a new context; derive it from the one that the middleware was given")
+
+// chainMiddleware returns next with middleware around it, the first one outermost. field names the list in errors.
+func chainMiddleware[F MessageFunc | StepFunc](field string, middleware []func(F) F, next F) (F, error) {
+	for i, wrap := range slices.Backward(middleware) {
+		if wrap == nil {
+			return nil, fmt.Errorf("%s[%d]: nil", field, i)
+		}
+		next = wrap(next)
+		if next == nil {
+			return nil, fmt.Errorf("%s[%d]: returned nil", field, i)
+		}
+	}
+	return next, nil
+}
 
 // Propagator carries context values from the caller of Submit to the handler as
 // text, for example a trace context, a tenant or a locale.
@@ -56,19 +75,29 @@ func (c *Client) extract(ctx context.Context) context.Context {
 	for _, p := range c.cfg.Propagators {
 		ctx = p.Extract(ctx, headers)
 	}
-	if len(c.cfg.Propagators) > 0 {
-		ctx = context.WithValue(ctx, propagatingClientKey{}, c)
+	if c.hasHooks() {
+		ctx = context.WithValue(ctx, handlerClientKey{}, c)
 	}
 	return ctx
 }
 
-// propagatingClientKey is the context key of the client whose worker runs a handler, if it has propagators.
-type propagatingClientKey struct{}
+// handlerClientKey is the context key of the client whose worker runs a handler, if it has hooks.
+type handlerClientKey struct{}
+
+// hasHooks reports whether the client has propagators or middleware, which also apply to what its handlers send.
+func (c *Client) hasHooks() bool {
+	return len(c.cfg.Propagators)+len(c.cfg.Middleware)+len(c.cfg.MessageMiddleware) > 0
+}
+
+// clientOfHandler returns the client whose worker runs the handler of ctx. It is nil unless that has hooks.
+func clientOfHandler(ctx context.Context) *Client {
+	c, _ := ctx.Value(handlerClientKey{}).(*Client)
+	return c
+}
 
 // headersForAddedJobs returns the propagators' headers for the jobs that the handler of ctx adds.
 func headersForAddedJobs(ctx context.Context) map[string]string {
-	c, _ := ctx.Value(propagatingClientKey{}).(*Client)
-	return c.propagatedHeaders(ctx)
+	return clientOfHandler(ctx).propagatedHeaders(ctx)
 }
 
 // propagatedHeaders returns the propagators' headers for jobs that are added to a workflow. They replace

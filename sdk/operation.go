@@ -1,6 +1,7 @@
 package heddle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	if err != nil {
 		return nil, fmt.Errorf("%s: make an id: %w", op, err)
 	}
-	req.Id = id.String() // so that a repeated call starts nothing
+	req.Id = cmp.Or(req.Id, id.String()) // so that a repeated call starts nothing, also if middleware repeats it
 	_, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
 		return messageOf(rpc.API(e).Operations.Start(ctx, connect.NewRequest(req)))
 	})

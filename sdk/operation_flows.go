@@ -64,5 +64,13 @@ func (s Signal[T]) PostToAll(ctx context.Context, c *Client, f JobFilter, value 
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_POST, Signal: s.name, ValueJson: string(encoded)}
-	return c.startOperation(ctx, op, &f, req, openStates...)
+	var started *Operation
+	err = c.sendMessage(ctx, OutgoingMessage{Method: "PostToAll", Signal: s.name, Value: encoded}, func(ctx context.Context, h messageHeaders) error {
+		return c.requestWithHeaders(ctx, op, h, func(headers map[string]string) (err error) {
+			req.Headers = headers
+			started, err = c.startOperation(ctx, op, &f, req, openStates...)
+			return err
+		})
+	})
+	return started, err
 }

@@ -114,6 +114,10 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 // heddle.v1.ProgressService/Get. If the page is from another site than the engine, the
 // engine's AllowOrigins must name that site.
 func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, error) {
+	return r.createToken(ctx, &heddlev1.ProgressServiceCreateTokenRequest{}, validFor)
+}
+
+func (r *Run) createToken(ctx context.Context, req *heddlev1.ProgressServiceCreateTokenRequest, validFor time.Duration) (string, error) {
 	c, err := r.client()
 	if err != nil {
 		return "", err
@@ -121,12 +125,15 @@ func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, er
 	if validFor < 0 {
 		return "", fmt.Errorf("read token: %w", invalid(fmt.Errorf("validFor: %v is negative", validFor)))
 	}
-	req := &heddlev1.ProgressServiceCreateTokenRequest{WorkflowId: r.id}
+	req.WorkflowId = r.id
 	if validFor > 0 {
 		req.ValidFor = durationpb.New(validFor)
 	}
 	res, err := call(ctx, c, "read token", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.ProgressServiceCreateTokenResponse, error) {
 		return messageOf(rpc.API(e).Progress.CreateToken(ctx, connect.NewRequest(req)))
 	})
+	if err == nil && req.GetPublished() && !res.GetPublished() {
+		return "", fmt.Errorf("read token: %w: %w", ErrRefused, errCannotWatchPublished)
+	}
 	return res.GetToken(), err
 }

@@ -68,7 +68,12 @@ func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (t
 	if err != nil {
 		return false, invalid(fmt.Errorf("signal %q: %w", s.name, err))
 	}
-	return run.signal(ctx, "send "+s.name+" to", heddlev1.State_STATE_SUCCEEDED, &heddlev1.SignalRequest{Path: path, Signal: s.name, Value: body})
+	m := OutgoingMessage{Method: "Send", Signal: s.name, RunID: run.id, Path: path, Value: body}
+	err = run.c.sendMessage(ctx, m, func(ctx context.Context, _ messageHeaders) (err error) {
+		taken, err = run.signal(ctx, "send "+s.name+" to", heddlev1.State_STATE_SUCCEEDED, &heddlev1.SignalRequest{Path: path, Signal: s.name, Value: body})
+		return err
+	})
+	return taken && err == nil, err
 }
 
 // Result returns what was sent to a node of the same workflow. It works only inside a

@@ -50,6 +50,9 @@ type WorkerConfig struct {
 	StopGrace time.Duration
 	// Middleware wraps every handler, the first one outermost.
 	Middleware []func(next HandlerFunc) HandlerFunc
+	// StepMiddleware wraps each try of a step in a job or a flow, the first one outermost. It does not see a step whose result
+	// is stored already. What it returns counts as the step's own result or error.
+	StepMiddleware []func(next StepFunc) StepFunc
 	// OnFailure is called after every attempt that failed, for example to report
 	// it to an error tracker. [JobInfo] tells which job it was. Until OnFailure
 	// returns, the attempt keeps its slot, and the engine takes the job to be
@@ -265,14 +268,21 @@ func (w *Worker) start(ctx context.Context) error {
 
 // wrappedHandler returns the handler of a kind, with the middleware and then the propagators around it.
 func (w *Worker) wrappedHandler(kind string) (HandlerFunc, error) {
-	h := w.handlers[kind]
+	return w.wrapHandler(kind, w.handlers[kind])
+}
+
+func (w *Worker) wrapHandler(kind string, h HandlerFunc) (HandlerFunc, error) {
 	for i, wrap := range slices.Backward(w.cfg.Middleware) {
 		h = wrap(h)
 		if h == nil {
 			return nil, fmt.Errorf("worker: middleware[%d]: returned nil for the handler of kind %q", i, kind)
 		}
 	}
-	if len(w.c.cfg.Propagators) == 0 {
+	h, err := withStepMiddleware(h, w.cfg.StepMiddleware)
+	if err != nil {
+		return nil, fmt.Errorf("worker: %w", err)
+	}
+	if !w.c.hasHooks() {
 		return h, nil
 	}
 	return func(ctx context.Context, args []byte) ([]byte, error) { return h(w.c.extract(ctx), args) }, nil

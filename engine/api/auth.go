@@ -29,7 +29,7 @@ func (a authorizer) check(ctx context.Context, procedure string) error {
 	switch {
 	case required.public:
 		return a.checkReadOnly(required)
-	case hasReadToken(ctx) && procedure == heddlev1connect.ProgressServiceGetProcedure:
+	case hasReadToken(ctx) && takesReadTokens(procedure):
 		return nil
 	case required.peersOnly && caller.Peer:
 		return nil
@@ -83,6 +83,12 @@ func (a authorizer) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			return nil, err
 		}
 		hidesPayloads := a.gate.Masks(access.From(ctx))
+		if hidesPayloads && req.Spec().Procedure == heddlev1connect.ProgressServicePublishedProcedure {
+			if !hasReadToken(ctx) { // the checksum would let a viewer guess the state
+				return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides published states from viewers; use a read token that was made for this flow, or the role operator"))
+			}
+			hidesPayloads = false // whoever has made the token has chosen to show the state
+		}
 		if hidesPayloads && searchesArgs(req.Any()) {
 			return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this engine hides arguments from viewers, so they cannot search them; search for a tag or a unique key"))
 		}

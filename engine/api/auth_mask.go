@@ -25,6 +25,7 @@ var otherPayloadFields = map[protoreflect.FullName]bool{
 	"heddle.v1.RunEnd.has_result": true, "heddle.v1.Job.args_start": true,
 	"heddle.v1.PostResponse.reply": true, "heddle.v1.PostResponse.reply_json": true,
 	"heddle.v1.PublishedResponse.state": true, "heddle.v1.PublishedResponse.state_json": true,
+	"heddle.v1.ProgressServicePublishedResponse.state": true, "heddle.v1.ProgressServicePublishedResponse.state_json": true,
 	"heddle.v1.FlowServiceGetResponse.state": true, "heddle.v1.FlowServiceGetResponse.state_json": true,
 	"heddle.v1.FlowMessage.value": true, "heddle.v1.FlowMessage.value_json": true,
 	"heddle.v1.FlowMessage.reply": true, "heddle.v1.FlowMessage.reply_json": true,

@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // ReadTokenPrefix is how every read token begins. No other token begins with it.
@@ -19,19 +19,15 @@ const ReadTokenPrefix = "heddle_read_"
 
 var errInvalidReadToken = errors.New("this read token is not valid, or no longer; make a new one with ProgressService/CreateToken")
 
-// readToken is a valid read token that came with a call. It allows ProgressService/Get for one
-// workflow, and nothing else.
-type readToken struct {
-	workflow uid.Workflow
-	// hasOwnExpiry is true if the token was created for a fixed time. Otherwise it expires
-	// readTokenGrace after the end of its workflow.
-	hasOwnExpiry bool
+// takesReadTokens reports whether a method may be called with a read token. Its handler checks what the token allows.
+func takesReadTokens(procedure string) bool {
+	return procedure == heddlev1connect.ProgressServiceGetProcedure || procedure == heddlev1connect.ProgressServicePublishedProcedure
 }
 
 type readTokenKey struct{}
 
-func readTokenOf(ctx context.Context) (readToken, bool) {
-	token, ok := ctx.Value(readTokenKey{}).(readToken)
+func readTokenOf(ctx context.Context) (model.ReadToken, bool) {
+	token, ok := ctx.Value(readTokenKey{}).(model.ReadToken)
 	return token, ok
 }
 
@@ -53,7 +49,7 @@ type readTokenHandler struct {
 
 // ServeHTTP implements http.Handler.
 func (h *readTokenHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path != heddlev1connect.ProgressServiceGetProcedure {
+	if !takesReadTokens(r.URL.Path) {
 		h.withGate.ServeHTTP(w, r)
 		return
 	}
@@ -91,7 +87,7 @@ func (h *readTokenHandler) serveWithToken(w http.ResponseWriter, r *http.Request
 	}
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
-	workflow, hasOwnExpiry, found, err := h.logs.FindToken(r.Context(), token)
+	allows, found, err := h.logs.FindToken(r.Context(), token)
 	switch {
 	case err != nil:
 		_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeUnavailable, errors.New("the token cannot be checked right now; try again"))) // the caller has gone if this fails
@@ -100,7 +96,7 @@ func (h *readTokenHandler) serveWithToken(w http.ResponseWriter, r *http.Request
 		_ = h.errorWriter.Write(w, r, refusal) // the caller has gone if this fails
 	default:
 		ctx := access.With(r.Context(), access.Caller{Name: "read token"})
-		ctx = context.WithValue(ctx, readTokenKey{}, readToken{workflow: workflow, hasOwnExpiry: hasOwnExpiry})
+		ctx = context.WithValue(ctx, readTokenKey{}, allows)
 		h.withoutGate.ServeHTTP(w, r.WithContext(ctx))
 	}
 }

@@ -52,6 +52,8 @@ func addJSONText(response proto.Message) {
 		m.ReplyJson = jsonText(m.GetReply())
 	case *heddlev1.PublishedResponse:
 		m.StateJson = jsonText(m.GetState())
+	case *heddlev1.ProgressServicePublishedResponse:
+		m.StateJson = jsonText(m.GetState())
 	case *heddlev1.FlowServiceGetResponse:
 		m.StateJson = jsonText(m.GetState())
 		m.ArgsJson = jsonText(m.GetArgs())

@@ -235,6 +235,8 @@ type Commander interface {
 	// Replace lets a submission replace the run that holds its unique key. It returns the run that
 	// does the work, which is still the holder if that has started.
 	Replace(ctx context.Context, holder uid.Workflow, sub *model.Submission) (run uid.Workflow, err error)
+	// LastResult returns a result of the last successful run of a leased job's schedule, and keeps such runs from retention.
+	LastResult(ctx context.Context, lease LeaseRef, kind, name string) (*heddlev1.LastResultResponse, error)
 }
 
 // Subscription delivers notifications about one workflow. Each channel buffers one value and never

@@ -450,6 +450,10 @@ func (f *fake) MoveUnread(_ context.Context, move model.UnreadMove) (int, error)
 	return len(move.Numbers), f.ask(command{"move unread", dag.ID(move.From.Node), false, move.Signal})
 }
 
+func (f *fake) LastResult(context.Context, api.LeaseRef, string, string) (*heddlev1.LastResultResponse, error) {
+	return &heddlev1.LastResultResponse{}, nil
+}
+
 func (f *fake) Post(_ context.Context, p model.Post) model.Posted {
 	return model.Posted{Run: p.To.Workflow, Err: f.ask(command{"post", dag.ID(p.To.Node), false, p.Signal + " " + string(p.Value)})}
 }

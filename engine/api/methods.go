@@ -60,6 +60,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceLastResultProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceStoreCallsProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceCancelCallsProcedure:  {forWorkers, leaderRepeatable, brief, noRun, byQueue},
@@ -128,6 +129,7 @@ var methods = map[string]methodInfo{
 	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief, noRun, unscopedOnly},
 
 	rpc.ProgressServiceGetProcedure:         {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
+	rpc.ProgressServicePublishedProcedure:   {forViewersAndSubmitters, preferLeader, long, liveRun, byRun},
 	rpc.ProgressServiceLogsProcedure:        {forViewers, preferLeader, long, namedRun, byRun},
 	rpc.ProgressServiceCreateTokenProcedure: {forOperatorsAndSubmitters, anyNode, brief, namedRun, byRun},
 

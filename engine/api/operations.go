@@ -103,7 +103,9 @@ func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequ
 	switch {
 	case m.GetAction() == heddlev1.Action_ACTION_POST:
 		_, err := s.workflows.limits.Value(nil, m.GetValueJson())
-		return errors.Join(wire.RequiredText("signal", m.GetSignal()), err)
+		return errors.Join(wire.RequiredText("signal", m.GetSignal()), wire.MessageHeaders(m.GetHeaders()), err)
+	case len(m.GetHeaders()) > 0:
+		return wire.Invalid("headers", "are set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
 	case m.GetSignal() != "" || m.GetValueJson() != "":
 		return wire.Invalid("signal", "or value_json is set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
 	}

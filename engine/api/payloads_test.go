@@ -16,6 +16,7 @@ import (
 var ofFlows = []protoreflect.FullName{
 	"heddle.v1.PostResponse.reply", "heddle.v1.PostResponse.reply_json", "heddle.v1.PublishedResponse.state", "heddle.v1.PublishedResponse.state_json",
 	"heddle.v1.FlowMessage.value", "heddle.v1.FlowMessage.value_json", "heddle.v1.FlowMessage.reply", "heddle.v1.FlowMessage.reply_json",
+	"heddle.v1.ProgressServicePublishedResponse.state", "heddle.v1.ProgressServicePublishedResponse.state_json",
 	"heddle.v1.FlowServiceGetResponse.state", "heddle.v1.FlowServiceGetResponse.state_json",
 }
 

@@ -39,10 +39,10 @@ type Logs interface {
 	Progress(ctx context.Context, id uid.Workflow, node int32) (*heddlev1.JobProgress, error)
 	// Lines returns the log lines behind the cursor after, and the cursor for the next call.
 	Lines(ctx context.Context, id uid.Workflow, node int32, after int64) (lines []*heddlev1.LogLine, next int64, more bool, err error)
-	// CreateToken creates a read token. If until is zero, the token has no expiry of its own.
-	CreateToken(ctx context.Context, id uid.Workflow, until time.Time) (string, error)
-	// FindToken returns the workflow that a read token is for.
-	FindToken(ctx context.Context, token string) (id uid.Workflow, hasOwnExpiry, found bool, err error)
+	// CreateToken creates a read token.
+	CreateToken(ctx context.Context, allows model.ReadToken) (string, error)
+	// FindToken returns what a read token allows.
+	FindToken(ctx context.Context, token string) (allows model.ReadToken, found bool, err error)
 }
 
 // progressService implements the ProgressService, which reads the progress and the logs of jobs.
@@ -64,13 +64,13 @@ func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1
 	m := req.Msg
 	token, hasToken := readTokenOf(ctx)
 	if hasToken && m.GetWorkflowId() == "" {
-		m.WorkflowId = token.workflow.String()
+		m.WorkflowId = token.Workflow.String()
 	}
 	id, node, err := s.workflows.resolveTarget(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	if hasToken && id != token.workflow {
+	if hasToken && id != token.Workflow {
 		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("this read token is for another workflow"))
 	}
 	wait, err := wire.Duration("wait", m.GetWait(), maxLongPoll)
@@ -86,7 +86,7 @@ func (s *progressService) Get(ctx context.Context, req *connect.Request[heddlev1
 	if err != nil {
 		return nil, err
 	}
-	if hasToken && !token.hasOwnExpiry {
+	if hasToken && token.ExpiresAt.IsZero() {
 		if err := s.checkTokenGrace(ctx, id, node, snapshot); err != nil {
 			return nil, err
 		}
@@ -105,7 +105,11 @@ func (s *progressService) checkTokenGrace(ctx context.Context, id uid.Workflow, 
 			return err
 		}
 	}
-	endedAt := snapshot.workflowEndedAt
+	return s.checkGraceSince(snapshot.workflowEndedAt)
+}
+
+// checkGraceSince refuses a read token if endedAt is more than readTokenGrace ago. It is zero for open work.
+func (s *progressService) checkGraceSince(endedAt time.Time) error {
 	if !endedAt.IsZero() && time.UnixMicro(s.scheduler.Now()).Sub(endedAt) > readTokenGrace {
 		return connect.NewError(connect.CodeUnauthenticated, errInvalidReadToken)
 	}
@@ -161,18 +165,29 @@ func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.workflows.reader.NodeState(ctx, id, dag.Root); err != nil {
-		return nil, err
+	allows := model.ReadToken{Workflow: id}
+	switch path := req.Msg.GetPublishedPath(); {
+	case req.Msg.GetPublished():
+		var flow uid.Job
+		flow, err = s.findLiveFlow(ctx, id, path)
+		// Retention removes a token with its run, so the token is stored with the newest one.
+		allows = model.ReadToken{Workflow: flow.Workflow, PublishedPath: &path}
+	case path != "":
+		err = wire.Invalid("published_path", "is %q, but published is not set; set it, or leave the path out", path)
+	default:
+		_, err = s.workflows.reader.NodeState(ctx, id, dag.Root)
 	}
-	var until time.Time
-	if validFor > 0 {
-		until = time.UnixMicro(s.scheduler.Now()).Add(validFor)
-	}
-	token, err := s.logs.CreateToken(ctx, id, until)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.ProgressServiceCreateTokenResponse{Token: token}), nil
+	if validFor > 0 {
+		allows.ExpiresAt = time.UnixMicro(s.scheduler.Now()).Add(validFor)
+	}
+	token, err := s.logs.CreateToken(ctx, allows)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&heddlev1.ProgressServiceCreateTokenResponse{Token: token, Published: req.Msg.GetPublished()}), nil
 }
 
 // pollUntilDone calls read at once, and again after each change of the workflow, until read is done

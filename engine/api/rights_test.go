@@ -132,9 +132,9 @@ var (
 		StatsService/History StatsService/Kinds StatsService/Failures StatsService/Database LiveService/Watch LiveService/Look
 		WorkflowService/Find WorkflowService/FindIds ScheduleService/Get ScheduleService/List ScheduleService/Runs
 		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources ApprovalService/List
-		ProgressService/Get ProgressService/Logs`)
+		ProgressService/Get ProgressService/Published ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
-		WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
+		WorkerService/LastResult WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
 	peerService = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace`)
 	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
@@ -143,7 +143,7 @@ var (
 	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
 	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
 		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/Published
-		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/CreateToken`)
+		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/Published ProgressService/CreateToken`)
 )
 
 func words(list string) map[string]bool {

@@ -30,6 +30,10 @@ type Flows interface {
 	// Published returns the published state of a flow, or nil if it has none. Node 0 stands for a
 	// flow that was submitted alone.
 	Published(ctx context.Context, flow uid.Job) ([]byte, error)
+	// LivePublished returns that state together with the flow's end. With node 0, it reads the live run of the chain.
+	LivePublished(ctx context.Context, flow uid.Job) (model.PublishedState, error)
+	// InSameChain reports whether two runs belong to one flow.
+	InSameChain(ctx context.Context, a, b uid.Workflow) (bool, error)
 	// MessageState says what has become of a message. scope comes from model.Posted.
 	MessageState(ctx context.Context, scope, signal, id string) (*heddlev1.PostResponse, error)
 	// LastRun returns the live run of the chain that a run is in. Without a chain, that is id itself.

@@ -71,6 +71,10 @@ func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostReque
 	if err := errors.Join(wire.CheckKnownFields(m), wire.RequiredText("signal", post.Signal), wire.OptionalText("id", post.ID), wire.OptionalText("unique", post.Key)); err != nil {
 		return post, err
 	}
+	post.Headers = m.GetHeaders()
+	if err := wire.MessageHeaders(post.Headers); err != nil {
+		return post, err
+	}
 	if post.ID == "" {
 		post.ID = uuid.NewString()
 	}

@@ -15,11 +15,12 @@ type Post struct {
 	// Key addresses the flow by the unique key that it holds.
 	Key string
 	// Start is the flow to submit if no run holds that key. If it is nil, none is started.
-	Start  *Submission
-	Signal string
-	ID     string // identifies the message, so that a repeated post stores nothing
-	Value  []byte
-	By     string // the name of the sender
+	Start   *Submission
+	Signal  string
+	ID      string // identifies the message, so that a repeated post stores nothing
+	Value   []byte
+	Headers map[string]string
+	By      string // the name of the sender
 	// Sender is set if the sender is restricted.
 	Sender *Restriction
 	// Wait is how long the sender waits for a reply.

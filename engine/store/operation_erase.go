@@ -87,6 +87,7 @@ func eraseWordsInRequest(req *heddlev1.OperationServiceStartRequest, words *hedd
 		if word != nil && erased[field] != nil && *word == *erased[field] {
 			*word = erasedWord
 			req.ValueJson = ""
+			req.Headers = nil
 			found = true
 		}
 	}
@@ -105,6 +106,7 @@ func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
 		return fmt.Errorf("operation %s: request: %w", id, err)
 	}
 	req.ValueJson = erasedWord
+	req.Headers = nil
 	body, err := proto.Marshal(req)
 	if err != nil {
 		return err

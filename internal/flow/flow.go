@@ -26,7 +26,7 @@ const (
 	Growth = 10
 	// UndoPositions is for how many undo functions a flow stores where they were registered.
 	UndoPositions = 2 * Calls
-	// NotesBytes is how large the notes of one call may be.
+	// NotesBytes is how large the notes of one call may be, apart from the headers of its message.
 	NotesBytes = 16 << 10
 )
 

@@ -24,6 +24,7 @@ var payloadFields = map[protoreflect.Name][]protoreflect.Name{
 	"JobOptions":                   {"headers"}, // only payloadHeaders
 	"JobServiceRetryWithRequest":   {"args", "args_json"},
 	"JobSpec":                      {"args", "args_json"},
+	"LastResultResponse":           {"result"},
 	"Lease":                        {"args"},
 	"Mail":                         {"value"},
 	"OperationServiceStartRequest": {"value_json"},
@@ -38,6 +39,8 @@ var payloadFields = map[protoreflect.Name][]protoreflect.Name{
 	"Step":                         {"result", "result_json"},
 	"StoredStep":                   {"result"},
 	"WaitResponse":                 {"result", "result_json"},
+
+	"ProgressServicePublishedResponse": {"state", "state_json"},
 }
 
 func isPayloadField(field protoreflect.FieldDescriptor) bool {

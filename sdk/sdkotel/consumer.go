@@ -52,7 +52,8 @@ func (c *consumer) wrap(next heddle.HandlerFunc) heddle.HandlerFunc {
 			semconv.MessagingDestinationName(job.Queue), kindKey.String(job.Kind),
 		}
 		ctx, span := c.start(ctx, job, attrs)
-		a.WrapStep = c.wrapStep
+		a.TraceStep = c.wrapStep
+		a.AfterMessage = c.afterMessage
 		c.consumed.Add(ctx, 1, metric.WithAttributes(attrs...))
 		return observe(func() ([]byte, error) { return next(ctx, args) }, func(err error) {
 			cause := context.Cause(ctx)

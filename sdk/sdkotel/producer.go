@@ -82,11 +82,16 @@ func (p *producer) start(ctx context.Context, w heddle.Work) (context.Context, t
 			opts = append(opts, trace.WithAttributes(workflowKey.String(w.Name())))
 		}
 	}
+	ctx, span := p.startSpan(ctx, name, append(opts, trace.WithAttributes(attrs...))...)
+	return ctx, span, attrs
+}
+
+// startSpan begins a span in the caller's trace or, if that is full, in a new one.
+func (p *producer) startSpan(ctx context.Context, name string, opts ...trace.SpanStartOption) (context.Context, trace.Span) {
 	if caller := trace.SpanContextFromContext(ctx); caller.IsSampled() && p.sizes.add(caller.TraceID()) > p.maxSpans {
 		opts = append(opts, trace.WithNewRoot(), trace.WithLinks(trace.Link{SpanContext: caller}))
 	}
-	ctx, span := p.tracer.Start(ctx, name, append(opts, trace.WithAttributes(attrs...))...)
-	return ctx, span, attrs
+	return p.tracer.Start(ctx, name, opts...)
 }
 
 var submitErrors = []struct {
@@ -95,6 +100,7 @@ var submitErrors = []struct {
 }{
 	{heddle.ErrInvalid, "invalid"}, {heddle.ErrAlreadyExists, "already_exists"}, {heddle.ErrRefused, "refused"},
 	{heddle.ErrDenied, "denied"}, {heddle.ErrOverloaded, "overloaded"}, {heddle.ErrUnavailable, "unavailable"},
+	{heddle.ErrNotFound, "not_found"}, {heddle.ErrRejected, "rejected"}, {heddle.ErrNoResult, "no_result"},
 	{context.DeadlineExceeded, "timeout"}, {context.Canceled, "cancelled"},
 }
 

@@ -7,6 +7,7 @@
 // Each submission gets a producer span, each attempt of a job and each round of a flow a
 // consumer span, and each step that runs a span below that. They continue the trace of
 // whoever submitted the work, until it is too large or too old: see [Options].
+// What a flow does after a message continues the trace of its sender.
 //
 // Attributes and metrics follow version 1.41 of the semantic conventions for messaging.
 // Those are not stable yet, so a release may rename what they rename. docs/tracing.md
@@ -67,18 +68,20 @@ const (
 	nameKey      = attribute.Key("messaging.heddle.job.name")
 	attemptKey   = attribute.Key("messaging.heddle.attempt")
 	endingKey    = attribute.Key("messaging.heddle.ending")
+	signalKey    = attribute.Key("messaging.heddle.signal")
 	stepKey      = attribute.Key("messaging.heddle.step.name")
 )
 
 var system = semconv.MessagingSystemKey.String("heddle")
 
 // Client returns cfg with a propagator for the trace context, and with middleware, before all
-// other, that records submissions. Use it in programs that only run a worker too: the client hands the
+// other, that records submissions and messages. Use it in programs that only run a worker too: the client hands the
 // context on to the jobs that handlers and flows add. If there are several options, the last one counts.
 func Client(cfg heddle.ClientConfig, opts ...Options) heddle.ClientConfig {
 	p := newProducer(chosen(opts))
 	cfg.Propagators = append(slices.Clip(cfg.Propagators), p.carrier)
 	cfg.Middleware = slices.Insert(slices.Clip(cfg.Middleware), 0, p.wrap)
+	cfg.MessageMiddleware = slices.Insert(slices.Clip(cfg.MessageMiddleware), 0, p.wrapMessage)
 	return cfg
 }
 

@@ -29,3 +29,10 @@ func (s *sizes) add(id trace.TraceID) int {
 	s.now[id] = n + 1
 	return n + 1
 }
+
+// of returns how many spans were counted for a trace.
+func (s *sizes) of(id trace.TraceID) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(s.now[id], s.before[id])
+}

@@ -54,7 +54,7 @@ func (b backend) readState() *heddlev1.FlowState {
 	for _, m := range f.mail {
 		switch {
 		case !m.taken:
-			state.Mail = append(state.Mail, &heddlev1.Mail{Number: m.number, Signal: m.signal, Value: m.value, SentUs: m.sent.UnixMicro()})
+			state.Mail = append(state.Mail, &heddlev1.Mail{Number: m.number, Signal: m.signal, Value: m.value, Headers: m.headers, SentUs: m.sent.UnixMicro()})
 		case m.takenBy < 0:
 		case m.unbound:
 			state.Unbound = append(state.Unbound, m.takenBy)

@@ -24,6 +24,8 @@ type message struct {
 	signal string
 	value  []byte
 	sent   time.Time
+	// headers come from the middleware and the propagators of the sender.
+	headers map[string]string
 	// start is the flow that it starts if it is left unread, or nil.
 	start *heddlev1.Submission
 	// followsKey lets it go on to the next run of the unique key, if this one does not succeed.

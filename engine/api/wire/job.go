@@ -220,6 +220,14 @@ func checkHeaders(headers map[string]string) error {
 	return nil
 }
 
+// MessageHeaders checks the headers of a message.
+func MessageHeaders(headers map[string]string) error {
+	if err := flow.CheckHeaderBytes(headers); err != nil {
+		return Invalid("headers", "%v", err)
+	}
+	return checkHeaders(headers)
+}
+
 // checkRetry checks a retry policy.
 func checkRetry(policy *heddlev1.RetryPolicy) error {
 	if err := CheckKnownFields(policy); err != nil {

@@ -113,7 +113,7 @@ func (l Limits) convertCall(call *heddlev1.Call) (model.Call, error) {
 	switch {
 	case err != nil:
 		return out, Invalid("", "cannot be encoded: %v", err)
-	case len(out.EncodedNotes) > flow.NotesBytes:
+	case len(out.EncodedNotes) > flow.NotesBytes+min(flow.HeaderBytes(out.GetNotes().GetMessageHeaders()), flow.MessageHeaderBytes):
 		return out, Invalid("notes", "%d bytes are over the limit of %d", len(out.EncodedNotes), flow.NotesBytes)
 	}
 	return out, nil

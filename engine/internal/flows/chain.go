@@ -20,6 +20,12 @@ func Resolve(ctx context.Context, q *db.Queries, run uid.Workflow) (Chain, error
 	return chains[run], err
 }
 
+// InSameChain reports whether two runs belong to one flow.
+func (r *Reader) InSameChain(ctx context.Context, a, b uid.Workflow) (bool, error) {
+	chains, err := ResolveAll(ctx, r.db, []uid.Workflow{a, b})
+	return err == nil && chains[a].First == chains[b].First, err
+}
+
 // ResolveAll is Resolve for several runs.
 func ResolveAll(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[uid.Workflow]Chain, error) {
 	if len(runs) == 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -93,7 +94,11 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 			last[signal].More = true
 			return
 		}
-		last[signal] = &heddlev1.Mail{Number: row.Number(), Signal: signal, SentUs: row.SentAt(), Value: row.Body()}
+		headers, err := tables.DecodeHeaders(row.Headers())
+		if err != nil {
+			damaged = err
+		}
+		last[signal] = &heddlev1.Mail{Number: row.Number(), Signal: signal, SentUs: row.SentAt(), Value: row.Body(), Headers: headers}
 		mail = append(mail, last[signal])
 	})
 	return func() (*heddlev1.FlowState, error) {
@@ -226,6 +231,19 @@ func (r *Reader) Published(ctx context.Context, job uid.Job) ([]byte, error) {
 		return nil, fmt.Errorf("%w: only a flow publishes a state; name the path of one in run %s", model.ErrRefused, job.Workflow)
 	}
 	return rows[0].Published, nil
+}
+
+// LivePublished returns the state of a flow together with its end. With node 0, it reads the live run of the chain.
+func (r *Reader) LivePublished(ctx context.Context, job uid.Job) (model.PublishedState, error) {
+	rows, err := r.db.LivePublishedState(ctx, db.LivePublishedStateParams{ID: job.Workflow, Node: job.Node})
+	switch {
+	case err != nil:
+		return model.PublishedState{}, fmt.Errorf("published state of %s: %w", job, err)
+	case len(rows) == 0:
+		return model.PublishedState{}, fmt.Errorf("%w: workflow %s", model.ErrNotFound, job.Workflow)
+	}
+	row := &rows[0]
+	return model.PublishedState{Run: row.Run, Value: row.Published, Outcome: dag.Outcome(row.Outcome), EndedAt: row.FinishedAt.Time}, nil
 }
 
 // MessageState says what has become of a message.

@@ -613,6 +613,52 @@ func (q *Queries) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, e
 	return column_1, err
 }
 
+const livePublishedState = `-- name: LivePublishedState :many
+SELECT t.id::uuid AS run, x.published, coalesce(f.outcome, 0)::int2 AS outcome, f.finished_at
+  FROM (SELECT CASE WHEN $1::int4 = 0 THEN heddle_last_run($2::uuid) ELSE $2::uuid END AS id, greatest($1::int4, 1) AS node OFFSET 0) t
+  LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[t.id]) AND x.node = t.node
+  LEFT JOIN LATERAL (SELECT i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = t.id AND i.node = t.node LIMIT 1) f ON true
+ WHERE f.outcome IS NOT NULL OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.id AND j.node = t.node OFFSET 0)
+`
+
+type LivePublishedStateParams struct {
+	Node int32
+	ID   uid.Workflow
+}
+
+type LivePublishedStateRow struct {
+	Run        uid.Workflow
+	Published  []byte
+	Outcome    int16
+	FinishedAt pgtype.Timestamptz
+}
+
+// Node 0 is the live run of a chain. One snapshot finds and reads it, so Again never looks like an end.
+func (q *Queries) LivePublishedState(ctx context.Context, arg LivePublishedStateParams) ([]LivePublishedStateRow, error) {
+	rows, err := q.db.Query(ctx, livePublishedState, arg.Node, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LivePublishedStateRow
+	for rows.Next() {
+		var i LivePublishedStateRow
+		if err := rows.Scan(
+			&i.Run,
+			&i.Published,
+			&i.Outcome,
+			&i.FinishedAt,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const mapMembers = `-- name: MapMembers :many
 SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
   FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, s.may_have_run, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes

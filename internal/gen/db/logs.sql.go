@@ -44,12 +44,13 @@ func (q *Queries) DropAttemptLogs(ctx context.Context, arg DropAttemptLogsParams
 }
 
 const findReadToken = `-- name: FindReadToken :many
-SELECT workflow_id, expires_at FROM read_tokens WHERE hash = $1 AND (expires_at IS NULL OR expires_at > now())
+SELECT workflow_id, expires_at, published_path FROM read_tokens WHERE hash = $1 AND (expires_at IS NULL OR expires_at > now())
 `
 
 type FindReadTokenRow struct {
-	WorkflowID uid.Workflow
-	ExpiresAt  pgtype.Timestamptz
+	WorkflowID    uid.Workflow
+	ExpiresAt     pgtype.Timestamptz
+	PublishedPath *string
 }
 
 func (q *Queries) FindReadToken(ctx context.Context, hash []byte) ([]FindReadTokenRow, error) {
@@ -61,7 +62,7 @@ func (q *Queries) FindReadToken(ctx context.Context, hash []byte) ([]FindReadTok
 	var items []FindReadTokenRow
 	for rows.Next() {
 		var i FindReadTokenRow
-		if err := rows.Scan(&i.WorkflowID, &i.ExpiresAt); err != nil {
+		if err := rows.Scan(&i.WorkflowID, &i.ExpiresAt, &i.PublishedPath); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -373,17 +374,23 @@ func (q *Queries) StoreProgress(ctx context.Context, arg StoreProgressParams) er
 }
 
 const storeReadToken = `-- name: StoreReadToken :exec
-INSERT INTO read_tokens (hash, workflow_id, expires_at) VALUES ($1, $2, $3)
+INSERT INTO read_tokens (hash, workflow_id, expires_at, published_path) VALUES ($1, $2, $3, $4)
 `
 
 type StoreReadTokenParams struct {
-	Hash       []byte
-	WorkflowID uid.Workflow
-	ExpiresAt  pgtype.Timestamptz
+	Hash          []byte
+	WorkflowID    uid.Workflow
+	ExpiresAt     pgtype.Timestamptz
+	PublishedPath *string
 }
 
 func (q *Queries) StoreReadToken(ctx context.Context, arg StoreReadTokenParams) error {
-	_, err := q.db.Exec(ctx, storeReadToken, arg.Hash, arg.WorkflowID, arg.ExpiresAt)
+	_, err := q.db.Exec(ctx, storeReadToken,
+		arg.Hash,
+		arg.WorkflowID,
+		arg.ExpiresAt,
+		arg.PublishedPath,
+	)
 	return err
 }
 

@@ -498,13 +498,13 @@ func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]Mes
 
 const putMessages = `-- name: PutMessages :exec
 INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
-                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts)
+                      start, start_route, start_priority, start_attempts, start_at, start_key, start_opts, headers)
 SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
-       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts
+       r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts, r.headers
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node, unnest($3::text[]) AS signal, unnest($4::text[]) AS scope,
                unnest($5::text[]) AS id, unnest($6::text[]) AS sent_by, unnest($7::bytea[]) AS body, unnest($8::bool[]) AS follows_key,
                unnest($9::bytea[]) AS start, unnest($10::int4[]) AS route, unnest($11::int2[]) AS priority, unnest($12::int2[]) AS attempts,
-               unnest($13::timestamptz[]) AS run_at, unnest($14::text[]) AS key, unnest($15::bytea[]) AS opts) r
+               unnest($13::timestamptz[]) AS run_at, unnest($14::text[]) AS key, unnest($15::bytea[]) AS opts, unnest($16::bytea[]) AS headers) r
 `
 
 type PutMessagesParams struct {
@@ -523,6 +523,7 @@ type PutMessagesParams struct {
 	RunAts      []pgtype.Timestamptz
 	Keys        []string
 	Opts        [][]byte
+	Headers     [][]byte
 }
 
 // A route of 0 says that the message starts no run.
@@ -543,6 +544,7 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 		arg.RunAts,
 		arg.Keys,
 		arg.Opts,
+		arg.Headers,
 	)
 	return err
 }
@@ -580,9 +582,10 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 
 const readMail = `-- name: ReadMail :many
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body
+       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body,
+       m.headers
   FROM mailboxes b
- CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size, i.body FROM messages i
+ CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
                       WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT $2) m
  WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = $3::uuid AND x.node = $4::int4), $3::uuid) AND b.node = $4::int4
@@ -597,10 +600,11 @@ type ReadMailParams struct {
 }
 
 type ReadMailRow struct {
-	Number int64
-	Signal string
-	SentAt pgtype.Timestamptz
-	Body   []byte
+	Number  int64
+	Signal  string
+	SentAt  pgtype.Timestamptz
+	Body    []byte
+	Headers []byte
 }
 
 // The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
@@ -623,6 +627,7 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 			&i.Signal,
 			&i.SentAt,
 			&i.Body,
+			&i.Headers,
 		); err != nil {
 			return nil, err
 		}

@@ -328,6 +328,12 @@ type Keyed struct {
 	HeldUntil  pgtype.Timestamptz
 }
 
+type LastResult struct {
+	Schedule int64
+	Kind     string
+	Name     string
+}
+
 type LeftOut struct {
 	WorkflowID uid.Workflow
 	Key        string
@@ -385,6 +391,7 @@ type Message struct {
 	StartKey      *string
 	StartOpts     []byte
 	FollowsKey    bool
+	Headers       []byte
 }
 
 type Operation struct {
@@ -430,9 +437,10 @@ type Queue struct {
 }
 
 type ReadToken struct {
-	Hash       []byte
-	WorkflowID uid.Workflow
-	ExpiresAt  pgtype.Timestamptz
+	Hash          []byte
+	WorkflowID    uid.Workflow
+	ExpiresAt     pgtype.Timestamptz
+	PublishedPath *string
 }
 
 type RemovedSchedule struct {

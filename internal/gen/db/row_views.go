@@ -737,15 +737,18 @@ type ReadMailView struct{ raw rawRow }
 
 const ReadMailQuery Query[ReadMailView] = readMail
 
-func (v ReadMailView) Number() int64      { return v.raw.int8(0) }
-func (v ReadMailView) NumberIsNull() bool { return v.raw[0] == nil }
-func (v ReadMailView) Signal() string     { return v.raw.text(1) }
-func (v ReadMailView) SignalIsNull() bool { return v.raw[1] == nil }
-func (v ReadMailView) SentAt() int64      { return v.raw.unixMicros(2) }
-func (v ReadMailView) SentAtIsNull() bool { return v.raw[2] == nil }
-func (v ReadMailView) Body() []byte       { return v.raw.bytes(3) }
-func (v ReadMailView) BodyIsNull() bool   { return v.raw[3] == nil }
-func (v ReadMailView) BodyNoCopy() []byte { return v.raw[3] }
+func (v ReadMailView) Number() int64         { return v.raw.int8(0) }
+func (v ReadMailView) NumberIsNull() bool    { return v.raw[0] == nil }
+func (v ReadMailView) Signal() string        { return v.raw.text(1) }
+func (v ReadMailView) SignalIsNull() bool    { return v.raw[1] == nil }
+func (v ReadMailView) SentAt() int64         { return v.raw.unixMicros(2) }
+func (v ReadMailView) SentAtIsNull() bool    { return v.raw[2] == nil }
+func (v ReadMailView) Body() []byte          { return v.raw.bytes(3) }
+func (v ReadMailView) BodyIsNull() bool      { return v.raw[3] == nil }
+func (v ReadMailView) BodyNoCopy() []byte    { return v.raw[3] }
+func (v ReadMailView) Headers() []byte       { return v.raw.bytes(4) }
+func (v ReadMailView) HeadersIsNull() bool   { return v.raw[4] == nil }
+func (v ReadMailView) HeadersNoCopy() []byte { return v.raw[4] }
 
 // StoreStepCallsView is a row of the queries below it.
 type StoreStepCallsView struct{ raw rawRow }

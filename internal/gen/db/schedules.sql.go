@@ -159,7 +159,8 @@ func (q *Queries) CountWaitingFires(ctx context.Context, ids []int64) ([]CountWa
 }
 
 const deleteFires = `-- name: DeleteFires :exec
-DELETE FROM schedule_fires WHERE schedule = ANY($1::int8[])
+WITH results AS (DELETE FROM last_results l WHERE l.schedule = ANY($1::int8[]))
+DELETE FROM schedule_fires f WHERE f.schedule = ANY($1::int8[])
 `
 
 func (q *Queries) DeleteFires(ctx context.Context, ids []int64) error {
@@ -320,7 +321,8 @@ func (q *Queries) ForgetFires(ctx context.Context, arg ForgetFiresParams) error 
 }
 
 const forgetRemovedSchedules = `-- name: ForgetRemovedSchedules :exec
-WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY($1::text[]) OR r.removed_at < $2::timestamptz RETURNING r.id)
+WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY($1::text[]) OR r.removed_at < $2::timestamptz RETURNING r.id),
+     results AS (DELETE FROM last_results l WHERE l.schedule = ANY(ARRAY(SELECT gone.id FROM gone)))
 DELETE FROM schedule_fires f WHERE f.schedule = ANY(ARRAY(SELECT gone.id FROM gone))
 `
 

@@ -59,6 +59,7 @@ var probes = map[string][]probe{
 	"WorkflowService/DismissMark": {{request: byRun, after: "fail", audited: "dismiss mark"}},
 	"WorkflowService/Pause":       {{request: byRun, audited: "pause"}},
 	"WorkflowService/Resume":      {{request: byRun, setUp: [2]string{"WorkflowService/Pause", `{"workflowId": "$LIVE"}`}, audited: "resume"}},
+	"ProgressService/Published":   {{request: byRun, answers: `$LIVE`}},
 	"WorkflowService/Published":   {{request: byRun, answers: `$LIVE`}, {request: `{"unique": "$KEY"}`, answers: `$LIVE`}},
 	"WorkflowService/Post": {
 		{request: `{"workflowId": "$ID", "signal": "stray"}`, answers: `$LIVE`},

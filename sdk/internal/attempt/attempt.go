@@ -33,6 +33,8 @@ type Backend interface {
 	// FinishInTx is called when the handler finishes its job in a transaction of its own.
 	// write inserts the row that says so into the engines' database.
 	FinishInTx(result []byte, write func() error) error
+	// LastResult reads the result of such a job in the last successful run of the job's schedule. The empty name stands for any.
+	LastResult(ctx context.Context, kind, name string) (*heddlev1.LastResultResponse, error)
 	// RecordProgress records how far the handler is.
 	RecordProgress(done, total int64, note string)
 	// RecordLogLine records a line that the handler's logger prints. It must not keep text, which is reused.
@@ -52,8 +54,11 @@ type Attempt struct {
 	ThenGroup any
 	// OnProgress is called when the handler reports progress. It is nil unless the job has a heartbeat timeout.
 	OnProgress func(done, total int64, note string)
-	// WrapStep wraps the work of each step that runs, in a job or a flow. It may be nil.
-	WrapStep func(name string, do StepFunc) StepFunc
+	// WrapStep wraps the work of each step that runs, in a job or a flow. TraceStep goes around that. Both may be nil.
+	WrapStep, TraceStep func(name string, do StepFunc) StepFunc
+	// AfterMessage returns the context for what a flow does after it has read a message, until it reads the next. ctx is that of
+	// the round. isNew is false if an earlier round has received the message. It may be nil.
+	AfterMessage func(ctx context.Context, signal string, headers map[string]string, isNew bool) context.Context
 
 	// Codecs are those of the worker. The Backend applies them itself; they are here for what a handler writes in its own transaction.
 	Codecs payload.Chain
@@ -77,12 +82,15 @@ type Attempt struct {
 // StepFunc is the work of a step.
 type StepFunc = func(context.Context) ([]byte, error)
 
-// WrappedStep returns the work of a step with WrapStep around it.
+// WrappedStep returns the work of a step with WrapStep and TraceStep around it.
 func (a *Attempt) WrappedStep(name string, do StepFunc) StepFunc {
-	if a.WrapStep == nil {
-		return do
+	if a.WrapStep != nil {
+		do = a.WrapStep(name, do)
 	}
-	return a.WrapStep(name, do)
+	if a.TraceStep != nil {
+		do = a.TraceStep(name, do)
+	}
+	return do
 }
 
 type contextKey struct{}

@@ -115,7 +115,7 @@ func (p *batchParts) moveToPending() {
 func (r *Round) runFill(fill func(context.Context) error) error {
 	r.inStepOrFill.Store(true)
 	defer r.inStepOrFill.Store(false)
-	return fill(r.ctx)
+	return fill(r.workCtx)
 }
 
 // failFill counts the error of a Fill. If the Fill is to be tried again, it ends the round and does not return.

@@ -23,6 +23,7 @@ import (
 // Round is the state of one round. Only the goroutine of the flow's function may call its methods.
 type Round struct {
 	ctx     context.Context
+	workCtx context.Context // ctx, with the trace of the last message that the function has read
 	attempt *attempt.Attempt
 	engine  attempt.FlowBackend
 	state   *heddlev1.FlowState // as it was when the round began
@@ -159,6 +160,7 @@ func notLeasedAsFlow(a *attempt.Attempt) error {
 func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
 	r := &Round{
 		ctx:       ctx,
+		workCtx:   ctx,
 		attempt:   a,
 		engine:    engine,
 		state:     state,
@@ -237,7 +239,7 @@ func (r *Round) Args(ofJob []byte) []byte {
 }
 
 // Context returns the context of the flow's handler.
-func (r *Round) Context() context.Context { return r.ctx }
+func (r *Round) Context() context.Context { return r.workCtx }
 
 // MaxBodyBytes returns the largest size of arguments or a result that the engine accepts.
 func (r *Round) MaxBodyBytes() int { return int(r.state.GetMaxBody()) }

@@ -103,7 +103,7 @@ func (r *Round) noteCutOff(c *Call, err error) {
 // stepContext returns the context of a step, which carries its keys. name has the step's number, and plain does not.
 func (r *Round) stepContext(plain, name string) context.Context {
 	history := idempotency.HistoryOf(r.state)
-	return r.attempt.WithStep(r.ctx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
+	return r.attempt.WithStep(r.workCtx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
 		if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
 			return ofFlow.UndoStep(history, r.undoMarker.GetName(), plain, r.undoNameUses[plain])
 		}

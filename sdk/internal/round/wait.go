@@ -131,13 +131,15 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 		c = r.addCallIfAllowed(name, key)
 	}
 	keys, timer := r.eventKeys(events, c.GetAtUs())
-	if c.GetOutcome() == 0 {
+	wasOpen := c.GetOutcome() == 0
+	if wasOpen {
 		if r.isHalted() {
 			r.exitWith(&exit{kind: exitStopped})
 		}
 		c.updateEvents(events, keys, timer)
 		r.endWaitOrPark(c, events, keys, timer)
 	}
+	r.followHeaders(c, wasOpen)
 	winner = slices.Index(keys, c.GetWinner())
 	if winner < 0 {
 		r.ExitStuck("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
@@ -233,6 +235,7 @@ func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int)
 		box := r.mailboxes[signal]
 		edited.Message = box.messages[0].GetNumber()
 		edited.Result = box.messages[0].GetValue()
+		r.keepHeaders(c, box.messages[0].GetHeaders())
 		box.messages = box.messages[1:]
 		r.addPendingBytes(len(edited.Result))
 	}

@@ -87,6 +87,7 @@ const (
 	AbilityRunOnCreate = 3
 	AbilityTryFirst    = 3
 	AbilityWholeFlows  = 5
+	AbilityTogether    = 8
 )
 
 // CheckAbility returns nil unless an engine of the cluster is known to be below a level of abilities.

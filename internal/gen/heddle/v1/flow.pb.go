@@ -419,6 +419,8 @@ type CallNotes struct {
 	ArgsGaps *FieldGaps `protobuf:"bytes,3,opt,name=args_gaps,json=argsGaps,proto3" json:"args_gaps,omitempty"`
 	// The same for the message of a receive.
 	MessageGaps *FieldGaps `protobuf:"bytes,4,opt,name=message_gaps,json=messageGaps,proto3" json:"message_gaps,omitempty"`
+	// The headers of that message. Needs FlowState.together.
+	MessageHeaders map[string]string `protobuf:"bytes,60,rep,name=message_headers,json=messageHeaders,proto3" json:"message_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Only in the call that begins the undoing.
 	Undoing *Undoing `protobuf:"bytes,5,opt,name=undoing,proto3" json:"undoing,omitempty"`
 	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
@@ -483,6 +485,13 @@ func (x *CallNotes) GetArgsGaps() *FieldGaps {
 func (x *CallNotes) GetMessageGaps() *FieldGaps {
 	if x != nil {
 		return x.MessageGaps
+	}
+	return nil
+}
+
+func (x *CallNotes) GetMessageHeaders() map[string]string {
+	if x != nil {
+		return x.MessageHeaders
 	}
 	return nil
 }
@@ -791,10 +800,11 @@ func (x *CallMember) GetMayHaveRun() bool {
 type Mail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Rises with each message of a flow.
-	Number int64  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Signal string `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
-	Value  []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
-	SentUs int64  `protobuf:"varint,4,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	Number  int64             `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Signal  string            `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
+	Value   []byte            `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	SentUs  int64             `protobuf:"varint,4,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The mailbox has more messages of this signal than the answer.
 	More          bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -857,6 +867,13 @@ func (x *Mail) GetSentUs() int64 {
 		return x.SentUs
 	}
 	return 0
+}
+
+func (x *Mail) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
 }
 
 func (x *Mail) GetMore() bool {
@@ -1552,15 +1569,19 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\xa3\x02\n" +
+	"mayHaveRun\"\xb9\x03\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
 	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x121\n" +
 	"\targs_gaps\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\bargsGaps\x127\n" +
-	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12,\n" +
+	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12Q\n" +
+	"\x0fmessage_headers\x18< \x03(\v2(.heddle.v1.CallNotes.MessageHeadersEntryR\x0emessageHeaders\x12,\n" +
 	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
 	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\x12!\n" +
-	"\fawaited_late\x18\a \x01(\bR\vawaitedLate\"V\n" +
+	"\fawaited_late\x18\a \x01(\bR\vawaitedLate\x1aA\n" +
+	"\x13MessageHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
 	"\tFieldGaps\x12\x14\n" +
 	"\x05extra\x18\x01 \x03(\tR\x05extra\x12\x18\n" +
 	"\amissing\x18\x02 \x03(\tR\amissing\x12\x19\n" +
@@ -1582,13 +1603,17 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12 \n" +
 	"\fmay_have_run\x18\x05 \x01(\bR\n" +
-	"mayHaveRun\"y\n" +
+	"mayHaveRun\"\xed\x01\n" +
 	"\x04Mail\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x17\n" +
-	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x12\x12\n" +
-	"\x04more\x18\x05 \x01(\bR\x04more\"\x87\x06\n" +
+	"\asent_us\x18\x04 \x01(\x03R\x06sentUs\x126\n" +
+	"\aheaders\x18< \x03(\v2\x1c.heddle.v1.Mail.HeadersEntryR\aheaders\x12\x12\n" +
+	"\x04more\x18\x05 \x01(\bR\x04more\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x06\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1683,7 +1708,7 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_heddle_v1_flow_proto_goTypes = []any{
 	(CallType)(0),      // 0: heddle.v1.CallType
 	(*Call)(nil),       // 1: heddle.v1.Call
@@ -1699,40 +1724,44 @@ var file_heddle_v1_flow_proto_goTypes = []any{
 	(*Reply)(nil),      // 11: heddle.v1.Reply
 	(*Places)(nil),     // 12: heddle.v1.Places
 	(*Awaited)(nil),    // 13: heddle.v1.Awaited
-	nil,                // 14: heddle.v1.FlowState.ForgottenEntry
-	(Outcome)(0),       // 15: heddle.v1.Outcome
-	(*Counts)(nil),     // 16: heddle.v1.Counts
-	(*JobSpec)(nil),    // 17: heddle.v1.JobSpec
-	(*Graph)(nil),      // 18: heddle.v1.Graph
+	nil,                // 14: heddle.v1.CallNotes.MessageHeadersEntry
+	nil,                // 15: heddle.v1.Mail.HeadersEntry
+	nil,                // 16: heddle.v1.FlowState.ForgottenEntry
+	(Outcome)(0),       // 17: heddle.v1.Outcome
+	(*Counts)(nil),     // 18: heddle.v1.Counts
+	(*JobSpec)(nil),    // 19: heddle.v1.JobSpec
+	(*Graph)(nil),      // 20: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	15, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	17, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
 	2,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
-	16, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	18, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
 	6,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
 	3,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
 	3,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
-	5,  // 7: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	15, // 8: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	1,  // 9: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
-	7,  // 10: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	4,  // 11: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	14, // 12: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
-	1,  // 13: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	10, // 14: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	11, // 15: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	12, // 16: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	13, // 17: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	4,  // 18: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	5,  // 19: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	17, // 20: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
-	18, // 21: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	14, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
+	5,  // 8: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
+	17, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	15, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
+	1,  // 11: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
+	7,  // 12: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
+	4,  // 13: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
+	16, // 14: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	1,  // 15: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	10, // 16: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	11, // 17: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	12, // 18: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	13, // 19: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	4,  // 20: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	5,  // 21: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	19, // 22: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
+	20, // 23: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }
@@ -1750,7 +1779,7 @@ func file_heddle_v1_flow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -608,6 +608,8 @@ type OperationServiceStartRequest struct {
 	// For post: the signal, and the value as JSON text.
 	Signal    string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
 	ValueJson string `protobuf:"bytes,9,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
+	// For post: as in PostRequest.
+	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For retry from: the name of the call, without its number. Each flow goes back to its last call of that name.
 	FromCall      string `protobuf:"bytes,10,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -705,6 +707,13 @@ func (x *OperationServiceStartRequest) GetValueJson() string {
 		return x.ValueJson
 	}
 	return ""
+}
+
+func (x *OperationServiceStartRequest) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
 }
 
 func (x *OperationServiceStartRequest) GetFromCall() string {
@@ -1431,7 +1440,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05notes\x18\x06 \x03(\tR\x05notes\x12\x18\n" +
 	"\arepeats\x18\a \x01(\x03R\arepeats\x12\x1f\n" +
 	"\vpassed_over\x18\b \x01(\x03R\n" +
-	"passedOver\"\xc8\x02\n" +
+	"passedOver\"\xd4\x03\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1444,9 +1453,13 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\ttry_first\x18\a \x01(\x05R\btryFirst\x12\x16\n" +
 	"\x06signal\x18\b \x01(\tR\x06signal\x12\x1d\n" +
 	"\n" +
-	"value_json\x18\t \x01(\tR\tvalueJson\x12\x1b\n" +
+	"value_json\x18\t \x01(\tR\tvalueJson\x12N\n" +
+	"\aheaders\x18< \x03(\v24.heddle.v1.OperationServiceStartRequest.HeadersEntryR\aheaders\x12\x1b\n" +
 	"\tfrom_call\x18\n" +
-	" \x01(\tR\bfromCall\"S\n" +
+	" \x01(\tR\bfromCall\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
 	"\x1dOperationServiceStartResponse\x122\n" +
 	"\toperation\x18\x01 \x01(\v2\x14.heddle.v1.OperationR\toperation\",\n" +
 	"\x1aOperationServiceGetRequest\x12\x0e\n" +
@@ -1517,7 +1530,7 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                           // 0: heddle.v1.Action
 	(*Selection)(nil),                     // 1: heddle.v1.Selection
@@ -1536,55 +1549,57 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*PlannedCommand)(nil),                // 14: heddle.v1.PlannedCommand
 	(*OperationServicePlanResponse)(nil),  // 15: heddle.v1.OperationServicePlanResponse
 	(*Plan)(nil),                          // 16: heddle.v1.Plan
-	(*JobFilter)(nil),                     // 17: heddle.v1.JobFilter
-	(*timestamppb.Timestamp)(nil),         // 18: google.protobuf.Timestamp
-	(*CancelRequest)(nil),                 // 19: heddle.v1.CancelRequest
-	(*RetryRequest)(nil),                  // 20: heddle.v1.RetryRequest
-	(*DismissRequest)(nil),                // 21: heddle.v1.DismissRequest
-	(*DeleteRequest)(nil),                 // 22: heddle.v1.DeleteRequest
-	(*JobServiceRunNowRequest)(nil),       // 23: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRetryWithRequest)(nil),    // 24: heddle.v1.JobServiceRetryWithRequest
-	(*DismissMarkRequest)(nil),            // 25: heddle.v1.DismissMarkRequest
+	nil,                                   // 17: heddle.v1.OperationServiceStartRequest.HeadersEntry
+	(*JobFilter)(nil),                     // 18: heddle.v1.JobFilter
+	(*timestamppb.Timestamp)(nil),         // 19: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                 // 20: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                  // 21: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                // 22: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                 // 23: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),       // 24: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),    // 25: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),            // 26: heddle.v1.DismissMarkRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	17, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	18, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
 	0,  // 1: heddle.v1.Operation.action:type_name -> heddle.v1.Action
 	1,  // 2: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	18, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	18, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	19, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	19, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
 	1,  // 6: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
 	0,  // 7: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
 	1,  // 8: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
-	2,  // 9: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 10: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 11: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
-	14, // 12: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
-	19, // 13: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
-	20, // 14: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
-	21, // 15: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
-	22, // 16: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
-	23, // 17: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
-	24, // 18: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	25, // 19: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	16, // 20: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	3,  // 21: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	13, // 22: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	5,  // 23: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	7,  // 24: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	9,  // 25: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	11, // 26: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 27: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	15, // 28: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	6,  // 29: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	8,  // 30: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	10, // 31: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	12, // 32: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	27, // [27:33] is the sub-list for method output_type
-	21, // [21:27] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	17, // 9: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
+	2,  // 10: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 11: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 12: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
+	14, // 13: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
+	20, // 14: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	21, // 15: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	22, // 16: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	23, // 17: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	24, // 18: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	25, // 19: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	26, // 20: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	16, // 21: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	3,  // 22: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	13, // 23: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	5,  // 24: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	7,  // 25: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	9,  // 26: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	11, // 27: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 28: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	15, // 29: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	6,  // 30: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	8,  // 31: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	10, // 32: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	12, // 33: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	28, // [28:34] is the sub-list for method output_type
+	22, // [22:28] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1609,7 +1624,7 @@ func file_heddle_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

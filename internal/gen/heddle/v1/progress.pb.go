@@ -420,19 +420,181 @@ func (x *LogLine) GetText() string {
 	return ""
 }
 
+type ProgressServicePublishedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With a read token, these two may be empty: then they are the token's.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Path of the flow in its run. Empty: the run itself.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// As in ProgressServiceGetRequest.
+	Seen          string               `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
+	Wait          *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgressServicePublishedRequest) Reset() {
+	*x = ProgressServicePublishedRequest{}
+	mi := &file_heddle_v1_progress_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgressServicePublishedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgressServicePublishedRequest) ProtoMessage() {}
+
+func (x *ProgressServicePublishedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_progress_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgressServicePublishedRequest.ProtoReflect.Descriptor instead.
+func (*ProgressServicePublishedRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ProgressServicePublishedRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *ProgressServicePublishedRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ProgressServicePublishedRequest) GetSeen() string {
+	if x != nil {
+		return x.Seen
+	}
+	return ""
+}
+
+func (x *ProgressServicePublishedRequest) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+type ProgressServicePublishedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The run that was read.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// False: the flow has not published anything yet.
+	Published bool   `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
+	State     []byte `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// The state as text, where it is JSON; only in answers that are JSON themselves.
+	StateJson string `protobuf:"bytes,4,opt,name=state_json,json=stateJson,proto3" json:"state_json,omitempty"`
+	// Set once the flow has ended. The state is then its last one.
+	Outcome       Outcome `protobuf:"varint,5,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
+	Seen          string  `protobuf:"bytes,6,opt,name=seen,proto3" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProgressServicePublishedResponse) Reset() {
+	*x = ProgressServicePublishedResponse{}
+	mi := &file_heddle_v1_progress_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProgressServicePublishedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProgressServicePublishedResponse) ProtoMessage() {}
+
+func (x *ProgressServicePublishedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_progress_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProgressServicePublishedResponse.ProtoReflect.Descriptor instead.
+func (*ProgressServicePublishedResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ProgressServicePublishedResponse) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *ProgressServicePublishedResponse) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
+}
+
+func (x *ProgressServicePublishedResponse) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *ProgressServicePublishedResponse) GetStateJson() string {
+	if x != nil {
+		return x.StateJson
+	}
+	return ""
+}
+
+func (x *ProgressServicePublishedResponse) GetOutcome() Outcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return Outcome_OUTCOME_UNSPECIFIED
+}
+
+func (x *ProgressServicePublishedResponse) GetSeen() string {
+	if x != nil {
+		return x.Seen
+	}
+	return ""
+}
+
 type ProgressServiceCreateTokenRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// How long the token works, at most 30 days. 0: until an hour after the workflow has
 	// ended.
-	ValidFor      *durationpb.Duration `protobuf:"bytes,2,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
+	ValidFor *durationpb.Duration `protobuf:"bytes,2,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
+	// The token can also call Published, for the flow at published_path. The empty path is the run itself.
+	Published     bool   `protobuf:"varint,60,opt,name=published,proto3" json:"published,omitempty"`
+	PublishedPath string `protobuf:"bytes,61,opt,name=published_path,json=publishedPath,proto3" json:"published_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProgressServiceCreateTokenRequest) Reset() {
 	*x = ProgressServiceCreateTokenRequest{}
-	mi := &file_heddle_v1_progress_proto_msgTypes[5]
+	mi := &file_heddle_v1_progress_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +606,7 @@ func (x *ProgressServiceCreateTokenRequest) String() string {
 func (*ProgressServiceCreateTokenRequest) ProtoMessage() {}
 
 func (x *ProgressServiceCreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_progress_proto_msgTypes[5]
+	mi := &file_heddle_v1_progress_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +619,7 @@ func (x *ProgressServiceCreateTokenRequest) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use ProgressServiceCreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*ProgressServiceCreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProgressServiceCreateTokenRequest) GetWorkflowId() string {
@@ -474,17 +636,33 @@ func (x *ProgressServiceCreateTokenRequest) GetValidFor() *durationpb.Duration {
 	return nil
 }
 
+func (x *ProgressServiceCreateTokenRequest) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
+}
+
+func (x *ProgressServiceCreateTokenRequest) GetPublishedPath() string {
+	if x != nil {
+		return x.PublishedPath
+	}
+	return ""
+}
+
 type ProgressServiceCreateTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To be sent as "Authorization: Bearer <token>".
-	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The token can call Published. An engine that does not know that method leaves this false.
+	Published     bool `protobuf:"varint,60,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProgressServiceCreateTokenResponse) Reset() {
 	*x = ProgressServiceCreateTokenResponse{}
-	mi := &file_heddle_v1_progress_proto_msgTypes[6]
+	mi := &file_heddle_v1_progress_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +674,7 @@ func (x *ProgressServiceCreateTokenResponse) String() string {
 func (*ProgressServiceCreateTokenResponse) ProtoMessage() {}
 
 func (x *ProgressServiceCreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_progress_proto_msgTypes[6]
+	mi := &file_heddle_v1_progress_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +687,7 @@ func (x *ProgressServiceCreateTokenResponse) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use ProgressServiceCreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*ProgressServiceCreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_progress_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ProgressServiceCreateTokenResponse) GetToken() string {
@@ -517,6 +695,13 @@ func (x *ProgressServiceCreateTokenResponse) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *ProgressServiceCreateTokenResponse) GetPublished() bool {
+	if x != nil {
+		return x.Published
+	}
+	return false
 }
 
 var File_heddle_v1_progress_proto protoreflect.FileDescriptor
@@ -555,16 +740,35 @@ const file_heddle_v1_progress_proto_rawDesc = "" +
 	"\x06number\x18\x04 \x01(\x03R\x06number\x12*\n" +
 	"\x02at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\tR\x05level\x12\x12\n" +
-	"\x04text\x18\a \x01(\tR\x04text\"|\n" +
+	"\x04text\x18\a \x01(\tR\x04text\"\x99\x01\n" +
+	"\x1fProgressServicePublishedRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\x12-\n" +
+	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xd8\x01\n" +
+	" ProgressServicePublishedResponse\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1c\n" +
+	"\tpublished\x18\x02 \x01(\bR\tpublished\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\fR\x05state\x12\x1d\n" +
+	"\n" +
+	"state_json\x18\x04 \x01(\tR\tstateJson\x12,\n" +
+	"\aoutcome\x18\x05 \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x12\n" +
+	"\x04seen\x18\x06 \x01(\tR\x04seen\"\xc1\x01\n" +
 	"!ProgressServiceCreateTokenRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x126\n" +
-	"\tvalid_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\":\n" +
+	"\tvalid_for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\x12\x1c\n" +
+	"\tpublished\x18< \x01(\bR\tpublished\x12%\n" +
+	"\x0epublished_path\x18= \x01(\tR\rpublishedPath\"X\n" +
 	"\"ProgressServiceCreateTokenResponse\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token2\xb2\x02\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x1c\n" +
+	"\tpublished\x18< \x01(\bR\tpublished2\x9d\x03\n" +
 	"\x0fProgressService\x12W\n" +
 	"\x03Get\x12$.heddle.v1.ProgressServiceGetRequest\x1a%.heddle.v1.ProgressServiceGetResponse\"\x03\x90\x02\x01\x12Z\n" +
-	"\x04Logs\x12%.heddle.v1.ProgressServiceLogsRequest\x1a&.heddle.v1.ProgressServiceLogsResponse\"\x03\x90\x02\x01\x12j\n" +
+	"\x04Logs\x12%.heddle.v1.ProgressServiceLogsRequest\x1a&.heddle.v1.ProgressServiceLogsResponse\"\x03\x90\x02\x01\x12i\n" +
+	"\tPublished\x12*.heddle.v1.ProgressServicePublishedRequest\x1a+.heddle.v1.ProgressServicePublishedResponse\"\x03\x90\x02\x01\x12j\n" +
 	"\vCreateToken\x12,.heddle.v1.ProgressServiceCreateTokenRequest\x1a-.heddle.v1.ProgressServiceCreateTokenResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
@@ -579,41 +783,48 @@ func file_heddle_v1_progress_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_progress_proto_rawDescData
 }
 
-var file_heddle_v1_progress_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_heddle_v1_progress_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_heddle_v1_progress_proto_goTypes = []any{
 	(*ProgressServiceGetRequest)(nil),          // 0: heddle.v1.ProgressServiceGetRequest
 	(*ProgressServiceGetResponse)(nil),         // 1: heddle.v1.ProgressServiceGetResponse
 	(*ProgressServiceLogsRequest)(nil),         // 2: heddle.v1.ProgressServiceLogsRequest
 	(*ProgressServiceLogsResponse)(nil),        // 3: heddle.v1.ProgressServiceLogsResponse
 	(*LogLine)(nil),                            // 4: heddle.v1.LogLine
-	(*ProgressServiceCreateTokenRequest)(nil),  // 5: heddle.v1.ProgressServiceCreateTokenRequest
-	(*ProgressServiceCreateTokenResponse)(nil), // 6: heddle.v1.ProgressServiceCreateTokenResponse
-	(*durationpb.Duration)(nil),                // 7: google.protobuf.Duration
-	(State)(0),                                 // 8: heddle.v1.State
-	(*JobProgress)(nil),                        // 9: heddle.v1.JobProgress
-	(*Counts)(nil),                             // 10: heddle.v1.Counts
-	(*timestamppb.Timestamp)(nil),              // 11: google.protobuf.Timestamp
+	(*ProgressServicePublishedRequest)(nil),    // 5: heddle.v1.ProgressServicePublishedRequest
+	(*ProgressServicePublishedResponse)(nil),   // 6: heddle.v1.ProgressServicePublishedResponse
+	(*ProgressServiceCreateTokenRequest)(nil),  // 7: heddle.v1.ProgressServiceCreateTokenRequest
+	(*ProgressServiceCreateTokenResponse)(nil), // 8: heddle.v1.ProgressServiceCreateTokenResponse
+	(*durationpb.Duration)(nil),                // 9: google.protobuf.Duration
+	(State)(0),                                 // 10: heddle.v1.State
+	(*JobProgress)(nil),                        // 11: heddle.v1.JobProgress
+	(*Counts)(nil),                             // 12: heddle.v1.Counts
+	(*timestamppb.Timestamp)(nil),              // 13: google.protobuf.Timestamp
+	(Outcome)(0),                               // 14: heddle.v1.Outcome
 }
 var file_heddle_v1_progress_proto_depIdxs = []int32{
-	7,  // 0: heddle.v1.ProgressServiceGetRequest.wait:type_name -> google.protobuf.Duration
-	8,  // 1: heddle.v1.ProgressServiceGetResponse.state:type_name -> heddle.v1.State
-	9,  // 2: heddle.v1.ProgressServiceGetResponse.progress:type_name -> heddle.v1.JobProgress
-	10, // 3: heddle.v1.ProgressServiceGetResponse.jobs:type_name -> heddle.v1.Counts
-	7,  // 4: heddle.v1.ProgressServiceLogsRequest.wait:type_name -> google.protobuf.Duration
+	9,  // 0: heddle.v1.ProgressServiceGetRequest.wait:type_name -> google.protobuf.Duration
+	10, // 1: heddle.v1.ProgressServiceGetResponse.state:type_name -> heddle.v1.State
+	11, // 2: heddle.v1.ProgressServiceGetResponse.progress:type_name -> heddle.v1.JobProgress
+	12, // 3: heddle.v1.ProgressServiceGetResponse.jobs:type_name -> heddle.v1.Counts
+	9,  // 4: heddle.v1.ProgressServiceLogsRequest.wait:type_name -> google.protobuf.Duration
 	4,  // 5: heddle.v1.ProgressServiceLogsResponse.lines:type_name -> heddle.v1.LogLine
-	11, // 6: heddle.v1.LogLine.at:type_name -> google.protobuf.Timestamp
-	7,  // 7: heddle.v1.ProgressServiceCreateTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	0,  // 8: heddle.v1.ProgressService.Get:input_type -> heddle.v1.ProgressServiceGetRequest
-	2,  // 9: heddle.v1.ProgressService.Logs:input_type -> heddle.v1.ProgressServiceLogsRequest
-	5,  // 10: heddle.v1.ProgressService.CreateToken:input_type -> heddle.v1.ProgressServiceCreateTokenRequest
-	1,  // 11: heddle.v1.ProgressService.Get:output_type -> heddle.v1.ProgressServiceGetResponse
-	3,  // 12: heddle.v1.ProgressService.Logs:output_type -> heddle.v1.ProgressServiceLogsResponse
-	6,  // 13: heddle.v1.ProgressService.CreateToken:output_type -> heddle.v1.ProgressServiceCreateTokenResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	13, // 6: heddle.v1.LogLine.at:type_name -> google.protobuf.Timestamp
+	9,  // 7: heddle.v1.ProgressServicePublishedRequest.wait:type_name -> google.protobuf.Duration
+	14, // 8: heddle.v1.ProgressServicePublishedResponse.outcome:type_name -> heddle.v1.Outcome
+	9,  // 9: heddle.v1.ProgressServiceCreateTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	0,  // 10: heddle.v1.ProgressService.Get:input_type -> heddle.v1.ProgressServiceGetRequest
+	2,  // 11: heddle.v1.ProgressService.Logs:input_type -> heddle.v1.ProgressServiceLogsRequest
+	5,  // 12: heddle.v1.ProgressService.Published:input_type -> heddle.v1.ProgressServicePublishedRequest
+	7,  // 13: heddle.v1.ProgressService.CreateToken:input_type -> heddle.v1.ProgressServiceCreateTokenRequest
+	1,  // 14: heddle.v1.ProgressService.Get:output_type -> heddle.v1.ProgressServiceGetResponse
+	3,  // 15: heddle.v1.ProgressService.Logs:output_type -> heddle.v1.ProgressServiceLogsResponse
+	6,  // 16: heddle.v1.ProgressService.Published:output_type -> heddle.v1.ProgressServicePublishedResponse
+	8,  // 17: heddle.v1.ProgressService.CreateToken:output_type -> heddle.v1.ProgressServiceCreateTokenResponse
+	14, // [14:18] is the sub-list for method output_type
+	10, // [10:14] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_progress_proto_init() }
@@ -629,7 +840,7 @@ func file_heddle_v1_progress_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_progress_proto_rawDesc), len(file_heddle_v1_progress_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2700,6 +2700,147 @@ func (x *StoredLine) GetText() []byte {
 	return nil
 }
 
+type LastResultRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The kind of the job whose result is wanted. That of a flow begins with "flow:".
+	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The name of that job. Empty: any.
+	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastResultRequest) Reset() {
+	*x = LastResultRequest{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastResultRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastResultRequest) ProtoMessage() {}
+
+func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastResultRequest.ProtoReflect.Descriptor instead.
+func (*LastResultRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *LastResultRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *LastResultRequest) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *LastResultRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *LastResultRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type LastResultResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False: no schedule has started the run, or the schedule was deleted.
+	Scheduled bool `protobuf:"varint,1,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	// The run that has the result. Empty: there is none yet.
+	WorkflowId string `protobuf:"bytes,2,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	Result     []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
+	// Several jobs of that run fit the request, so there is no result.
+	Ambiguous     bool `protobuf:"varint,4,opt,name=ambiguous,proto3" json:"ambiguous,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastResultResponse) Reset() {
+	*x = LastResultResponse{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastResultResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastResultResponse) ProtoMessage() {}
+
+func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastResultResponse.ProtoReflect.Descriptor instead.
+func (*LastResultResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *LastResultResponse) GetScheduled() bool {
+	if x != nil {
+		return x.Scheduled
+	}
+	return false
+}
+
+func (x *LastResultResponse) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *LastResultResponse) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
+func (x *LastResultResponse) GetAmbiguous() bool {
+	if x != nil {
+		return x.Ambiguous
+	}
+	return false
+}
+
 var File_heddle_v1_worker_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_worker_proto_rawDesc = "" +
@@ -2901,7 +3042,18 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x13\n" +
 	"\x05at_us\x18\x02 \x01(\x03R\x04atUs\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\x05R\x05level\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\fR\x04text*\xcb\x01\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text\"\x81\x01\n" +
+	"\x11LastResultRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
+	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\"\x89\x01\n" +
+	"\x12LastResultResponse\x12\x1c\n" +
+	"\tscheduled\x18\x01 \x01(\bR\tscheduled\x12\x1f\n" +
+	"\vworkflow_id\x18\x02 \x01(\tR\n" +
+	"workflowId\x12\x16\n" +
+	"\x06result\x18\x03 \x01(\fR\x06result\x12\x1c\n" +
+	"\tambiguous\x18\x04 \x01(\bR\tambiguous*\xcb\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ENDING_SUCCEEDED\x10\x01\x12\x11\n" +
@@ -2917,7 +3069,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x12REPORT_STATUS_DONE\x10\x01\x12\x17\n" +
 	"\x13REPORT_STATUS_STALE\x10\x02\x12\x17\n" +
 	"\x13REPORT_STATUS_RETRY\x10\x03\x12\x19\n" +
-	"\x15REPORT_STATUS_INVALID\x10\x042\x9b\x06\n" +
+	"\x15REPORT_STATUS_INVALID\x10\x042\xe6\x06\n" +
 	"\rWorkerService\x12L\n" +
 	"\vOpenSession\x12\x1d.heddle.v1.OpenSessionRequest\x1a\x1e.heddle.v1.OpenSessionResponse\x127\n" +
 	"\x04Poll\x12\x16.heddle.v1.PollRequest\x1a\x17.heddle.v1.PollResponse\x12=\n" +
@@ -2925,6 +3077,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\tHeartbeat\x12\x1b.heddle.v1.HeartbeatRequest\x1a\x1c.heddle.v1.HeartbeatResponse\x12O\n" +
 	"\fCloseSession\x12\x1e.heddle.v1.CloseSessionRequest\x1a\x1f.heddle.v1.CloseSessionResponse\x12F\n" +
 	"\tReadSteps\x12\x1b.heddle.v1.ReadStepsRequest\x1a\x1c.heddle.v1.ReadStepsResponse\x12I\n" +
+	"\n" +
+	"LastResult\x12\x1c.heddle.v1.LastResultRequest\x1a\x1d.heddle.v1.LastResultResponse\x12I\n" +
 	"\n" +
 	"StoreSteps\x12\x1c.heddle.v1.StoreStepsRequest\x1a\x1d.heddle.v1.StoreStepsResponse\x12F\n" +
 	"\tReadCalls\x12\x1b.heddle.v1.ReadCallsRequest\x1a\x1c.heddle.v1.ReadCallsResponse\x12I\n" +
@@ -2946,7 +3100,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(Ending)(0),                  // 0: heddle.v1.Ending
 	(ReportStatus)(0),            // 1: heddle.v1.ReportStatus
@@ -2987,32 +3141,34 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*LogChunk)(nil),             // 36: heddle.v1.LogChunk
 	(*LogLines)(nil),             // 37: heddle.v1.LogLines
 	(*StoredLine)(nil),           // 38: heddle.v1.StoredLine
-	nil,                          // 39: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 40: google.protobuf.Duration
-	(*JobOptions)(nil),           // 41: heddle.v1.JobOptions
-	(*Graph)(nil),                // 42: heddle.v1.Graph
-	(*Round)(nil),                // 43: heddle.v1.Round
-	(*FlowState)(nil),            // 44: heddle.v1.FlowState
+	(*LastResultRequest)(nil),    // 39: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 40: heddle.v1.LastResultResponse
+	nil,                          // 41: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 42: google.protobuf.Duration
+	(*JobOptions)(nil),           // 43: heddle.v1.JobOptions
+	(*Graph)(nil),                // 44: heddle.v1.Graph
+	(*Round)(nil),                // 45: heddle.v1.Round
+	(*FlowState)(nil),            // 46: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	40, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	42, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
 	4,  // 1: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	40, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	42, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
 	7,  // 3: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	41, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	40, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	43, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	42, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
 	0,  // 6: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	40, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	42, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	43, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	42, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	44, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	45, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
 	8,  // 10: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
 	1,  // 11: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
 	11, // 12: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
 	12, // 13: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	40, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	42, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
 	12, // 15: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
 	12, // 16: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	40, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	42, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
 	12, // 18: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
 	19, // 19: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
 	21, // 20: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
@@ -3022,46 +3178,49 @@ var file_heddle_v1_worker_proto_depIdxs = []int32{
 	11, // 24: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
 	23, // 25: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
 	12, // 26: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	44, // 27: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	46, // 27: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
 	27, // 28: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
 	12, // 29: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	43, // 30: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	45, // 30: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
 	29, // 31: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
 	1,  // 32: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	39, // 33: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	41, // 33: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
 	12, // 34: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
 	34, // 35: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
 	12, // 36: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
 	35, // 37: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
 	36, // 38: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
 	38, // 39: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	2,  // 40: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 41: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 42: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 43: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 44: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 45: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	20, // 46: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 47: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	26, // 48: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	30, // 49: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	32, // 50: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 51: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 52: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 53: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 54: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 55: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 56: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	22, // 57: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	25, // 58: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	28, // 59: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	31, // 60: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	33, // 61: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	51, // [51:62] is the sub-list for method output_type
-	40, // [40:51] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	12, // 40: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	2,  // 41: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	5,  // 42: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	9,  // 43: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	13, // 44: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	15, // 45: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	17, // 46: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	39, // 47: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	20, // 48: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	24, // 49: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	26, // 50: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	30, // 51: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	32, // 52: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	3,  // 53: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	6,  // 54: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	10, // 55: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	14, // 56: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	16, // 57: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	18, // 58: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	40, // 59: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	22, // 60: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	25, // 61: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	28, // 62: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	31, // 63: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	33, // 64: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	53, // [53:65] is the sub-list for method output_type
+	41, // [41:53] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3079,7 +3238,7 @@ func file_heddle_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -3463,6 +3463,8 @@ type PostRequest struct {
 	// At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
 	// key that the engine still has. If empty, a repeated call posts another message.
 	Id string `protobuf:"bytes,8,opt,name=id,proto3" json:"id,omitempty"`
+	// Text that travels with the message, such as a trace context: at most 64 headers, with 32 KiB in all.
+	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id.
 	Wait          *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3560,6 +3562,13 @@ func (x *PostRequest) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *PostRequest) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
 }
 
 func (x *PostRequest) GetWait() *durationpb.Duration {
@@ -4863,7 +4872,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x0eSignalResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1b\n" +
-	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"\xa7\x02\n" +
+	"\tnot_taken\x18\x03 \x01(\bR\bnotTaken\"\xa2\x03\n" +
 	"\vPostRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -4876,8 +4885,12 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
 	"value_json\x18\a \x01(\tR\tvalueJson\x12\x0e\n" +
-	"\x02id\x18\b \x01(\tR\x02id\x12-\n" +
-	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x9d\x02\n" +
+	"\x02id\x18\b \x01(\tR\x02id\x12=\n" +
+	"\aheaders\x18< \x03(\v2#.heddle.v1.PostRequest.HeadersEntryR\aheaders\x12-\n" +
+	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x02\n" +
 	"\fPostResponse\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -5020,7 +5033,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -5086,158 +5099,160 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*MembersRequest)(nil),        // 61: heddle.v1.MembersRequest
 	(*MembersResponse)(nil),       // 62: heddle.v1.MembersResponse
 	nil,                           // 63: heddle.v1.Submission.HeadersEntry
-	(*JobSpec)(nil),               // 64: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 65: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 66: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 67: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 68: google.protobuf.Duration
-	(State)(0),                    // 69: heddle.v1.State
-	(*Counts)(nil),                // 70: heddle.v1.Counts
-	(Mark)(0),                     // 71: heddle.v1.Mark
-	(*Stuck)(nil),                 // 72: heddle.v1.Stuck
-	(*Standing)(nil),              // 73: heddle.v1.Standing
-	(*Target)(nil),                // 74: heddle.v1.Target
-	(*Job)(nil),                   // 75: heddle.v1.Job
-	(*Edge)(nil),                  // 76: heddle.v1.Edge
-	(Outcome)(0),                  // 77: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 78: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 79: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 80: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 81: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 82: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 83: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 84: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 85: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 86: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 87: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 88: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 89: heddle.v1.EventsResponse
+	nil,                           // 64: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 65: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 66: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 67: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 68: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 69: google.protobuf.Duration
+	(State)(0),                    // 70: heddle.v1.State
+	(*Counts)(nil),                // 71: heddle.v1.Counts
+	(Mark)(0),                     // 72: heddle.v1.Mark
+	(*Stuck)(nil),                 // 73: heddle.v1.Stuck
+	(*Standing)(nil),              // 74: heddle.v1.Standing
+	(*Target)(nil),                // 75: heddle.v1.Target
+	(*Job)(nil),                   // 76: heddle.v1.Job
+	(*Edge)(nil),                  // 77: heddle.v1.Edge
+	(Outcome)(0),                  // 78: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 79: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 80: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 81: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 82: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 83: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 84: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 85: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 86: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 87: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 88: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 89: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 90: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	64, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	65, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	64, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	66, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	65, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	66, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	65, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	67, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
 	63, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	67, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	68, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	68, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	69, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	65, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	65, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	66, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	66, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	69, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	67, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	67, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	70, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	70, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	70, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	68, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	68, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	71, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	71, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	71, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	72, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	73, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	69, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	70, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	67, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	67, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	72, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	73, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	74, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	70, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	71, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	68, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	68, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
 	15, // 28: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	74, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	69, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	67, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	67, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	75, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	70, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	68, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	68, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	11, // 33: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	67, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	69, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	75, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	68, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	70, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	76, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	12, // 37: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	76, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	77, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	11, // 39: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	68, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	69, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 41: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	69, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	70, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
 	29, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	68, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	69, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
 	31, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	77, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	78, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
 	33, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	69, // 48: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	70, // 48: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
 	2,  // 49: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	68, // 50: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 51: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	69, // 52: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	75, // 53: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 54: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 55: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 56: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 57: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 58: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	16, // 59: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	18, // 60: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	20, // 61: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	78, // 62: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	22, // 63: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	24, // 64: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	26, // 65: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	28, // 66: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	32, // 67: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	35, // 68: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	37, // 69: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	39, // 70: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	41, // 71: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	43, // 72: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	45, // 73: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	47, // 74: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	49, // 75: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	51, // 76: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	53, // 77: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	55, // 78: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	57, // 79: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	59, // 80: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	79, // 81: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	61, // 82: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	80, // 83: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	81, // 84: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	82, // 85: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	83, // 86: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 87: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 88: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 89: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 90: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	17, // 91: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	19, // 92: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	21, // 93: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	84, // 94: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	23, // 95: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	25, // 96: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	27, // 97: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	30, // 98: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	34, // 99: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	36, // 100: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	38, // 101: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	40, // 102: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	42, // 103: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	44, // 104: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	46, // 105: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	48, // 106: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	50, // 107: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	52, // 108: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	54, // 109: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	56, // 110: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	58, // 111: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	60, // 112: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	85, // 113: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	62, // 114: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	86, // 115: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	87, // 116: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	88, // 117: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	89, // 118: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	87, // [87:119] is the sub-list for method output_type
-	55, // [55:87] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	64, // 50: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	69, // 51: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 52: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	70, // 53: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	76, // 54: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 55: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 56: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 57: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 58: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 59: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	16, // 60: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	18, // 61: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	20, // 62: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	79, // 63: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	22, // 64: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	24, // 65: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	26, // 66: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	28, // 67: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	32, // 68: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	35, // 69: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	37, // 70: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	39, // 71: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	41, // 72: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	43, // 73: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	45, // 74: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	47, // 75: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	49, // 76: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	51, // 77: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	53, // 78: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	55, // 79: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	57, // 80: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	59, // 81: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	80, // 82: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	61, // 83: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	81, // 84: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	82, // 85: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	83, // 86: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	84, // 87: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 88: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 89: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 90: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 91: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	17, // 92: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	19, // 93: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	21, // 94: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	85, // 95: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	23, // 96: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	25, // 97: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	27, // 98: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	30, // 99: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	34, // 100: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	36, // 101: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	38, // 102: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	40, // 103: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	42, // 104: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	44, // 105: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	46, // 106: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	48, // 107: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	50, // 108: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	52, // 109: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	54, // 110: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	56, // 111: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	58, // 112: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	60, // 113: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	86, // 114: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	62, // 115: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	87, // 116: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	88, // 117: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	89, // 118: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	90, // 119: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	88, // [88:120] is the sub-list for method output_type
+	56, // [56:88] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -5262,7 +5277,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1717,6 +1717,8 @@ export interface PostRequest {
    * key that the engine still has. If empty, a repeated call posts another message.
    */
   id?: string;
+  /** Text that travels with the message, such as a trace context: at most 64 headers, with 32 KiB in all. */
+  headers?: Record<string, string>;
   /** How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id. */
   wait?: Duration;
 }
@@ -2229,6 +2231,8 @@ export interface CallNotes {
   argsGaps?: FieldGaps;
   /** The same for the message of a receive. */
   messageGaps?: FieldGaps;
+  /** The headers of that message. Needs FlowState.together. */
+  messageHeaders?: Record<string, string>;
   /** Only in the call that begins the undoing. */
   undoing?: Undoing;
   /** Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated. */
@@ -2288,6 +2292,7 @@ export interface Mail {
   signal?: string;
   value?: Bytes;
   sentUs?: Int64;
+  headers?: Record<string, string>;
   /** The mailbox has more messages of this signal than the answer. */
   more?: boolean;
 }
@@ -2993,6 +2998,25 @@ export interface StoredLine {
   text?: Bytes;
 }
 
+export interface LastResultRequest {
+  session?: Int64;
+  lease?: HeldLease;
+  /** The kind of the job whose result is wanted. That of a flow begins with "flow:". */
+  kind?: string;
+  /** The name of that job. Empty: any. */
+  name?: string;
+}
+
+export interface LastResultResponse {
+  /** False: no schedule has started the run, or the schedule was deleted. */
+  scheduled?: boolean;
+  /** The run that has the result. Empty: there is none yet. */
+  workflowId?: string;
+  result?: Bytes;
+  /** Several jobs of that run fit the request, so there is no result. */
+  ambiguous?: boolean;
+}
+
 export interface FlowServiceGetRequest {
   /** The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough. */
   id?: string;
@@ -3525,6 +3549,8 @@ export interface OperationServiceStartRequest {
   /** For post: the signal, and the value as JSON text. */
   signal?: string;
   valueJson?: string;
+  /** For post: as in PostRequest. */
+  headers?: Record<string, string>;
   /** For retry from: the name of the call, without its number. Each flow goes back to its last call of that name. */
   fromCall?: string;
 }
@@ -3657,6 +3683,29 @@ export interface LogLine {
   text?: string;
 }
 
+export interface ProgressServicePublishedRequest {
+  /** With a read token, these two may be empty: then they are the token's. */
+  workflowId?: string;
+  /** Path of the flow in its run. Empty: the run itself. */
+  path?: string;
+  /** As in ProgressServiceGetRequest. */
+  seen?: string;
+  wait?: Duration;
+}
+
+export interface ProgressServicePublishedResponse {
+  /** The run that was read. */
+  workflowId?: string;
+  /** False: the flow has not published anything yet. */
+  published?: boolean;
+  state?: Bytes;
+  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  stateJson?: string;
+  /** Set once the flow has ended. The state is then its last one. */
+  outcome?: Outcome;
+  seen?: string;
+}
+
 export interface ProgressServiceCreateTokenRequest {
   workflowId?: string;
   /**
@@ -3664,11 +3713,16 @@ export interface ProgressServiceCreateTokenRequest {
    * ended.
    */
   validFor?: Duration;
+  /** The token can also call Published, for the flow at published_path. The empty path is the run itself. */
+  published?: boolean;
+  publishedPath?: string;
 }
 
 export interface ProgressServiceCreateTokenResponse {
   /** To be sent as "Authorization: Bearer <token>". */
   token?: string;
+  /** The token can call Published. An engine that does not know that method leaves this false. */
+  published?: boolean;
 }
 
 /** Overlap says what happens at a time at which an earlier run still goes on. */
@@ -4203,6 +4257,7 @@ export interface Methods {
   "WorkerService/Heartbeat": { request: HeartbeatRequest; response: HeartbeatResponse; stream: false };
   "WorkerService/CloseSession": { request: CloseSessionRequest; response: CloseSessionResponse; stream: false };
   "WorkerService/ReadSteps": { request: ReadStepsRequest; response: ReadStepsResponse; stream: false };
+  "WorkerService/LastResult": { request: LastResultRequest; response: LastResultResponse; stream: false };
   "WorkerService/StoreSteps": { request: StoreStepsRequest; response: StoreStepsResponse; stream: false };
   "WorkerService/ReadCalls": { request: ReadCallsRequest; response: ReadCallsResponse; stream: false };
   "WorkerService/StoreCalls": { request: StoreCallsRequest; response: StoreCallsResponse; stream: false };
@@ -4228,6 +4283,7 @@ export interface Methods {
   "OperationService/Stop": { request: OperationServiceStopRequest; response: OperationServiceStopResponse; stream: false };
   "ProgressService/Get": { request: ProgressServiceGetRequest; response: ProgressServiceGetResponse; stream: false };
   "ProgressService/Logs": { request: ProgressServiceLogsRequest; response: ProgressServiceLogsResponse; stream: false };
+  "ProgressService/Published": { request: ProgressServicePublishedRequest; response: ProgressServicePublishedResponse; stream: false };
   "ProgressService/CreateToken": { request: ProgressServiceCreateTokenRequest; response: ProgressServiceCreateTokenResponse; stream: false };
   "ScheduleService/Put": { request: ScheduleServicePutRequest; response: ScheduleServicePutResponse; stream: false };
   "ScheduleService/Apply": { request: ScheduleServiceApplyRequest; response: ScheduleServiceApplyResponse; stream: false };

@@ -37,6 +37,9 @@ const (
 	ProgressServiceGetProcedure = "/heddle.v1.ProgressService/Get"
 	// ProgressServiceLogsProcedure is the fully-qualified name of the ProgressService's Logs RPC.
 	ProgressServiceLogsProcedure = "/heddle.v1.ProgressService/Logs"
+	// ProgressServicePublishedProcedure is the fully-qualified name of the ProgressService's Published
+	// RPC.
+	ProgressServicePublishedProcedure = "/heddle.v1.ProgressService/Published"
 	// ProgressServiceCreateTokenProcedure is the fully-qualified name of the ProgressService's
 	// CreateToken RPC.
 	ProgressServiceCreateTokenProcedure = "/heddle.v1.ProgressService/CreateToken"
@@ -48,6 +51,9 @@ type ProgressServiceClient interface {
 	Get(context.Context, *connect.Request[v1.ProgressServiceGetRequest]) (*connect.Response[v1.ProgressServiceGetResponse], error)
 	// Logs returns log lines in the order in which they came.
 	Logs(context.Context, *connect.Request[v1.ProgressServiceLogsRequest]) (*connect.Response[v1.ProgressServiceLogsResponse], error)
+	// Published returns the state that a flow has published, and can wait for a change. It follows Again.
+	// A read token is enough for it, if that was made with published.
+	Published(context.Context, *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error)
 	// CreateToken makes a read token, with which anybody can call Get for one workflow.
 	CreateToken(context.Context, *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error)
 }
@@ -77,6 +83,13 @@ func NewProgressServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		published: connect.NewClient[v1.ProgressServicePublishedRequest, v1.ProgressServicePublishedResponse](
+			httpClient,
+			baseURL+ProgressServicePublishedProcedure,
+			connect.WithSchema(progressServiceMethods.ByName("Published")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		createToken: connect.NewClient[v1.ProgressServiceCreateTokenRequest, v1.ProgressServiceCreateTokenResponse](
 			httpClient,
 			baseURL+ProgressServiceCreateTokenProcedure,
@@ -90,6 +103,7 @@ func NewProgressServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 type progressServiceClient struct {
 	get         *connect.Client[v1.ProgressServiceGetRequest, v1.ProgressServiceGetResponse]
 	logs        *connect.Client[v1.ProgressServiceLogsRequest, v1.ProgressServiceLogsResponse]
+	published   *connect.Client[v1.ProgressServicePublishedRequest, v1.ProgressServicePublishedResponse]
 	createToken *connect.Client[v1.ProgressServiceCreateTokenRequest, v1.ProgressServiceCreateTokenResponse]
 }
 
@@ -103,6 +117,11 @@ func (c *progressServiceClient) Logs(ctx context.Context, req *connect.Request[v
 	return c.logs.CallUnary(ctx, req)
 }
 
+// Published calls heddle.v1.ProgressService.Published.
+func (c *progressServiceClient) Published(ctx context.Context, req *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error) {
+	return c.published.CallUnary(ctx, req)
+}
+
 // CreateToken calls heddle.v1.ProgressService.CreateToken.
 func (c *progressServiceClient) CreateToken(ctx context.Context, req *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error) {
 	return c.createToken.CallUnary(ctx, req)
@@ -114,6 +133,9 @@ type ProgressServiceHandler interface {
 	Get(context.Context, *connect.Request[v1.ProgressServiceGetRequest]) (*connect.Response[v1.ProgressServiceGetResponse], error)
 	// Logs returns log lines in the order in which they came.
 	Logs(context.Context, *connect.Request[v1.ProgressServiceLogsRequest]) (*connect.Response[v1.ProgressServiceLogsResponse], error)
+	// Published returns the state that a flow has published, and can wait for a change. It follows Again.
+	// A read token is enough for it, if that was made with published.
+	Published(context.Context, *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error)
 	// CreateToken makes a read token, with which anybody can call Get for one workflow.
 	CreateToken(context.Context, *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error)
 }
@@ -139,6 +161,13 @@ func NewProgressServiceHandler(svc ProgressServiceHandler, opts ...connect.Handl
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	progressServicePublishedHandler := connect.NewUnaryHandler(
+		ProgressServicePublishedProcedure,
+		svc.Published,
+		connect.WithSchema(progressServiceMethods.ByName("Published")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	progressServiceCreateTokenHandler := connect.NewUnaryHandler(
 		ProgressServiceCreateTokenProcedure,
 		svc.CreateToken,
@@ -151,6 +180,8 @@ func NewProgressServiceHandler(svc ProgressServiceHandler, opts ...connect.Handl
 			progressServiceGetHandler.ServeHTTP(w, r)
 		case ProgressServiceLogsProcedure:
 			progressServiceLogsHandler.ServeHTTP(w, r)
+		case ProgressServicePublishedProcedure:
+			progressServicePublishedHandler.ServeHTTP(w, r)
 		case ProgressServiceCreateTokenProcedure:
 			progressServiceCreateTokenHandler.ServeHTTP(w, r)
 		default:
@@ -168,6 +199,10 @@ func (UnimplementedProgressServiceHandler) Get(context.Context, *connect.Request
 
 func (UnimplementedProgressServiceHandler) Logs(context.Context, *connect.Request[v1.ProgressServiceLogsRequest]) (*connect.Response[v1.ProgressServiceLogsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.ProgressService.Logs is not implemented"))
+}
+
+func (UnimplementedProgressServiceHandler) Published(context.Context, *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.ProgressService.Published is not implemented"))
 }
 
 func (UnimplementedProgressServiceHandler) CreateToken(context.Context, *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error) {

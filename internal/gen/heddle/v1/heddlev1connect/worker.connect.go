@@ -47,6 +47,9 @@ const (
 	WorkerServiceCloseSessionProcedure = "/heddle.v1.WorkerService/CloseSession"
 	// WorkerServiceReadStepsProcedure is the fully-qualified name of the WorkerService's ReadSteps RPC.
 	WorkerServiceReadStepsProcedure = "/heddle.v1.WorkerService/ReadSteps"
+	// WorkerServiceLastResultProcedure is the fully-qualified name of the WorkerService's LastResult
+	// RPC.
+	WorkerServiceLastResultProcedure = "/heddle.v1.WorkerService/LastResult"
 	// WorkerServiceStoreStepsProcedure is the fully-qualified name of the WorkerService's StoreSteps
 	// RPC.
 	WorkerServiceStoreStepsProcedure = "/heddle.v1.WorkerService/StoreSteps"
@@ -85,6 +88,8 @@ type WorkerServiceClient interface {
 	// ReadSteps returns what earlier attempts of a job have stored. A handler asks
 	// before its first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
+	// LastResult returns a result of the last successful run of the schedule that has started a job's run.
+	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
 	// StoreSteps stores the results of steps, so that the next attempt finds them. The
 	// answer comes once that is durable. Each step may be sent again.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
@@ -148,6 +153,12 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(workerServiceMethods.ByName("ReadSteps")),
 			connect.WithClientOptions(opts...),
 		),
+		lastResult: connect.NewClient[v1.LastResultRequest, v1.LastResultResponse](
+			httpClient,
+			baseURL+WorkerServiceLastResultProcedure,
+			connect.WithSchema(workerServiceMethods.ByName("LastResult")),
+			connect.WithClientOptions(opts...),
+		),
 		storeSteps: connect.NewClient[v1.StoreStepsRequest, v1.StoreStepsResponse](
 			httpClient,
 			baseURL+WorkerServiceStoreStepsProcedure,
@@ -189,6 +200,7 @@ type workerServiceClient struct {
 	heartbeat    *connect.Client[v1.HeartbeatRequest, v1.HeartbeatResponse]
 	closeSession *connect.Client[v1.CloseSessionRequest, v1.CloseSessionResponse]
 	readSteps    *connect.Client[v1.ReadStepsRequest, v1.ReadStepsResponse]
+	lastResult   *connect.Client[v1.LastResultRequest, v1.LastResultResponse]
 	storeSteps   *connect.Client[v1.StoreStepsRequest, v1.StoreStepsResponse]
 	readCalls    *connect.Client[v1.ReadCallsRequest, v1.ReadCallsResponse]
 	storeCalls   *connect.Client[v1.StoreCallsRequest, v1.StoreCallsResponse]
@@ -224,6 +236,11 @@ func (c *workerServiceClient) CloseSession(ctx context.Context, req *connect.Req
 // ReadSteps calls heddle.v1.WorkerService.ReadSteps.
 func (c *workerServiceClient) ReadSteps(ctx context.Context, req *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error) {
 	return c.readSteps.CallUnary(ctx, req)
+}
+
+// LastResult calls heddle.v1.WorkerService.LastResult.
+func (c *workerServiceClient) LastResult(ctx context.Context, req *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error) {
+	return c.lastResult.CallUnary(ctx, req)
 }
 
 // StoreSteps calls heddle.v1.WorkerService.StoreSteps.
@@ -274,6 +291,8 @@ type WorkerServiceHandler interface {
 	// ReadSteps returns what earlier attempts of a job have stored. A handler asks
 	// before its first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
+	// LastResult returns a result of the last successful run of the schedule that has started a job's run.
+	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
 	// StoreSteps stores the results of steps, so that the next attempt finds them. The
 	// answer comes once that is durable. Each step may be sent again.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
@@ -333,6 +352,12 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(workerServiceMethods.ByName("ReadSteps")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workerServiceLastResultHandler := connect.NewUnaryHandler(
+		WorkerServiceLastResultProcedure,
+		svc.LastResult,
+		connect.WithSchema(workerServiceMethods.ByName("LastResult")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workerServiceStoreStepsHandler := connect.NewUnaryHandler(
 		WorkerServiceStoreStepsProcedure,
 		svc.StoreSteps,
@@ -377,6 +402,8 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 			workerServiceCloseSessionHandler.ServeHTTP(w, r)
 		case WorkerServiceReadStepsProcedure:
 			workerServiceReadStepsHandler.ServeHTTP(w, r)
+		case WorkerServiceLastResultProcedure:
+			workerServiceLastResultHandler.ServeHTTP(w, r)
 		case WorkerServiceStoreStepsProcedure:
 			workerServiceStoreStepsHandler.ServeHTTP(w, r)
 		case WorkerServiceReadCallsProcedure:
@@ -418,6 +445,10 @@ func (UnimplementedWorkerServiceHandler) CloseSession(context.Context, *connect.
 
 func (UnimplementedWorkerServiceHandler) ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.ReadSteps is not implemented"))
+}
+
+func (UnimplementedWorkerServiceHandler) LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.LastResult is not implemented"))
 }
 
 func (UnimplementedWorkerServiceHandler) StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error) {

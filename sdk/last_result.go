@@ -1,0 +1,59 @@
+package heddle
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// LastResult returns the result of the job of this kind in the schedule's last run that succeeded, so that a nightly job can go
+// on where it has stopped. Until there is one, it returns the zero value. It works only inside a handler or a step, and
+// returns ErrNoResult if no schedule has started the run.
+//
+// A job that asks for its own kind and has a name gets the result of the job of that name. If several jobs fit, the error is ErrInvalid.
+//
+// Once a job has asked, retention keeps the run that has the last result. Each call reads anew, so if runs may overlap,
+// call it in a step to get the same value in every attempt.
+func (k Kind[A, R]) LastResult(ctx context.Context) (R, error) { return lastResult[R](ctx, k.name) }
+
+// LastResult is [Kind.LastResult] for a flow. After Again, it is the result with which the chain has ended. Make it a step:
+//
+//	last, err := heddle.RunStep(f, "last result", Sync.LastResult)
+func (k FlowKind[A, R]) LastResult(ctx context.Context) (R, error) {
+	return lastResult[R](ctx, flow.Prefix+k.kind.name)
+}
+
+func lastResult[R any](ctx context.Context, kind string) (R, error) {
+	var zero R
+	op := fmt.Sprintf("last result of %q", kind)
+	a := attempt.From(ctx)
+	if a == nil || a.Backend == nil {
+		return zero, fmt.Errorf("%s: %w; pass the context that the handler was given", op, ErrNotInHandler)
+	}
+	name := ""
+	if a.Lease.GetKind() == kind {
+		name = a.Lease.GetName()
+	}
+	res, err := a.Backend.LastResult(ctx, kind, name)
+	switch {
+	case err != nil:
+		return zero, fmt.Errorf("%s: %w", op, err)
+	case !res.GetScheduled():
+		return zero, NoRetry(fmt.Errorf("%s: %w: this run belongs to no schedule; to start a run by hand, trigger its schedule", op, ErrNoResult))
+	case res.GetAmbiguous():
+		return zero, NoRetry(fmt.Errorf("%s: %w: run %s has several such jobs; give each its own Name, and let it ask for its own result", op, ErrInvalid, res.GetWorkflowId()))
+	case res.GetWorkflowId() == "":
+		return zero, nil
+	}
+	value, err := decodeResult[R](res.GetResult())
+	if err == nil && len(res.GetResult()) > 0 {
+		err = checkNotRenamed(res.GetResult(), reflect.TypeFor[R]())
+	}
+	if err != nil {
+		return zero, fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to pass over its result", op, reflect.TypeFor[R](), withoutValues(err), res.GetWorkflowId())
+	}
+	return value, nil
+}

@@ -1,0 +1,114 @@
+package heddle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
+)
+
+// OutgoingMessage is what ClientConfig.MessageMiddleware sees of a message or a signal that is being sent.
+// Middleware may change its Headers. Other changes have no effect.
+type OutgoingMessage struct {
+	// Method says how it is sent: "Post", "PostTo", "PostOrStart", "PostToAll", "Send" (also for Offer), "Tell",
+	// "TellParent", or "PostTx" for a post in a transaction.
+	Method string
+	// Signal is the name of the signal.
+	Signal string
+	// RunID, the unique Key and Path say whom it is for, as far as the sender has named them.
+	RunID, Key, Path string
+	// Value is the JSON that is sent, before any codec.
+	Value []byte
+	// Headers are stored with the message, and the flow finds them in what [Signal.Take] returns. The map is never nil.
+	// The client's propagators add theirs after the middleware, unless it has set the same names.
+	// Send stores no headers, since a wait has no code that could read them.
+	Headers map[string]string
+}
+
+// MessageFunc sends a message. If the sender waits for a reply, it returns only after that.
+type MessageFunc func(ctx context.Context, m OutgoingMessage) error
+
+// messageHeaders are the headers with which a message is sent.
+type messageHeaders struct {
+	all map[string]string
+	// fromMiddleware is false if all of them come from propagators.
+	fromMiddleware bool
+}
+
+// deliveryKey is the context key of the MessageFunc that ends the chain of middleware. The chain is built once, and
+// each way of sending has another end.
+type deliveryKey struct{}
+
+// chainMessageMiddleware returns the function that passes a message through middleware, or nil if there is none.
+func chainMessageMiddleware(middleware []func(MessageFunc) MessageFunc) (MessageFunc, error) {
+	if len(middleware) == 0 {
+		return nil, nil
+	}
+	return chainMiddleware("message middleware", middleware, func(ctx context.Context, m OutgoingMessage) error {
+		deliver, ok := ctx.Value(deliveryKey{}).(MessageFunc)
+		if !ok {
+			return invalid(errForeignContext)
+		}
+		return deliver(ctx, m)
+	})
+}
+
+// sendMessage passes a message through the client's middleware and propagators, and then calls deliver. Middleware
+// may call that several times, so the message must have its id by now. c may be nil.
+func (c *Client) sendMessage(ctx context.Context, m OutgoingMessage, deliver func(context.Context, messageHeaders) error) error {
+	if ctx == nil {
+		return fmt.Errorf("signal %q: %w", m.Signal, invalid(errNoContext))
+	}
+	var delivered atomic.Bool
+	last := MessageFunc(func(ctx context.Context, passed OutgoingMessage) error {
+		delivered.Store(true)
+		headers := c.inject(ctx, maps.Clone(passed.Headers))
+		if err := checkMessageHeaders(headers); err != nil {
+			return fmt.Errorf("signal %q: %w", m.Signal, invalid(err))
+		}
+		return deliver(ctx, messageHeaders{all: headers, fromMiddleware: len(passed.Headers) > 0})
+	})
+	if c == nil || c.passMessage == nil {
+		return last(ctx, m)
+	}
+	m.Headers = map[string]string{}
+	m.Value = slices.Clone(m.Value)
+	err := c.passMessage(context.WithValue(ctx, deliveryKey{}, last), m)
+	if err == nil && !delivered.Load() {
+		return fmt.Errorf("signal %q: %w: the client's message middleware has returned no error, but has not passed the message on; let it call next, or return an error", m.Signal, ErrRefused)
+	}
+	return err
+}
+
+func checkMessageHeaders(headers map[string]string) error {
+	if len(headers) == 0 {
+		return nil
+	}
+	if err := flow.CheckHeaderBytes(headers); err != nil {
+		return fmt.Errorf("headers: %w", err)
+	}
+	return checkHeaders(headers)
+}
+
+// requestWithHeaders makes a request that carries the headers of a message. If an engine is too old for them, those of
+// middleware are an error. Those of propagators are left out, since programs with propagators could post to such an engine before.
+func (c *Client) requestWithHeaders(ctx context.Context, op string, headers messageHeaders, request func(map[string]string) error) error {
+	if headers.fromMiddleware && !c.headersChecked.Load() {
+		if err := c.requireAbility(ctx, op, rpc.AbilityTogether, "headers on messages"); err != nil {
+			return err
+		}
+		c.headersChecked.Store(true)
+	}
+	err := request(headers.all)
+	isUnknownField := errors.Is(err, ErrInvalid) && strings.Contains(err.Error(), "has a field that this engine does not know")
+	if isUnknownField && len(headers.all) > 0 && !headers.fromMiddleware {
+		return request(nil)
+	}
+	return err
+}

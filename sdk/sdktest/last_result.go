@@ -1,0 +1,44 @@
+package sdktest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/recur"
+)
+
+// LastResult reads the result of such a job in the last successful run of the job's schedule.
+func (b backend) LastResult(_ context.Context, kind, name string) (*heddlev1.LastResultResponse, error) {
+	defer b.r.e.lock()()
+	res := &heddlev1.LastResultResponse{}
+	for _, s := range b.r.e.schedules {
+		if !slices.ContainsFunc(s.runs, func(own *Run) bool { return own.state == b.r.state }) {
+			continue
+		}
+		res.Scheduled = true
+		for _, run := range slices.Backward(s.runs) {
+			if nodes := run.succeededJobs(kind, name); len(nodes) > 0 {
+				res.WorkflowId = run.id.String()
+				res.Result = run.jobs[nodes[0]].result
+				res.Ambiguous = recur.IsLastResultAmbiguous(int32(b.id), int32(nodes[0]), len(nodes))
+				return res, nil
+			}
+		}
+	}
+	return res, nil
+}
+
+// succeededJobs returns the jobs of a kind and name that have succeeded, if the run has. The empty name stands for any.
+func (r *Run) succeededJobs(kind, name string) (nodes []dag.ID) {
+	if !r.over() || r.sim.Node(dag.Root).Outcome != dag.Succeeded {
+		return nil
+	}
+	for i, j := range r.jobs {
+		if j.spec.GetKind() == kind && (name == "" || name == j.name) && r.sim.Node(dag.ID(i)).Outcome == dag.Succeeded {
+			nodes = append(nodes, dag.ID(i))
+		}
+	}
+	return nodes
+}
