@@ -109,7 +109,7 @@ SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0
 
 -- name: ViewMessages :many
 -- The last messages before a number. Values and replies of more than so many bytes are left out.
-SELECT m.number, m.signal, m.id, m.sent_by, m.sent_at, m.taken_by, m.rejected, m.size, coalesce(octet_length(m.reply), -1)::int4 AS reply_size,
+SELECT m.number, m.signal, m.id, m.sent_by, m.sent_at, m.taken_by, m.stays_open, m.rejected, m.size, coalesce(octet_length(m.reply), -1)::int4 AS reply_size,
        (CASE WHEN m.size <= @bytes::int4 THEN m.body END)::bytea AS body,
        (CASE WHEN m.rejected THEN substr(m.reply, 1, 2000) WHEN octet_length(m.reply) <= @bytes::int4 THEN m.reply END)::bytea AS reply
   FROM (SELECT @id::uuid AS id UNION SELECT heddle_mailbox(@id::uuid, @node::int4)) box

@@ -159,7 +159,8 @@ WITH r AS (
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
     UPDATE messages m SET workflow_id = CASE WHEN r.keep THEN r.id ELSE heddle_mailbox(r.id, r.node) END, taken_by = CASE WHEN r.keep THEN -1 END,
-                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
+                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL,
+                          error_codes = CASE WHEN r.keep THEN m.error_codes END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
 ), unbound AS (
     UPDATE messages m SET reply_calls = -1
@@ -215,17 +216,17 @@ UPDATE jobs SET entered = coalesce(entered, xmin), route = @route, priority = @p
 
 -- name: StartNextRuns :many
 -- Flows that were submitted alone are followed by new runs. With again, the new one continues the old one, and gets its
--- deadline, state and earlier mark.
+-- deadline, state, tags and earlier mark.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nexts::uuid[]) AS next, unnest(@agains::bool[]) AS again, unnest(@flags::int4[]) AS flags,
            unnest(@args::bytea[]) AS args, unnest(@routes::int4[]) AS route, unnest(@priorities::int2[]) AS priority, unnest(@attempts::int2[]) AS max_attempts,
            unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts, unnest(@run_ats::timestamptz[]) AS run_at,
            unnest(@expires_ats::timestamptz[]) AS expires_at, unnest(@deadline_ats::timestamptz[]) AS deadline_at
 ), linked AS (
-    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
-    SELECT r.id, 1, r.next, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, tags, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
+    SELECT r.id, 1, r.next, NULL, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false),
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, o.tags, coalesce(0 = ANY(o.undo_positions), false),
            coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, ''), coalesce(o.earlier_mark <> 0, false), coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, '')
       FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
@@ -317,7 +318,7 @@ UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_o
 
 -- name: FlowHead :many
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
-       f.counted_eras, f.forgotten,
+       f.counted_eras, f.forgotten, f.tags,
        f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
        ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
        ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
@@ -328,11 +329,11 @@ SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, 
 -- Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
 -- A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
-       r.notes, r.may_have_run
+       r.notes, r.may_have_run, r.error_codes
   FROM (SELECT s.*, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
@@ -340,7 +341,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) j ON true
-                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.worker FROM finished_jobs i
+                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
                   LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
@@ -351,9 +352,10 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
 
 -- name: MapMembers :many
 -- The jobs of a batch that has ended, as many as end within so many bytes.
-SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
+SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
   FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
+                       coalesce(f.error_codes, '')::text AS error_codes,
                        (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run

@@ -21,18 +21,18 @@ WITH d AS (
      USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@outcomes::int2[]) AS outcome,
                    unnest(@counted::int2[]) AS counted, unnest(@flags::int4[]) AS flags, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
                    unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error,
-                   unnest(@writes::int4[]) AS writes) r
+                   unnest(@error_codes::text[]) AS error_codes, unnest(@writes::int4[]) AS writes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
        AND (r.writes IS NULL OR r.writes = coalesce(j.writes, 0))
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
               (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran,
-              (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error
+              (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 )
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
-                           key, name, worker, args, opts, result, error)
+                           key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
-       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
+       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d;
 
 -- Ends of graph nodes; what comes back feeds the rules.
@@ -41,17 +41,18 @@ WITH d AS (
     DELETE FROM jobs j
      USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@outcomes::int2[]) AS outcome,
                    unnest(@counted::int2[]) AS counted, unnest(@flags::int4[]) AS flags, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
-                   unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error) r
+                   unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error,
+                   unnest(@error_codes::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.batch, j.released_by, j.flags, j.join_k, j.life, j.priority, j.attempt, j.max_attempts,
               j.key, j.name, j.args, j.opts, (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago,
-              (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error
+              (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 )
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority,
-                           attempt, max_attempts, key, name, worker, args, opts, result, error)
+                           attempt, max_attempts, key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        d.batch, d.released_by, coalesce(d.flags, 0) | d.f | 256, d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
-       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
+       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn;
 

@@ -47,18 +47,19 @@ SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.si
                unnest(@run_ats::timestamptz[]) AS run_at, unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts, unnest(@headers::bytea[]) AS headers) r;
 
 -- name: TakeMessages :exec
-UPDATE messages m SET workflow_id = r.id, taken_by = r.place, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.stays_open, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
   FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place) a OFFSET 0) r
+          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place,
+                       unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
 -- name: PutReplies :exec
 -- A message that is rejected without having been received leaves the mailbox.
 UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
-                      start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+                      error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
   FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
           FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
-                       unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls) a OFFSET 0) r
+                       unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls, unnest(@error_codes::text[]) AS error_codes) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
 
 -- name: DropStarts :exec
@@ -167,10 +168,11 @@ SELECT m.number, m.signal, m.sent_at,
  ORDER BY m.number;
 
 -- name: MessageFate :many
--- open: its flow has not ended; that may still lie in the inbox. passed: the flow has received another message since.
-SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected,
+-- open: its flow has not ended; that may still lie in the inbox. passed: the flow has begun anew since, or it has
+-- received another message and this one does not stay open.
+SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m.error_codes, '')::text AS error_codes,
        (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = own.run AND j.node = m.node) OR EXISTS (SELECT FROM submissions s WHERE s.workflow_id = own.run))::bool AS open,
        (CASE WHEN m.taken_by IS NULL OR m.reply IS NOT NULL THEN false
-             ELSE m.taken_by < 0 OR EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
+             ELSE m.taken_by < 0 OR NOT m.stays_open AND EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
   FROM messages m CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run OFFSET 0) own
  WHERE m.scope = @scope AND m.signal = @signal AND m.id = @id;

@@ -172,7 +172,8 @@ UPDATE finished_jobs f
    SET entered = CASE WHEN r.ended = 0 AND r.outcome = f.outcome THEN coalesce(f.entered, f.xmin) END,
        outcome = r.outcome, flags = nullif(r.flags, 0), life = nullif(r.life, 0), turn = f.turn + r.ended,
        finished_at = CASE WHEN r.ended = 1 THEN now() ELSE f.finished_at END, started_at = CASE WHEN r.ended = 0 THEN f.started_at END,
-       worker = CASE WHEN r.ended = 0 THEN f.worker END, error = CASE WHEN r.ended = 0 THEN f.error END
+       worker = CASE WHEN r.ended = 0 THEN f.worker END, error = CASE WHEN r.ended = 0 THEN f.error END,
+       error_codes = CASE WHEN r.ended = 0 THEN f.error_codes END
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@outcomes::int2[]) AS outcome, unnest(@flags::int4[]) AS flags,
                unnest(@lives::int4[]) AS life, unnest(@ended::int4[]) AS ended) r
  WHERE f.workflow_id = r.id AND f.node = r.node;

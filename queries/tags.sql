@@ -41,3 +41,16 @@ SELECT t.workflow_id, t.node FROM tags t
 -- name: TaggedWorkflows :many
 SELECT w.* FROM tags t JOIN workflows w ON w.id = t.workflow_id
  WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC LIMIT @max_rows;
+
+-- name: SetFlowTags :exec
+INSERT INTO flows (workflow_id, node, tags) VALUES (@id, @node, @tags)
+ON CONFLICT (workflow_id, node) DO UPDATE SET tags = excluded.tags;
+
+-- name: ReplaceTags :exec
+-- Gives an open job options with other tags, and changes the index to match.
+WITH removed AS (
+    DELETE FROM tags t WHERE t.workflow_id = @id::uuid AND t.node = @node::int4 AND t.hash = ANY(@removed::int8[])
+), added AS (
+    INSERT INTO tags (hash, workflow_id, node) SELECT unnest(@added::int8[]), @id::uuid, @node::int4 ON CONFLICT DO NOTHING
+)
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif(@opts::bytea, '') WHERE j.workflow_id = @id::uuid AND j.node = @node::int4;

@@ -275,12 +275,14 @@ SELECT workflow_id, outcome FROM finished_jobs WHERE workflow_id = ANY(@ids::uui
 
 -- name: Results :many
 -- Ended jobs directly in a batch, by number.
-SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error
+SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
+       COALESCE(f.error_codes, '')::text AS error_codes
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @hi::int4 AND f.batch = @batch::int4 AND f.finished_at <= @as_of
  ORDER BY f.node LIMIT @max_rows;
 
 -- name: OneResult :many
-SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error
+SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
+       COALESCE(f.error_codes, '')::text AS error_codes
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node;
 
 -- name: ResultPayloads :many

@@ -190,6 +190,9 @@ var contents = map[string]string{
 	"last_results":               "notes that keep the last results of schedules from retention",
 	"read_tokens.published_path": "rights of read tokens to published states",
 
+	"finished_jobs.error_codes": "codes of errors, without which open flows may take another path",
+	"messages.error_codes":      "", "messages.stays_open": "", "flows.tags": "",
+
 	"messages.start_route": "options for the runs that unread messages would start",
 	"mailboxes":            "", "flows.mailbox": "", "messages.follows_key": "", "messages.start_priority": "", "messages.start_attempts": "",
 	"messages.start_at": "", "messages.start_key": "", "messages.start_opts": "",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
@@ -45,7 +46,8 @@ var (
 	// contains it.
 	ErrCancelled = attempt.ErrCancelled
 	// ErrTimeout: the attempt ran longer than its Timeout or Deadline allows, or
-	// was silent for longer than its HeartbeatTimeout.
+	// was silent for longer than its HeartbeatTimeout. [errors.Is] also finds it
+	// in the error of a job, step, flow or wait that any time limit has ended.
 	ErrTimeout = attempt.ErrTimeout
 	// ErrLeaseLost: the engine has taken the job away from this worker. Whatever
 	// the handler returns is discarded.
@@ -74,6 +76,8 @@ type OutcomeError struct {
 	// was interrupted by a cancel or a worker's stop. Of a Map or a Batch, it says that some of its jobs may have run.
 	// Only the calls of a flow set it.
 	MayHaveRun bool
+
+	codes errcode.Set
 }
 
 // Error says how the job ended and why.

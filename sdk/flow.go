@@ -232,9 +232,18 @@ func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 // something, so pass a pointer once.
 func (f *Flow) Publish(state any) { f.round.Publish(state) }
 
+// Tag gives the flow the tag "name=value", in place of an earlier value of that name. An empty value removes the
+// tag. [JobFilter.Tag] and the search find the flow by it. It is stored before the next step, or when the flow waits
+// or ends, and it stays through Again. Tag is not a call, so a release may add it anywhere.
+//
+// The name must not contain "=", and the bounds of [JobOptions.Tags] apply; otherwise the flow is stuck. Codecs do
+// not encode tags, and every viewer sees them.
+func (f *Flow) Tag(name, value string) { f.round.Tag(name, value) }
+
 // Reply answers the message that was received last: with v, or with err if that is not nil. Only the
 // first reply counts. It is sent before the next step, or when the flow waits or ends.
 // A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
+// To keep several messages open, use [Signal.Take].
 func (f *Flow) Reply(v any, err error) {
 	f.round.Reply(func() ([]byte, error) { return encode(v) }, err)
 }

@@ -196,7 +196,9 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	results := make([]R, len(args))
 	for i, m := range members {
 		if m.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
-			return nil, newCallError(c, fmt.Sprintf("job %d of %s", i+1, c.GetName()), m.GetOutcome(), m.GetError())
+			failure := newCallError(c, fmt.Sprintf("job %d of %s", i+1, c.GetName()), m.GetOutcome(), m.GetError())
+			failure.end.codes = c.VisibleCodes(m.GetErrorCodes())
+			return nil, failure
 		}
 		results[i] = decodeOrExitStuck[R](c, m.GetResult())
 	}

@@ -24,8 +24,8 @@ type Future[R any] struct {
 }
 
 // Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
-// the handler's error, but not its type. An answer that the flow has to tell apart, such as a
-// declined card, belongs in the result.
+// the handler's error. Of the errors that this has wrapped, [errors.Is] finds those from
+// [NewError], and [ErrTimeout].
 func (x *Future[R]) Get() (R, error) {
 	x.call.Await()
 	return x.readAnswer(x.call)
@@ -51,7 +51,8 @@ type callError struct {
 
 func newCallError(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
 	id := attempt.From(c.Round().Context()).WorkflowID()
-	return &callError{name: name, end: &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message, MayHaveRun: mayHaveRun(c)}}
+	end := &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message, MayHaveRun: mayHaveRun(c), codes: c.VisibleCodes(c.GetErrorCodes())}
+	return &callError{name: name, end: end}
 }
 
 // mayHaveRun reports whether a call that has not succeeded may have done work.
@@ -231,7 +232,7 @@ func Until(t time.Time) Event { return timeEvent{at: t, isAt: true} }
 
 // First waits for one of up to 100 events and returns it. If several have happened already, the
 // first in the list wins. It cancels nothing, and it leaves a message in the mailbox: call
-// [Signal.Receive] next.
+// [Signal.Receive] or [Signal.Take] next.
 func (f *Flow) First(name string, of ...Event) Event {
 	events := make([]round.Event, len(of))
 	for i, e := range of {
@@ -268,14 +269,23 @@ func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
 }
 
 func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
-	winner, c := f.round.Wait(round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}, events)
+	winner, c := f.round.Wait(s.callKey(), events)
 	if winner != 0 {
 		return v, false
 	}
+	return s.valueOf(c), true
+}
+
+func (s Signal[T]) callKey() round.CallKey {
+	return round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}
+}
+
+// valueOf decodes the message that a call has received. If that no longer fits the type, the flow is stuck.
+func (s Signal[T]) valueOf(c *round.Call) T {
 	v, err := decode[T](c.GetResult())
 	if err != nil {
-		f.round.ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
+		c.Round().ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
 	}
-	f.round.CheckMessage(c, gapsOf[T](c.GetResult()))
-	return v, true
+	c.Round().CheckMessage(c, gapsOf[T](c.GetResult()))
+	return v
 }

@@ -26,8 +26,8 @@ type PostOptions struct {
 	// Path of the flow in its run. Default: the run itself.
 	Path string
 	// Reply, if set, is a pointer. The call then waits for the flow's reply, and decodes it into that. If the
-	// flow replies with an error, the call returns ErrRejected with its text. If the flow takes
-	// another message first, or ends, the call returns ErrNoResult.
+	// flow replies with an error, the call returns ErrRejected with its text, and with its errors from NewError. If the flow
+	// ends first, or goes on from a Receive to another message, the call returns ErrNoResult.
 	Reply any
 }
 
@@ -224,7 +224,7 @@ func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
 		}
 		return true, err
 	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
-		return true, fmt.Errorf("%w: %s", ErrRejected, res.GetError())
+		return true, attempt.WithCodes(fmt.Errorf("%w: %s", ErrRejected, res.GetError()), res.GetErrorCodes())
 	case heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
 		return true, fmt.Errorf("%w: the flow has received the message, and has gone on without a reply", ErrNoResult)
 	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:

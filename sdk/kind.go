@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -193,7 +194,7 @@ func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 		return zero, err
 	}
 	if o := stateOf(end.GetState()).Outcome(); o != Succeeded {
-		return zero, &OutcomeError{WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError()}
+		return zero, &OutcomeError{WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError(), codes: errcode.SetOf(end.GetErrorCodes())}
 	}
 	v, err := decodeResult[R](end.GetResult())
 	if err != nil {

@@ -28,6 +28,8 @@ type Filter struct {
 	// WholeFlows lists each flow that was submitted on its own once, by its live run. Without it, the list has those runs
 	// of flows that have started a child.
 	WholeFlows bool
+	// Tag is one of the tags of the workflow or flow, such as "status=paid" from [Flow.Tag]. It implies WholeFlows.
+	Tag string
 }
 
 // List iterates over the workflows that match the filter, newest first. Jobs
@@ -42,7 +44,7 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 			yield(nil, fmt.Errorf("list workflows: %w", invalid(err)))
 			return
 		}
-		if f.WholeFlows {
+		if req.GetWholeFlows() {
 			if err := c.requireAbility(ctx, "list workflows", rpc.AbilityWholeFlows, "WholeFlows"); err != nil {
 				yield(nil, err)
 				return
@@ -86,8 +88,8 @@ func idTimeMs(id string) int64 {
 
 // request checks the filter, and returns it as a request.
 func (f Filter) request() (*heddlev1.ListRequest, error) {
-	req := &heddlev1.ListRequest{Name: f.Name, WholeFlows: f.WholeFlows}
-	errs := []error{checkName("name", f.Name)}
+	req := &heddlev1.ListRequest{Name: f.Name, Tag: f.Tag, WholeFlows: f.WholeFlows || f.Tag != ""}
+	errs := []error{checkName("name", f.Name), checkText("tag", f.Tag)}
 	switch f.State {
 	case "":
 	case StateRunning, StateSucceeded, StateFailed, StateCancelled:

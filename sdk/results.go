@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
@@ -26,7 +27,8 @@ type Member[R any] struct {
 	// says why its result was lost; normally it is empty.
 	Error string
 
-	args string // see Kind.ArgsOf
+	args  string      // see Kind.ArgsOf
+	codes errcode.Set // see Err
 }
 
 // resultSource is where results are read: a Run, or the job of a running handler.
@@ -140,7 +142,8 @@ func readResult[R any](ctx context.Context, from resultSource, path string) (R, 
 		if why != "" {
 			why = ": " + why
 		}
-		return zero, fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, Outcome(found.GetOutcome()), why)
+		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, Outcome(found.GetOutcome()), why)
+		return zero, attempt.WithCodes(err, found.GetErrorCodes())
 	}
 	v, err := decodeResult[R](found.GetResult())
 	if err != nil {
@@ -158,6 +161,7 @@ func readMembers[R any](ctx context.Context, from resultSource, path string) ite
 			}
 			for _, r := range res.GetResults() {
 				m := Member[R]{Node: int(r.GetNode()), Name: r.GetName(), Outcome: Outcome(r.GetOutcome()), Error: r.GetError(), args: string(r.GetArgs())}
+				m.codes = errcode.SetOf(r.GetErrorCodes())
 				if m.Outcome == Succeeded {
 					var err error
 					m.Value, err = decodeResult[R](r.GetResult())

@@ -84,6 +84,8 @@ type Status struct {
 	StuckFlows, OpenMarks int
 	// Unique is the unique key with which the run was submitted.
 	Unique string
+	// Tags are those of the workflow, or of a job or flow that was submitted alone.
+	Tags []string
 	// LiveRun is set if the run is a flow that has begun anew with [FlowKind.Again]. The run has then succeeded, but the
 	// flow goes on, or has ended, in the run with this id. FirstRun is set in the runs that Again has started.
 	FirstRun, LiveRun string
@@ -148,7 +150,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 		Nodes: int(w.GetNodes()), Jobs: countsOf(w.GetJobs()), Members: countsOf(w.GetMembers()),
 		Mark: markOfStatus(w), MarkReason: w.GetMarkReason(), MarkOpen: w.GetMarkOpen(), Stuck: stuckOf(w.GetStuck()),
 		StuckFlows: int(w.GetStuckFlows()), OpenMarks: int(w.GetOpenMarks()),
-		Unique: w.GetUnique(), FirstRun: w.GetFirstRun(), LiveRun: w.GetLiveRun(), Error: w.GetError(), ErrorJob: w.GetErrorJob(),
+		Unique: w.GetUnique(), Tags: w.GetTags(), FirstRun: w.GetFirstRun(), LiveRun: w.GetLiveRun(), Error: w.GetError(), ErrorJob: w.GetErrorJob(),
 		Standing: standingOf(w.GetStanding()),
 	}
 	for _, b := range w.GetBatches() {

@@ -343,6 +343,8 @@ func (f *fake) DeleteFlow(ctx context.Context, id uid.Workflow) (int, error) {
 // fakeFlows has no chains.
 type fakeFlows struct{ Flows }
 
+func (fakeFlows) WorkTogether() bool { return false }
+
 func (fakeFlows) LastRun(_ context.Context, id uid.Workflow) (uid.Workflow, error) { return id, nil }
 
 func (f *fake) Delete(_ context.Context, id uid.Workflow) error {

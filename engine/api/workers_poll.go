@@ -39,7 +39,7 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 		NowUs:         s.scheduler.Now(),
 		MaxBody:       announcedMaxBody(s.limits),
 		KeepsNotes:    hasFlows && s.flows.KeepsNotes(),
-		Together:      hasFlows && s.flows.WorkTogether(),
+		Together:      s.flows.WorkTogether(),
 		HidesPayloads: s.hidesPayloads,
 	}), nil
 }

@@ -40,6 +40,7 @@ func (f *flusher) applyDoneInTx(group []*item, finishes []model.Finish) error {
 			e.Ending = model.EndSucceeded
 			e.Result = result
 			e.Error = ""
+			e.ErrorCodes = ""
 			e.WillRetry = false
 			e.Delay = 0
 			e.WaitTimeout = 0

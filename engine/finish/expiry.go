@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -100,6 +101,9 @@ func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJ
 			if why != "" {
 				f.Error += "; " + why
 			}
+		}
+		if f.Ending == model.EndFailed {
+			f.ErrorCodes = errcode.Timeout
 		}
 		toEnd = append(toEnd, &item{finish: f})
 	}

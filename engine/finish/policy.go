@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -55,6 +56,10 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	finish.Flags = job.flags
 	finish.Ending = end.Ending
 	finish.Error = end.Error
+	finish.ErrorCodes = end.ErrorCodes
+	if end.Ending == model.EndTimeout {
+		finish.ErrorCodes = end.ErrorCodes.With(errcode.Timeout)
+	}
 	finish.Ran = end.Ran
 	finish.Ago = end.Ago
 	// If a flush has failed, this is the second call for finish, and the first may have decided on a retry.
@@ -92,6 +97,9 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	finish.WillRetry = next.Again
 	finish.Delay = next.Delay
 	finish.Error = next.Error
+	if next.Overdue {
+		finish.ErrorCodes = end.ErrorCodes.With(errcode.Timeout)
+	}
 	if next.Again {
 		finish.WaitTimeout = options.Wait
 	}

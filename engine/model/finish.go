@@ -3,6 +3,7 @@ package model
 import (
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -17,10 +18,11 @@ type Finish struct {
 	WillRetry bool
 	// Worker is the name of the worker that ran the attempt. It is empty if the job has expired in its queue. Such a
 	// failure does not count as an attempt.
-	Worker string
-	Result []byte
-	Error  string
-	Delay  time.Duration
+	Worker     string
+	Result     []byte
+	Error      string
+	ErrorCodes errcode.Set
+	Delay      time.Duration
 	// WaitTimeout is the job's limit on its time in the queue, which starts over with a retry. 0 means no limit.
 	WaitTimeout time.Duration
 	Ran         time.Duration // how long the attempt ran; negative if that is not known

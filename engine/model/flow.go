@@ -15,10 +15,11 @@ type Round struct {
 	Nodes     []CallNodes
 	Abandoned []dag.ID // batches that were never filled, and that a new one of the same name replaces
 	Replies   []*heddlev1.Reply
-	Published []byte            // the published state; if nil, the stored one stays
-	Unreached *heddlev1.Places  // the stored calls that the round has not come to; if nil, the stored list stays
-	Stopping  bool              // the round knows that its flow is stopping
-	Awaited   *heddlev1.Awaited // what the flow waits for, or nil
+	Published []byte             // the published state; if nil, the stored one stays
+	Tags      *heddlev1.FlowTags // all that the function has set; if nil, the stored ones stay
+	Unreached *heddlev1.Places   // the stored calls that the round has not come to; if nil, the stored list stays
+	Stopping  bool               // the round knows that its flow is stopping
+	Awaited   *heddlev1.Awaited  // what the flow waits for, or nil
 	// ContinueArgs are the arguments of the next run or lap. They are nil unless the function has returned Again.
 	ContinueArgs []byte
 	// ContinueOptions are the options that Again changes, or nil. An empty queue means that the queue stays.

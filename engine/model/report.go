@@ -3,6 +3,7 @@ package model
 import (
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -35,6 +36,7 @@ type Report struct {
 	Final      bool // the failure must not be retried
 	Result     []byte
 	Error      string
+	ErrorCodes errcode.Set
 	RetryDelay *time.Duration // the delay before the next attempt; if nil, the retry policy decides
 	Ran        time.Duration  // how long the attempt ran; negative if that is not known
 	Ago        time.Duration  // how long ago it ended

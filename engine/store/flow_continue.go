@@ -42,7 +42,7 @@ func (p *roundPlanner) continueAsNewRun() error {
 		return err
 	}
 	p.item.Result = flow.Continued(next.String())
-	return nil
+	return p.dropTagsOfContinuedRun()
 }
 
 // startRunForMessage plans the run that an unread message asks for, with the settings that its sender has chosen.

@@ -211,10 +211,10 @@ func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuil
 		tx.queue(db.PutCallsSQL, p.Ids, p.Nodes, p.Places, p.Children, p.Bodies, p.Names, p.Notes)
 	}
 	if p := &plan.receivedMessages; len(p.Ids) > 0 {
-		tx.queue(db.TakeMessagesSQL, p.Ids, p.Nodes, p.Numbers, p.Places)
+		tx.queue(db.TakeMessagesSQL, p.Ids, p.Nodes, p.Numbers, p.Places, p.StayOpen)
 	}
 	if p := &plan.replies; len(p.Ids) > 0 {
-		tx.queue(db.PutRepliesSQL, p.Ids, p.Nodes, p.Numbers, p.Replies, p.Rejected, p.Calls)
+		tx.queue(db.PutRepliesSQL, p.Ids, p.Nodes, p.Numbers, p.Replies, p.Rejected, p.Calls, p.ErrorCodes)
 	}
 	if p := &plan.published; len(p.Ids) > 0 {
 		tx.queue(db.PublishSQL, p.Ids, p.Nodes, p.Bodies)

@@ -53,7 +53,7 @@ func isPlainSuccessOfLoneFlow(item *model.Finish) bool {
 
 func writesNothingButCalls(round *model.Round) bool {
 	return len(round.Nodes) == 0 && len(round.Abandoned) == 0 && len(round.Replies) == 0 &&
-		round.Published == nil && round.Unreached == nil && round.Undos == nil
+		round.Published == nil && round.Tags == nil && round.Unreached == nil && round.Undos == nil
 }
 
 // simpleRounds has the items of writeSimpleRounds, as the arguments of its statements.

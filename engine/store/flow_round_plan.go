@@ -76,7 +76,7 @@ func (p *roundPlanner) plan() error {
 // beginsFlow reports whether the flow counts as begun once the round is stored. See tables.FlagBegun.
 func (p *roundPlanner) beginsFlow(round *model.Round) bool {
 	continuesInPlace := round.ContinueArgs != nil && !p.graph.isTopLevelFlow(p.id)
-	return len(round.Calls) > 0 || round.Published != nil || round.Undos != nil || continuesInPlace
+	return len(round.Calls) > 0 || round.Published != nil || round.Tags != nil || round.Undos != nil || continuesInPlace
 }
 
 // roundEnd gathers the facts that decide what becomes of the flow.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -50,6 +51,11 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 		published.Nodes = append(published.Nodes, node)
 		published.Bodies = append(published.Bodies, round.Published)
 	}
+	if round.Tags != nil {
+		if err := p.storeTags(round.Tags); err != nil {
+			return err
+		}
+	}
 	if round.Unreached != nil {
 		p.addRareWrite(db.SetUnreachedSQL, id, node, round.Unreached.GetPlaces())
 	}
@@ -85,6 +91,7 @@ func (p *roundPlanner) addCall(call *model.Call) error {
 		received.Nodes = append(received.Nodes, int32(p.id))
 		received.Numbers = append(received.Numbers, call.Message)
 		received.Places = append(received.Places, call.Place)
+		received.StayOpen = append(received.StayOpen, call.GetNotes().GetStaysOpen())
 	}
 	return nil
 }
@@ -99,6 +106,7 @@ func (p *roundPlanner) addReply(reply *heddlev1.Reply) {
 	replies.Replies = append(replies.Replies, body)
 	replies.Rejected = append(replies.Rejected, reply.GetError() != "")
 	replies.Calls = append(replies.Calls, max(reply.GetCalls(), 0))
+	replies.ErrorCodes = append(replies.ErrorCodes, string(errcode.SetOf(reply.GetErrorCodes())))
 }
 
 // nodeOfCall returns the node of a call, which it may have got in this transaction. It returns 0 if the call has none.

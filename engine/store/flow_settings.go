@@ -100,6 +100,7 @@ func (p *roundPlanner) settingsAfterAgain() (flowSettings, error) {
 		settings.maxAttempts = changes.MaxAttempts
 	}
 	options := flow.OptionsAfterAgain(decodeJobOptions(settings.opts), changedOptions)
+	options.Tags = flow.WithTags(options.Tags, p.item.Round.Tags) // a default of the kind must not bring an old value back
 	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(options)
 	if err != nil {
 		return settings, fmt.Errorf("encode the options after Again: %w", err)

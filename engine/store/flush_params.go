@@ -62,11 +62,15 @@ func (p *finishParams) add(item *model.Finish, large *largeResults) {
 	p.Workers = append(p.Workers, item.Worker)
 	p.Results = append(p.Results, result)
 	p.Errors = append(p.Errors, item.Error)
+	if item.ErrorCodes != "" { // the statements fill up a short array with NULL, so most flushes send none
+		p.ErrorCodes = append(p.ErrorCodes, make([]string, len(p.Ids)-len(p.ErrorCodes))...)
+		p.ErrorCodes[len(p.Ids)-1] = string(item.ErrorCodes)
+	}
 }
 
 // nodesArgs returns the arguments of FinishNodes.
 func (p *finishParams) nodesArgs() []any {
-	return []any{p.Ids, p.Nodes, p.Turns, p.Outcomes, p.Counted, p.Flags, p.Agos, p.Rans, p.Workers, p.Results, p.Errors}
+	return []any{p.Ids, p.Nodes, p.Turns, p.Outcomes, p.Counted, p.Flags, p.Agos, p.Rans, p.Workers, p.Results, p.Errors, p.ErrorCodes}
 }
 
 // loneArgs returns the arguments of FinishLone. If expectedWrites is not nil, the jobs are flows, and each one ends

@@ -66,8 +66,8 @@ func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.
 		}
 		hasReply := r.ReplySize >= 0
 		flowIsOpen := resp.Job.FinishedAt == nil
-		receivedLaterOne := taken && *r.TakenBy < max(lastReceive, 0)
-		m.State = flows.StateOf(taken, hasReply, r.Rejected, flowIsOpen, receivedLaterOne)
+		passed := taken && (*r.TakenBy < 0 || *r.TakenBy < lastReceive && !r.StaysOpen)
+		m.State = flows.StateOf(taken, hasReply, r.Rejected, flowIsOpen, passed)
 		if r.Rejected {
 			m.Error = shortError(string(r.Reply))
 		} else {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -86,7 +87,24 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 			return nil, fmt.Errorf("result of job %s: %w", job, err)
 		}
 	}
+	if out.Ended && dag.Outcome(r.Outcome) != dag.Succeeded {
+		return v.withErrorCodes(ctx, job, out)
+	}
 	return out, nil
+}
+
+// withErrorCodes adds the codes to the end of a job that has not succeeded. If somebody has retried or dismissed
+// the job since that end was read, it reads the state anew.
+func (v *Views) withErrorCodes(ctx context.Context, job uid.Job, end *heddlev1.WaitResponse) (*heddlev1.WaitResponse, error) {
+	rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: job.Workflow, Node: job.Node})
+	if err != nil {
+		return nil, fmt.Errorf("error of job %s: %w", job, err)
+	}
+	if len(rows) == 0 || dag.Outcome(rows[0].Outcome) == dag.Succeeded {
+		return v.NodeState(ctx, job.Workflow, dag.ID(job.Node))
+	}
+	end.ErrorCodes = errcode.Set(rows[0].ErrorCodes).List()
+	return end, nil
 }
 
 func stateOfBatch(state, outcome int16) *heddlev1.WaitResponse {
@@ -114,5 +132,6 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 	}
 	out.Result = job.Result
 	out.Error = job.Error
+	out.ErrorCodes = job.ErrorCodes
 	return out, nil
 }

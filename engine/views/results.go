@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -151,12 +152,13 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 		for i := range n {
 			r := &rows[i]
 			page[i] = &heddlev1.Result{
-				Node:    r.Node,
-				Name:    r.Name,
-				Outcome: heddlev1.Outcome(r.Outcome),
-				Result:  r.Result,
-				Error:   r.Error,
-				Args:    r.Args,
+				Node:       r.Node,
+				Name:       r.Name,
+				Outcome:    heddlev1.Outcome(r.Outcome),
+				Result:     r.Result,
+				Error:      r.Error,
+				ErrorCodes: errcode.Set(r.ErrorCodes).List(),
+				Args:       r.Args,
 			}
 			indexByNode[r.Node] = i
 		}

@@ -30,6 +30,8 @@ const (
 	StrictRefusesLateCalls
 	StrictStoresStepsFirst
 	SinceMakesStrict
+	RejectionsOfTakesStand
+	TagsNeverGoBack
 	// Rules is the number after the last rule.
 	Rules
 )

@@ -34,6 +34,8 @@ type Next struct {
 	Again bool
 	Delay time.Duration
 	Error string
+	// Overdue is true if the job fails because of its deadline.
+	Overdue bool
 }
 
 // Follow is the one rule for that, on an engine and in sdktest. rnd in [0, 1) places the jitter.
@@ -51,7 +53,7 @@ func Follow(u Unfinished, rnd float64) Next {
 	case !u.HasDeadline || delay < u.Left:
 		return Next{Again: true, Delay: delay, Error: u.Error}
 	case u.Error == "": // the next start would lie behind the deadline (T3)
-		return Next{Error: "deadline exceeded"}
+		return Next{Error: "deadline exceeded", Overdue: true}
 	}
-	return Next{Error: "deadline exceeded; the last attempt: " + u.Error}
+	return Next{Error: "deadline exceeded; the last attempt: " + u.Error, Overdue: true}
 }

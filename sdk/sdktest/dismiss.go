@@ -58,7 +58,7 @@ func (r *Run) dismiss(path string, result []byte) error {
 	if _, err := r.apply(dag.Event{Kind: dag.Dismiss, Node: id}); err != nil {
 		return err
 	}
-	r.jobs[id].result, r.jobs[id].err = result, ""
+	r.jobs[id].result, r.jobs[id].err, r.jobs[id].codes = result, "", ""
 	return nil
 }
 

@@ -158,7 +158,7 @@ func (s *drawnStage) Flows() map[string]drawn.Flow {
 	flows := map[string]drawn.Flow{}
 	for path, id := range s.flowNodes() {
 		state := s.run.jobs[id].flow
-		f := drawn.Flow{Stuck: state.stuck, Problem: state.mark.Problem}
+		f := drawn.Flow{Stuck: state.stuck, Problem: state.mark.Problem, Tags: s.run.jobs[id].spec.GetOptions().GetTags()}
 		if n := s.run.sim.Node(id); n.State == dag.Ended {
 			f.Outcome = n.Outcome
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/target"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -57,6 +58,7 @@ type targetEnd struct {
 	outcome dag.Outcome
 	result  []byte
 	err     string
+	codes   errcode.Set
 }
 
 // targetByID returns nil if no run has the id, or has been joined by it.
@@ -120,14 +122,14 @@ func (r *Run) endRunWait(id dag.ID) {
 	switch {
 	case end != nil:
 	case !r.e.now.Before(j.runWait.limitAt):
-		end = &targetEnd{outcome: dag.Failed, err: target.TimeIsOver}
+		end = &targetEnd{outcome: dag.Failed, err: target.TimeIsOver, codes: errcode.Timeout}
 	case j.runWait.found == nil:
 		end = &targetEnd{outcome: dag.Failed, err: target.Missing(j.wait.GetEnded())}
 	default:
 		r.watchTarget(id)
 		return
 	}
-	j.result, j.err = end.result, end.err
+	j.result, j.err, j.codes = end.result, end.err, end.codes
 	r.end(id, end.outcome)
 }
 
@@ -202,7 +204,7 @@ func (r *Run) endAsTarget(id dag.ID, named *heddlev1.Target) *targetEnd {
 		return nil
 	case n.Outcome != dag.Succeeded:
 		cause := r.causeOf(id)
-		return &targetEnd{outcome: n.Outcome, err: cmp.Or(cause.err, target.Unsuccessful(named, heddlev1.Outcome(n.Outcome)))}
+		return &targetEnd{outcome: n.Outcome, codes: cause.codes, err: cmp.Or(cause.err, target.Unsuccessful(named, heddlev1.Outcome(n.Outcome)))}
 	case id == dag.Root && (r.lone || r.isShortForm()):
 		id = 1
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -14,6 +15,7 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	j, e := r.jobs[id], r.e
 	j.err, j.interrupted = end.Error, r.sim.Node(id).Cancelled
 	if r.sim.Node(id).Cancelled || end.Ending == heddlev1.Ending_ENDING_CANCELLED {
+		j.codes = end.Codes
 		r.end(id, dag.Cancelled)
 		return
 	}
@@ -42,6 +44,10 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	}
 	j.err = next.Error
 	if !next.Again {
+		j.codes = end.Codes
+		if next.Overdue {
+			j.codes = j.codes.With(errcode.Timeout)
+		}
 		r.end(id, dag.Failed)
 		return
 	}
@@ -69,7 +75,7 @@ func (r *Run) expired(id dag.ID) bool {
 	if j.expires.IsZero() || r.e.now.Before(j.expires) {
 		return false
 	}
-	j.err = retry.PastWait
+	j.err, j.codes = retry.PastWait, errcode.Timeout
 	if j.expires.Equal(j.deadline) {
 		j.err = retry.PastDeadline
 	}

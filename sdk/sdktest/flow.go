@@ -18,6 +18,7 @@ type flowState struct {
 	calls          []*heddlev1.Call // by place
 	mail           []*message       // oldest first, also those that it has received
 	published      []byte
+	tags           *heddlev1.FlowTags
 	again          []byte // the arguments with which it has begun anew in its place; nil: it has not
 	era            int32
 	history        idempotency.History
@@ -173,7 +174,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, c
 		r.beginAgain(id, round.Again, round.GetAgainWith())
 	default:
 		j.attempt++
-		j.err = end.Error
+		j.err, j.codes = end.Error, end.Codes
 		if action == flow.EndSucceeded {
 			j.result = answer.Result
 		}

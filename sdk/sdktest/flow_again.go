@@ -33,6 +33,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	}
 	if with != nil {
 		old.changeOptions(with)
+		old.setTags(f.tags)
 	}
 	if !r.isSingle(id) {
 		f.again = args
@@ -59,6 +60,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	j := r.jobs[1]
 	j.flow.published, j.flow.laps, j.flow.lapsAt = f.published, f.laps, f.lapsAt
 	j.flow.owed = f.owed.anew()
+	j.flow.tags = f.tags
 	j.flow.mark, j.flow.earlierMark = f.earlierMark, f.earlierMark
 	for _, m := range j.flow.mail {
 		m.run = r

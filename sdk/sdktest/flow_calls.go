@@ -47,6 +47,7 @@ func (b backend) readState() *heddlev1.FlowState {
 		KeepsNotes: true, Together: true, CutOff: r.jobs[b.id].cutOff, Undos: f.owed.undos, Waived: f.owed.waived, Continued: f.again != nil || r.isSingle(b.id) && r.origin != r.id,
 	}
 	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten
+	state.Tags = f.tags
 	if f.published != nil {
 		sum := sha256.Sum256(f.published)
 		state.PublishedSum = sum[:]
@@ -102,12 +103,13 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	c.Args, c.CancelRequested = j.args(), n.Cancelled || n.Stopping
 	// A batch that was cancelled before it was complete is filled anew after a retry.
 	c.Filling = c.GetFilling() || n.Filling && c.GetLife() < life && !c.GetUsed()
-	c.Outcome, c.EndedUs, c.Result, c.Error = 0, 0, nil, ""
+	c.Outcome, c.EndedUs, c.Result, c.Error, c.ErrorCodes = 0, 0, nil, "", nil
 	if n.State != dag.Ended {
 		return c
 	}
 	c.Outcome, c.EndedUs, c.Result, c.Error = heddlev1.Outcome(n.Outcome), j.endedAt.UnixMicro(), j.result, j.err
 	c.MayHaveRun = r.mayHaveRun(id)
+	c.ErrorCodes = j.codes.List()
 	if n.IsBatch {
 		c.Counts = &heddlev1.Counts{
 			Total: int64(n.Total), Succeeded: int64(n.NumSucceeded), Failed: int64(n.NumFailed), Cancelled: int64(n.NumCancelled), Skipped: int64(n.NumSkipped),
@@ -123,7 +125,9 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 		if bytes > flow.Bytes {
 			break
 		}
-		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError(), MayHaveRun: r.mayHaveRun(member)})
+		c.Members = append(c.Members, &heddlev1.CallMember{
+			Outcome: m.GetOutcome(), Args: m.GetArgs(), Result: m.GetResult(), Error: m.GetError(), ErrorCodes: m.GetErrorCodes(), MayHaveRun: r.mayHaveRun(member),
+		})
 	}
 	return c
 }
@@ -158,7 +162,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	if err := r.checkWrite(id, round); err != nil {
 		return nil, err
 	}
-	if len(round.GetCalls()) > 0 || round.Published != nil || round.Undos != nil || round.Again != nil && !r.isSingle(id) {
+	if len(round.GetCalls()) > 0 || round.Published != nil || round.Tags != nil || round.Undos != nil || round.Again != nil && !r.isSingle(id) {
 		r.sim.Begin(id)
 	}
 	f.stuck, f.owed.undos = "", cmp.Or(round.Undos, f.owed.undos)
@@ -193,6 +197,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 		if c.GetMessage() != 0 {
 			m := f.message(c.GetMessage())
 			m.taken, m.takenBy = true, c.GetPlace()
+			m.staysOpen = c.GetNotes().GetStaysOpen()
 			m.stayHere()
 		}
 	}
@@ -207,6 +212,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	if round.Published != nil {
 		f.published = round.Published
 	}
+	r.jobs[id].setTags(round.GetTags())
 	if round.Unreached != nil {
 		f.unreached = round.GetUnreached().GetPlaces()
 		r.checkReached(id)

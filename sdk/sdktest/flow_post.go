@@ -40,6 +40,8 @@ type message struct {
 	takenBy int32 // the place of the call; -1: the flow has begun anew since
 	reply   *heddlev1.Reply
 	unbound bool // the flow was retried from a call before the reply
+	// staysOpen is true if the flow may still reply after it has received other messages.
+	staysOpen bool
 }
 
 // messageKey is what makes a message count once: in all runs of a unique key, or else in a run and those that continue it.
@@ -221,12 +223,12 @@ func (e *Engine) reply(m *message, into any) error {
 	e.drain()
 	r := m.run
 	open := r.jobs[m.node].flow == m.flow && r.sim.Node(m.node).State != dag.Ended
-	passed := m.takenBy < 0 || slices.ContainsFunc(m.flow.mail, func(other *message) bool { return other.taken && other.takenBy > m.takenBy })
+	passed := m.takenBy < 0 || !m.staysOpen && slices.ContainsFunc(m.flow.mail, func(other *message) bool { return other.taken && other.takenBy > m.takenBy })
 	switch why, lost := attempt.WhyLost(m.reply.GetValue()); {
 	case lost:
 		return fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrNoResult, why)
 	case m.reply.GetError() != "":
-		return fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrRejected, m.reply.GetError())
+		return attempt.WithCodes(fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrRejected, m.reply.GetError()), m.reply.GetErrorCodes())
 	case len(m.reply.GetValue()) > 0:
 		if err := json.Unmarshal(m.reply.GetValue(), into); err != nil {
 			e.t.Fatalf("sdktest: post %s: decode the reply: %v", m.signal, err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -70,6 +71,7 @@ type job struct {
 	endedAt     time.Time
 	result      []byte
 	err         string
+	codes       errcode.Set       // of err, once the job has ended
 	steps       map[string][]byte // results of its handler's steps
 	failures    []string          // of those, the failed ones that no later step rests on
 	addedBy     dag.ID            // the job that has added it; 0: none
@@ -303,7 +305,7 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 		if c.Reset {
 			j := r.jobs[c.Node.ID]
 			j.turn++
-			j.tries, j.result, j.err = 0, nil, ""
+			j.tries, j.result, j.err, j.codes = 0, nil, "", ""
 			j.beginAnew()
 		}
 		if c.Node.State == dag.Released && (c.Released || c.Reset) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/approval"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -125,9 +126,9 @@ func (r *Run) wake(id dag.ID) {
 	j.sent = nil
 	switch {
 	case s == nil && j.wait.GetSignal() != "":
-		j.err = "no signal came in time"
+		j.err, j.codes = "no signal came in time", errcode.Timeout
 	case s == nil && j.wait.GetQuestion() != nil:
-		j.err = "nobody decided in time"
+		j.err, j.codes = "nobody decided in time", errcode.Timeout
 	case s != nil && s.reject != "":
 		j.err = s.reject
 		if j.wait.GetQuestion() != nil {

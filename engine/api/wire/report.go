@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -60,6 +61,7 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		Ran:           time.Duration(m.GetRanUs()) * time.Microsecond,
 		Ago:           time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
 		ThrottledBy:   m.GetThrottled(),
+		ErrorCodes:    errcode.SetOf(m.GetErrorCodes()),
 		CutOff:        m.GetCutOff(),
 		Undos:         m.Undos,
 	}
@@ -104,6 +106,9 @@ func (l Limits) checkReportFields(m *heddlev1.AttemptReport, ending model.Ending
 			return Invalid("then", "is set, but the attempt did not succeed")
 		}
 	}
+	if err := checkErrorCodes(m.GetErrorCodes(), ending != model.EndSucceeded); err != nil {
+		return err
+	}
 	if m.GetRanUs() < 0 {
 		return Invalid("ran_us", "%d is negative", m.GetRanUs())
 	}
@@ -120,6 +125,20 @@ func (l Limits) checkReportFields(m *heddlev1.AttemptReport, ending model.Ending
 	}
 	if m.GetUndos() < 0 {
 		return Invalid("undos", "%d is negative", m.GetUndos())
+	}
+	return nil
+}
+
+// checkErrorCodes checks the field error_codes of a report, a call or a reply.
+func checkErrorCodes(codes []string, hasError bool) error {
+	if len(codes) == 0 {
+		return nil
+	}
+	if !hasError {
+		return Invalid("error_codes", "is set, but there is no error; leave it out")
+	}
+	if err := errcode.Check(codes...); err != nil {
+		return Invalid("error_codes", "%v", err)
 	}
 	return nil
 }

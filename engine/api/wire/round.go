@@ -25,6 +25,7 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 		Writes:       m.GetWrites(),
 		Replies:      m.GetReplies(),
 		Published:    m.Published,
+		Tags:         m.GetTags(),
 		Unreached:    m.GetUnreached(),
 		Stopping:     m.GetStopping(),
 		Awaited:      m.GetAwaited(),
@@ -71,6 +72,9 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 	if err := checkAwaited(m.GetAwaited(), getsNode); err != nil {
 		return nil, Within("awaited", err)
 	}
+	if err := checkFlowTags(m.GetTags()); err != nil {
+		return nil, Within("tags", err)
+	}
 	if err := l.checkBodySize("published", len(m.Published)); err != nil {
 		return nil, err
 	}
@@ -93,6 +97,7 @@ func checkRoundLists(m *heddlev1.Round) error {
 		{"abandoned", len(m.GetAbandoned()), maxCalls},
 		{"replies", len(m.GetReplies()), maxCalls + flow.MaxUnreadMessages},
 		{"unreached.places", len(m.GetUnreached().GetPlaces()), maxCalls},
+		{"tags.tags", len(m.GetTags().GetTags()), maxTags},
 		{"undos.positions", len(m.GetUndos().GetPositions()), flow.UndoPositions},
 	} {
 		if list.length > list.maxLength {
@@ -133,6 +138,9 @@ func (l Limits) checkCall(call *heddlev1.Call) error {
 		return err
 	}
 	if err := checkText("error", call.GetError(), maxErrorBytes); err != nil {
+		return err
+	}
+	if err := checkErrorCodes(call.GetErrorCodes(), call.GetError() != ""); err != nil {
 		return err
 	}
 	if n := len(call.GetEvents()); n > flow.Events {
@@ -208,7 +216,34 @@ func (l Limits) checkReply(reply *heddlev1.Reply) error {
 	if err := checkText("error", reply.GetError(), maxErrorBytes); err != nil {
 		return err
 	}
+	if err := checkErrorCodes(reply.GetErrorCodes(), reply.GetError() != ""); err != nil {
+		return err
+	}
 	return l.checkBodySize("value", len(reply.GetValue()))
+}
+
+// checkFlowTags checks the tags that a flow's function has set. They may be nil.
+func checkFlowTags(set *heddlev1.FlowTags) error {
+	if set == nil {
+		return nil
+	}
+	if err := CheckKnownFields(set); err != nil {
+		return err
+	}
+	names := map[string]bool{}
+	for i, tag := range set.GetTags() {
+		if err := CheckKnownFields(tag); err != nil {
+			return withinItem("tags", i, err)
+		}
+		if err := flow.CheckTag(tag.GetName(), tag.GetValue()); err != nil {
+			return withinItem("tags", i, Invalid("", "%v", err))
+		}
+		if names[tag.GetName()] {
+			return withinItem("tags", i, Invalid("name", "%q is there twice", tag.GetName()))
+		}
+		names[tag.GetName()] = true
+	}
+	return checkText("history", set.GetHistory(), maxTextBytes)
 }
 
 // checkAwaited checks the events that a parked flow waits for. A call whose node this round creates

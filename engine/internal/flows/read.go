@@ -11,10 +11,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -75,6 +77,10 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 			state = stateOf(&head)
 			if head.Forgotten != nil {
 				damaged = json.Unmarshal(head.Forgotten, &state.Forgotten)
+			}
+			if head.Tags != nil && damaged == nil {
+				state.Tags = &heddlev1.FlowTags{}
+				damaged = proto.Unmarshal(head.Tags, state.Tags)
 			}
 		}
 		return rows.Err()
@@ -144,6 +150,7 @@ func callOf(row db.ReadCallsView, life int32) (*heddlev1.Call, error) {
 	flags := row.Flags()
 	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Outcome()), row.EndedAt(), row.Args(), row.Result(), row.Error()
 	c.MayHaveRun = row.MayHaveRun()
+	c.ErrorCodes = errcode.Set(row.ErrorCodes()).List()
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
 	// A batch that was cancelled before it was complete is filled anew after a retry.
 	c.Filling = c.Filling || flags&tables.FlagFilling != 0 && c.Life < life && !c.Used
@@ -183,7 +190,9 @@ func needsMembers(c *heddlev1.Call) bool {
 // addMembers adds its jobs to a map, and returns their size.
 func addMembers(c *heddlev1.Call, rows []db.MapMembersRow) (bytes int) {
 	for _, m := range rows {
-		c.Members = append(c.Members, &heddlev1.CallMember{Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, MayHaveRun: m.MayHaveRun})
+		c.Members = append(c.Members, &heddlev1.CallMember{
+			Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, ErrorCodes: errcode.Set(m.ErrorCodes).List(), MayHaveRun: m.MayHaveRun,
+		})
 		bytes += len(m.Args) + len(m.Result) + len(m.Error)
 	}
 	return bytes
@@ -259,13 +268,14 @@ func (r *Reader) MessageState(ctx context.Context, scope, signal, id string) (*h
 	res := &heddlev1.PostResponse{WorkflowId: m.WorkflowID.String(), State: StateOf(m.TakenBy != nil, m.Reply != nil, m.Rejected, m.Open, m.Passed)}
 	if m.Rejected {
 		res.Error = string(m.Reply)
+		res.ErrorCodes = errcode.Set(m.ErrorCodes).List()
 	} else {
 		res.Reply = m.Reply
 	}
 	return res, nil
 }
 
-// StateOf returns the state of a message. open: its flow has not ended. passed: that has received another one since.
+// StateOf returns the state of a message. open: its flow has not ended. passed: that can no longer reply to it.
 func StateOf(taken, replied, rejected, open, passed bool) heddlev1.MessageState {
 	switch {
 	case rejected:

@@ -368,7 +368,7 @@ func (q *Queries) EndedFlows(ctx context.Context, arg EndedFlowsParams) ([]Ended
 const flowHead = `-- name: FlowHead :many
 
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
-       f.counted_eras, f.forgotten,
+       f.counted_eras, f.forgotten, f.tags,
        f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
        ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
        ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
@@ -392,6 +392,7 @@ type FlowHeadRow struct {
 	Args          []byte
 	CountedEras   *int32
 	Forgotten     []byte
+	Tags          []byte
 	Undos         *int32
 	UndoPositions []int32
 	Waived        *bool
@@ -421,6 +422,7 @@ func (q *Queries) FlowHead(ctx context.Context, arg FlowHeadParams) ([]FlowHeadR
 			&i.Args,
 			&i.CountedEras,
 			&i.Forgotten,
+			&i.Tags,
 			&i.Undos,
 			&i.UndoPositions,
 			&i.Waived,
@@ -557,7 +559,8 @@ WITH r AS (
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
     UPDATE messages m SET workflow_id = CASE WHEN r.keep THEN r.id ELSE heddle_mailbox(r.id, r.node) END, taken_by = CASE WHEN r.keep THEN -1 END,
-                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL
+                          reply = CASE WHEN r.keep THEN m.reply END, rejected = r.keep AND m.rejected, reply_calls = NULL,
+                          error_codes = CASE WHEN r.keep THEN m.error_codes END
       FROM r WHERE m.workflow_id = ANY(ARRAY[r.id]) AND m.node = r.node AND m.taken_by >= r.place
 ), unbound AS (
     UPDATE messages m SET reply_calls = -1
@@ -660,9 +663,10 @@ func (q *Queries) LivePublishedState(ctx context.Context, arg LivePublishedState
 }
 
 const mapMembers = `-- name: MapMembers :many
-SELECT r.outcome, r.args, r.result, r.error, r.may_have_run
-  FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, s.may_have_run, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
+SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
+  FROM (SELECT s.node, s.outcome, s.args, s.result, s.error, s.error_codes, s.may_have_run, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
+                       coalesce(f.error_codes, '')::text AS error_codes,
                        (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
@@ -686,6 +690,7 @@ type MapMembersRow struct {
 	Result     []byte
 	Error      string
 	MayHaveRun bool
+	ErrorCodes string
 }
 
 // The jobs of a batch that has ended, as many as end within so many bytes.
@@ -704,6 +709,7 @@ func (q *Queries) MapMembers(ctx context.Context, arg MapMembersParams) ([]MapMe
 			&i.Result,
 			&i.Error,
 			&i.MayHaveRun,
+			&i.ErrorCodes,
 		); err != nil {
 			return nil, err
 		}
@@ -919,11 +925,11 @@ func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
 
 const readCalls = `-- name: ReadCalls :many
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
-       r.notes, r.may_have_run
-  FROM (SELECT s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.notes, s.may_have_run, s.size, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
+       r.notes, r.may_have_run, r.error_codes
+  FROM (SELECT s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.notes, s.error_codes, s.may_have_run, s.size, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
           FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
@@ -931,7 +937,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
                   FROM calls c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) j ON true
-                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.worker FROM finished_jobs i
+                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) f ON true
                   LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
@@ -965,6 +971,7 @@ type ReadCallsRow struct {
 	Bytes      int64
 	Notes      []byte
 	MayHaveRun bool
+	ErrorCodes *string
 }
 
 // Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
@@ -1000,6 +1007,7 @@ func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCal
 			&i.Bytes,
 			&i.Notes,
 			&i.MayHaveRun,
+			&i.ErrorCodes,
 		); err != nil {
 			return nil, err
 		}
@@ -1325,10 +1333,10 @@ WITH r AS (
            unnest($9::text[]) AS key, unnest($10::bytea[]) AS opts, unnest($11::timestamptz[]) AS run_at,
            unnest($12::timestamptz[]) AS expires_at, unnest($13::timestamptz[]) AS deadline_at
 ), linked AS (
-    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
-    SELECT r.id, 1, r.next, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
+    INSERT INTO flows AS x (workflow_id, node, continued_by, origin, published, tags, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason)
+    SELECT r.id, 1, r.next, NULL, NULL, NULL, false, 0, '', false, 0, '' FROM r WHERE r.again
     UNION ALL
-    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, coalesce(0 = ANY(o.undo_positions), false),
+    SELECT r.next, 1, NULL, coalesce(o.origin, r.id), o.published, o.tags, coalesce(0 = ANY(o.undo_positions), false),
            coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, ''), coalesce(o.earlier_mark <> 0, false), coalesce(o.earlier_mark, 0), coalesce(o.earlier_reason, '')
       FROM r LEFT JOIN flows o ON o.workflow_id = ANY(ARRAY[r.id]) AND o.node + 0 = 1 WHERE r.again
     ON CONFLICT (workflow_id, node) DO UPDATE SET continued_by = excluded.continued_by,
@@ -1385,7 +1393,7 @@ type StartNextRunsRow struct {
 }
 
 // Flows that were submitted alone are followed by new runs. With again, the new one continues the old one, and gets its
-// deadline, state and earlier mark.
+// deadline, state, tags and earlier mark.
 func (q *Queries) StartNextRuns(ctx context.Context, arg StartNextRunsParams) ([]StartNextRunsRow, error) {
 	rows, err := q.db.Query(ctx, startNextRuns,
 		arg.Ids,

@@ -112,34 +112,35 @@ WITH d AS (
      USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS outcome,
                    unnest($5::int2[]) AS counted, unnest($6::int4[]) AS flags, unnest($7::int8[]) AS ago, unnest($8::int8[]) AS ran,
                    unnest($9::text[]) AS worker, unnest($10::bytea[]) AS result, unnest($11::text[]) AS error,
-                   unnest($12::int4[]) AS writes) r
+                   unnest($12::text[]) AS error_codes, unnest($13::int4[]) AS writes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
        AND (r.writes IS NULL OR r.writes = coalesce(j.writes, 0))
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
               (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran,
-              (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error
+              (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 )
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
-                           key, name, worker, args, opts, result, error)
+                           key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
-       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
+       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d
 `
 
 type FinishLoneParams struct {
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Turns    []int32
-	Outcomes []int16
-	Counted  []int16
-	Flags    []int32
-	Agos     []int64
-	Rans     []int64
-	Workers  []string
-	Results  [][]byte
-	Errors   []string
-	Writes   []int32
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Turns      []int32
+	Outcomes   []int16
+	Counted    []int16
+	Flags      []int32
+	Agos       []int64
+	Rans       []int64
+	Workers    []string
+	Results    [][]byte
+	Errors     []string
+	ErrorCodes []string
+	Writes     []int32
 }
 
 // Ends of lone jobs. A row that an append has put into a graph meanwhile is
@@ -158,6 +159,7 @@ func (q *Queries) FinishLone(ctx context.Context, arg FinishLoneParams) error {
 		arg.Workers,
 		arg.Results,
 		arg.Errors,
+		arg.ErrorCodes,
 		arg.Writes,
 	)
 	return err
@@ -168,33 +170,35 @@ WITH d AS (
     DELETE FROM jobs j
      USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS outcome,
                    unnest($5::int2[]) AS counted, unnest($6::int4[]) AS flags, unnest($7::int8[]) AS ago, unnest($8::int8[]) AS ran,
-                   unnest($9::text[]) AS worker, unnest($10::bytea[]) AS result, unnest($11::text[]) AS error) r
+                   unnest($9::text[]) AS worker, unnest($10::bytea[]) AS result, unnest($11::text[]) AS error,
+                   unnest($12::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.batch, j.released_by, j.flags, j.join_k, j.life, j.priority, j.attempt, j.max_attempts,
               j.key, j.name, j.args, j.opts, (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago,
-              (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error
+              (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 )
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority,
-                           attempt, max_attempts, key, name, worker, args, opts, result, error)
+                           attempt, max_attempts, key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        d.batch, d.released_by, coalesce(d.flags, 0) | d.f | 256, d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
-       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, '')
+       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn
 `
 
 type FinishNodesParams struct {
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Turns    []int32
-	Outcomes []int16
-	Counted  []int16
-	Flags    []int32
-	Agos     []int64
-	Rans     []int64
-	Workers  []string
-	Results  [][]byte
-	Errors   []string
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Turns      []int32
+	Outcomes   []int16
+	Counted    []int16
+	Flags      []int32
+	Agos       []int64
+	Rans       []int64
+	Workers    []string
+	Results    [][]byte
+	Errors     []string
+	ErrorCodes []string
 }
 
 type FinishNodesRow struct {
@@ -223,6 +227,7 @@ func (q *Queries) FinishNodes(ctx context.Context, arg FinishNodesParams) ([]Fin
 		arg.Workers,
 		arg.Results,
 		arg.Errors,
+		arg.ErrorCodes,
 	)
 	if err != nil {
 		return nil, err

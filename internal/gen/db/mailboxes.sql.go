@@ -71,7 +71,7 @@ func (q *Queries) PickUnread(ctx context.Context, arg PickUnreadParams) ([]PickU
 
 const rejectUnread = `-- name: RejectUnread :exec
 WITH picked AS MATERIALIZED (
-    SELECT m.workflow_id, m.number, m.sent_at, m.node, m.taken_by, m.size, m.rejected, m.signal, m.scope, m.id, m.sent_by, m.body, m.start, m.reply, m.reply_calls, m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts, m.follows_key, m.headers, $3::text NOT IN ('', m.signal)
+    SELECT m.workflow_id, m.number, m.sent_at, m.node, m.taken_by, m.size, m.rejected, m.signal, m.scope, m.id, m.sent_by, m.body, m.start, m.reply, m.reply_calls, m.start_route, m.start_priority, m.start_attempts, m.start_at, m.start_key, m.start_opts, m.follows_key, m.headers, m.stays_open, m.error_codes, $3::text NOT IN ('', m.signal)
                 AND EXISTS (SELECT FROM messages o WHERE o.scope = m.scope AND o.signal = $3::text AND o.id = m.id OFFSET 0)
                 OR $3::text <> '' AND row_number() OVER (PARTITION BY m.scope, m.id ORDER BY m.signal <> $3::text, m.number) > 1 AS id_taken
       FROM messages m

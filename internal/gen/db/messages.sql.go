@@ -445,10 +445,10 @@ func (q *Queries) MailboxSizes(ctx context.Context, arg MailboxSizesParams) ([]M
 }
 
 const messageFate = `-- name: MessageFate :many
-SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected,
+SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m.error_codes, '')::text AS error_codes,
        (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = own.run AND j.node = m.node) OR EXISTS (SELECT FROM submissions s WHERE s.workflow_id = own.run))::bool AS open,
        (CASE WHEN m.taken_by IS NULL OR m.reply IS NOT NULL THEN false
-             ELSE m.taken_by < 0 OR EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
+             ELSE m.taken_by < 0 OR NOT m.stays_open AND EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
   FROM messages m CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run OFFSET 0) own
  WHERE m.scope = $1 AND m.signal = $2 AND m.id = $3
 `
@@ -464,11 +464,13 @@ type MessageFateRow struct {
 	TakenBy    *int32
 	Reply      []byte
 	Rejected   bool
+	ErrorCodes string
 	Open       bool
 	Passed     bool
 }
 
-// open: its flow has not ended; that may still lie in the inbox. passed: the flow has received another message since.
+// open: its flow has not ended; that may still lie in the inbox. passed: the flow has begun anew since, or it has
+// received another message and this one does not stay open.
 func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]MessageFateRow, error) {
 	rows, err := q.db.Query(ctx, messageFate, arg.Scope, arg.Signal, arg.ID)
 	if err != nil {
@@ -483,6 +485,7 @@ func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]Mes
 			&i.TakenBy,
 			&i.Reply,
 			&i.Rejected,
+			&i.ErrorCodes,
 			&i.Open,
 			&i.Passed,
 		); err != nil {
@@ -551,20 +554,21 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 
 const putReplies = `-- name: PutReplies :exec
 UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
-                      start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.id, a.node, a.number, a.reply, a.rejected, a.calls, heddle_mailbox(a.id, a.node) AS box
+                      error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.id, a.node, a.number, a.reply, a.rejected, a.calls, a.error_codes, heddle_mailbox(a.id, a.node) AS box
           FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
-                       unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls) a OFFSET 0) r
+                       unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls, unnest($7::text[]) AS error_codes) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
 `
 
 type PutRepliesParams struct {
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Numbers  []int64
-	Replies  [][]byte
-	Rejected []bool
-	Calls    []int32
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Numbers    []int64
+	Replies    [][]byte
+	Rejected   []bool
+	Calls      []int32
+	ErrorCodes []string
 }
 
 // A message that is rejected without having been received leaves the mailbox.
@@ -576,6 +580,7 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 		arg.Replies,
 		arg.Rejected,
 		arg.Calls,
+		arg.ErrorCodes,
 	)
 	return err
 }
@@ -657,17 +662,19 @@ func (q *Queries) SpendStarts(ctx context.Context, arg SpendStartsParams) error 
 }
 
 const takeMessages = `-- name: TakeMessages :exec
-UPDATE messages m SET workflow_id = r.id, taken_by = r.place, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.id, a.node, a.number, a.place, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place) a OFFSET 0) r
+UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.stays_open, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
+  FROM (SELECT a.id, a.node, a.number, a.place, a.stays_open, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place,
+                       unnest($5::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL
 `
 
 type TakeMessagesParams struct {
-	Ids     []uid.Workflow
-	Nodes   []int32
-	Numbers []int64
-	Places  []int32
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Numbers  []int64
+	Places   []int32
+	StayOpen []bool
 }
 
 func (q *Queries) TakeMessages(ctx context.Context, arg TakeMessagesParams) error {
@@ -676,6 +683,7 @@ func (q *Queries) TakeMessages(ctx context.Context, arg TakeMessagesParams) erro
 		arg.Nodes,
 		arg.Numbers,
 		arg.Places,
+		arg.StayOpen,
 	)
 	return err
 }

@@ -168,6 +168,7 @@ type FinishedJob struct {
 	Result      []byte
 	Error       *string
 	Entered     pgtype.Uint32
+	ErrorCodes  *string
 }
 
 type Flow struct {
@@ -193,6 +194,7 @@ type Flow struct {
 	CountedEras    int32
 	Forgotten      []byte
 	Mailbox        *uid.Workflow
+	Tags           []byte
 }
 
 type Group struct {
@@ -392,6 +394,8 @@ type Message struct {
 	StartOpts     []byte
 	FollowsKey    bool
 	Headers       []byte
+	StaysOpen     bool
+	ErrorCodes    *string
 }
 
 type Operation struct {

@@ -1067,7 +1067,8 @@ UPDATE finished_jobs f
    SET entered = CASE WHEN r.ended = 0 AND r.outcome = f.outcome THEN coalesce(f.entered, f.xmin) END,
        outcome = r.outcome, flags = nullif(r.flags, 0), life = nullif(r.life, 0), turn = f.turn + r.ended,
        finished_at = CASE WHEN r.ended = 1 THEN now() ELSE f.finished_at END, started_at = CASE WHEN r.ended = 0 THEN f.started_at END,
-       worker = CASE WHEN r.ended = 0 THEN f.worker END, error = CASE WHEN r.ended = 0 THEN f.error END
+       worker = CASE WHEN r.ended = 0 THEN f.worker END, error = CASE WHEN r.ended = 0 THEN f.error END,
+       error_codes = CASE WHEN r.ended = 0 THEN f.error_codes END
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int2[]) AS outcome, unnest($4::int4[]) AS flags,
                unnest($5::int4[]) AS life, unnest($6::int4[]) AS ended) r
  WHERE f.workflow_id = r.id AND f.node = r.node

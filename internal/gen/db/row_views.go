@@ -731,6 +731,8 @@ func (v ReadCallsView) NotesIsNull() bool          { return v.raw[14] == nil }
 func (v ReadCallsView) NotesNoCopy() []byte        { return v.raw[14] }
 func (v ReadCallsView) MayHaveRun() bool           { return v.raw.bool(15) }
 func (v ReadCallsView) MayHaveRunIsNull() bool     { return v.raw[15] == nil }
+func (v ReadCallsView) ErrorCodes() string         { return v.raw.text(16) }
+func (v ReadCallsView) ErrorCodesIsNull() bool     { return v.raw[16] == nil }
 
 // ReadMailView is a row of the queries below it.
 type ReadMailView struct{ raw rawRow }

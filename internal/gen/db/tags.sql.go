@@ -139,6 +139,51 @@ func (q *Queries) RemoveTagsOfDay(ctx context.Context, arg RemoveTagsOfDayParams
 	return err
 }
 
+const replaceTags = `-- name: ReplaceTags :exec
+WITH removed AS (
+    DELETE FROM tags t WHERE t.workflow_id = $2::uuid AND t.node = $3::int4 AND t.hash = ANY($4::int8[])
+), added AS (
+    INSERT INTO tags (hash, workflow_id, node) SELECT unnest($5::int8[]), $2::uuid, $3::int4 ON CONFLICT DO NOTHING
+)
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif($1::bytea, '') WHERE j.workflow_id = $2::uuid AND j.node = $3::int4
+`
+
+type ReplaceTagsParams struct {
+	Opts    []byte
+	ID      uid.Workflow
+	Node    int32
+	Removed []int64
+	Added   []int64
+}
+
+// Gives an open job options with other tags, and changes the index to match.
+func (q *Queries) ReplaceTags(ctx context.Context, arg ReplaceTagsParams) error {
+	_, err := q.db.Exec(ctx, replaceTags,
+		arg.Opts,
+		arg.ID,
+		arg.Node,
+		arg.Removed,
+		arg.Added,
+	)
+	return err
+}
+
+const setFlowTags = `-- name: SetFlowTags :exec
+INSERT INTO flows (workflow_id, node, tags) VALUES ($1, $2, $3)
+ON CONFLICT (workflow_id, node) DO UPDATE SET tags = excluded.tags
+`
+
+type SetFlowTagsParams struct {
+	ID   uid.Workflow
+	Node int32
+	Tags []byte
+}
+
+func (q *Queries) SetFlowTags(ctx context.Context, arg SetFlowTagsParams) error {
+	_, err := q.db.Exec(ctx, setFlowTags, arg.ID, arg.Node, arg.Tags)
+	return err
+}
+
 const tagIndex = `-- name: TagIndex :many
 SELECT t.workflow_id, t.node FROM tag_index t JOIN fence f ON f.epoch = t.epoch
 `

@@ -1518,7 +1518,8 @@ func (q *Queries) NodeJobs(ctx context.Context, arg NodeJobsParams) ([]NodeJobsR
 }
 
 const oneResult = `-- name: OneResult :many
-SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error
+SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
+       COALESCE(f.error_codes, '')::text AS error_codes
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
 `
 
@@ -1528,13 +1529,14 @@ type OneResultParams struct {
 }
 
 type OneResultRow struct {
-	Node    int32
-	Name    string
-	Outcome int16
-	Flags   int32
-	Args    []byte
-	Result  []byte
-	Error   string
+	Node       int32
+	Name       string
+	Outcome    int16
+	Flags      int32
+	Args       []byte
+	Result     []byte
+	Error      string
+	ErrorCodes string
 }
 
 func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResultRow, error) {
@@ -1554,6 +1556,7 @@ func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResu
 			&i.Args,
 			&i.Result,
 			&i.Error,
+			&i.ErrorCodes,
 		); err != nil {
 			return nil, err
 		}
@@ -1968,7 +1971,8 @@ func (q *Queries) ResultPayloads(ctx context.Context, arg ResultPayloadsParams) 
 }
 
 const results = `-- name: Results :many
-SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error
+SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
+       COALESCE(f.error_codes, '')::text AS error_codes
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node > $2::int4 AND f.node <= $3::int4 AND f.batch = $4::int4 AND f.finished_at <= $5
  ORDER BY f.node LIMIT $6
 `
@@ -1983,13 +1987,14 @@ type ResultsParams struct {
 }
 
 type ResultsRow struct {
-	Node    int32
-	Name    string
-	Outcome int16
-	Flags   int32
-	Args    []byte
-	Result  []byte
-	Error   string
+	Node       int32
+	Name       string
+	Outcome    int16
+	Flags      int32
+	Args       []byte
+	Result     []byte
+	Error      string
+	ErrorCodes string
 }
 
 // Ended jobs directly in a batch, by number.
@@ -2017,6 +2022,7 @@ func (q *Queries) Results(ctx context.Context, arg ResultsParams) ([]ResultsRow,
 			&i.Args,
 			&i.Result,
 			&i.Error,
+			&i.ErrorCodes,
 		); err != nil {
 			return nil, err
 		}

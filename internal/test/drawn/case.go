@@ -2,7 +2,6 @@ package drawn
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -67,6 +66,7 @@ type Flow struct {
 	// Calls are the names of its calls, and Late counts the late ones.
 	Calls []string
 	Late  int
+	Tags  []string
 }
 
 // Case is one drawn program with its releases and events.
@@ -75,6 +75,8 @@ type Case struct {
 	prefix string
 	strict bool
 	start  time.Time
+	// lastFirstID is the id of the last statement of the first release.
+	lastFirstID int
 	// crashesOneIn is how rarely work loses its worker, and eventsOneIn how rarely an event meets a run that is busy.
 	crashesOneIn, eventsOneIn int
 
@@ -103,6 +105,7 @@ func Play(stage Stage, seed uint64, prefix string, now time.Time) error {
 		edits: map[edit]bool{}, eventsLeft: 2 + a.IntN(6), ledger: newLedger(), wanted: map[string]string{},
 		crashesOneIn: []int{3, 6, 100}[a.IntN(3)], eventsOneIn: []int{5, 15, 100}[a.IntN(3)],
 	}
+	c.lastFirstID = a.lastID
 	c.tell("strict %v: %v", c.strict, c.releases[0])
 	stage.Start(c.handlers(), c.submission())
 	for range 40 {
@@ -238,7 +241,7 @@ func (c *Case) perform(ctx context.Context, work task, r *round) error {
 	return c.stage.Crash(ctx)
 }
 
-var errBroken = heddle.NoRetry(errors.New("the service is broken"))
+var errBroken = heddle.NewError("the service is broken")
 
 // moment is one at which an event may happen while the run is busy.
 func (c *Case) moment() {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -72,6 +73,8 @@ type round struct {
 	undos []string
 	// values names the stored values that it has read.
 	values []string
+	// tagged counts the statements before which it has set its tag.
+	tagged int
 }
 
 // register gives a registry the functions of the round's code.
@@ -131,21 +134,39 @@ func (r *round) readValue(what string, cents int) {
 // run interprets a block. turn names the turns of the loops around it.
 func (r *round) run(b block, turn string) error {
 	var started []*heddle.Future[heddle.None]
+	var open []received
 	for _, s := range b {
+		r.tag(s)
 		if s.op == opStart {
 			work := task{Effect: r.effectOf(s.id, turn), Fails: s.fails}
 			started = append(started, r.c.job().Start(r.f, work, heddle.JobOptions{Name: s.name + turn}))
 			r.calls = append(r.calls, work.Effect)
+		} else if s.takes {
+			open = append(open, r.receive(s))
 		} else if err := r.runStatement(s, turn); err != nil {
-			return err
+			return r.checkError(err)
+		}
+	}
+	for _, message := range slices.Backward(open) {
+		if err := r.answer(message); err != nil {
+			return r.checkError(err)
 		}
 	}
 	for _, child := range started {
 		if _, err := child.Get(); err != nil {
-			return err
+			return r.checkError(err)
 		}
 	}
 	return nil
+}
+
+// checkError returns the error of a call. In every round, errors.Is has to find errBroken exactly if that is its cause.
+func (r *round) checkError(err error) error {
+	cause, _, _ := strings.Cut(err.Error(), flow.UndoFailedText)
+	if found := errors.Is(err, errBroken); found != strings.HasSuffix(cause, errBroken.Error()) && !r.dry {
+		r.c.violated("errors.Is says %v of the error %q", found, err)
+	}
+	return err
 }
 
 func (r *round) effectOf(id int, turn string) string {
@@ -167,7 +188,7 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	case opSleep:
 		r.f.Sleep(s.name, r.c.stage.SleepTime())
 	case opReceive:
-		return r.receive(s)
+		return r.answer(r.receive(s))
 	case opRace:
 		child := r.c.job().Start(r.f, work, heddle.JobOptions{Name: s.name + turn})
 		if r.f.First(s.name+"?", child, heddle.For(time.Duration(s.id%2)*r.c.stage.SleepTime())) != child {
@@ -260,45 +281,59 @@ func (r *round) undo(s *statement, reg registration) {
 	}
 }
 
-func (r *round) receive(s *statement) error {
-	var message withCents
+// received is a message, with the statement that has received it and the way to reply.
+type received struct {
+	withCents
+	by    *statement
+	reply func(any, error)
+}
+
+func (r *round) receive(s *statement) received {
+	var message received
 	if signal := fmt.Sprint("signal", s.id); r.code.renamed.messages {
-		message = receiveAs[withAmount](r, signal)
+		message = receiveAs[withAmount](r, s, signal)
 	} else {
-		message = receiveAs[withCents](r, signal)
+		message = receiveAs[withCents](r, s, signal)
 	}
 	r.readValue(fmt.Sprint("message ", message.Number), message.Cents)
 	r.calls = append(r.calls, fmt.Sprint("message ", message.Number))
+	return message
+}
+
+// answer rejects a message, or pays it.
+func (r *round) answer(message received) error {
+	s := message.by
 	limit := s.n
 	if len(s.body) > 0 && r.f.Since(s.body[0].name) {
 		limit = s.body[0].n
 	}
 	if message.Cents > limit {
-		r.f.Reply(nil, errors.New("over the limit"))
+		message.reply(nil, errors.New("over the limit"))
 		if !r.dry {
 			r.c.treatedAsRejected(message.Number)
 		}
 		return nil
 	}
 	if !s.repliesLast {
-		r.f.Reply("accepted", nil)
+		message.reply("accepted", nil)
 	}
 	err := r.step(s.name+" pay", task{Effect: paymentOf(message.Number), Fails: s.fails})
-	r.f.Reply("paid", err)
+	message.reply("paid", err)
 	return err
 }
 
 // receiveAs takes a message. A sender learns that the flow needs one.
-func receiveAs[V value](r *round, signal string) withCents {
-	received := false
+func receiveAs[V value](r *round, s *statement, signal string) (message received) {
 	defer func() {
-		if !received && !r.dry {
+		if message.by == nil && !r.dry {
 			r.c.needsMessage(r.instance, signal)
 		}
 	}()
-	message := heddle.NewSignal[V](signal).Receive(r.f).read()
-	received = true
-	return message
+	if s.takes {
+		m := heddle.NewSignal[V](signal).Take(r.f)
+		return received{m.Value.read(), s, m.Reply}
+	}
+	return received{heddle.NewSignal[V](signal).Receive(r.f).read(), s, r.f.Reply}
 }
 
 // byClock ends the effects whose call is named after the time.

@@ -51,6 +51,9 @@ type ledger struct {
 	// field was renamed before that, which nobody can tell from a sender's ways.
 	settled, beganAsZero map[string]bool
 
+	// tagSet has the last value that each flow has given its tag, and tagShown what it last showed at rest. Both go by path.
+	tagSet, tagShown map[string]progress
+
 	// lap is the instance of the run's last lap.
 	lap string
 	// cancelled is true from a cancel to the next retry, and roundsSinceCancel counts the rounds of each flow since then.
@@ -72,6 +75,7 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
+		tagSet: map[string]progress{}, tagShown: map[string]progress{},
 		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
 		rejected: map[int]bool{}, lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
 	}
@@ -216,7 +220,7 @@ func (c *Case) record(work task, key string, r *round) error {
 	}
 	if work.Fails && !c.repaired {
 		c.undoHasFailed = c.undoHasFailed || work.Undoes
-		return errBroken
+		return heddle.NoRetry(errBroken)
 	}
 	switch other, known := c.effectOfKey[key]; {
 	case !known:
@@ -240,6 +244,7 @@ func (c *Case) checkAtRest(flows map[string]Flow) {
 	c.checkPromises(flows)
 	c.checkKeys()
 	c.checkMessages(told, flows[""])
+	c.checkTags(flows)
 	c.checkStuck(flows)
 	c.checkPreview(flows)
 }

@@ -48,6 +48,8 @@ type statement struct {
 	inner bool
 	// repliesLast: a receive replies with the outcome of the payment.
 	repliesLast bool
+	// takes: a receive uses Take, and deals with its message at the end of its block.
+	takes bool
 	// body is that of a loop, or the branch for true. otherwise is the branch for false.
 	body, otherwise block
 }
@@ -158,6 +160,7 @@ func (a *author) wait() *statement {
 	s := a.statement(opReceive)
 	s.n, s.repliesLast = []int{100, 500}[a.IntN(2)], a.oneIn(4)
 	s.fails = s.repliesLast && a.oneIn(2)
+	s.takes = a.oneIn(2)
 	return s
 }
 
@@ -227,7 +230,7 @@ func (c *code) text(b block) string {
 		case opUndo:
 			text = fmt.Sprintf("Undo%d(of %d by %s, child %v)", s.id, s.of, s.name, s.asChild)
 		case opReceive:
-			text += fmt.Sprintf("(up to %d, replies last %v)%s", s.n, s.repliesLast, c.text(s.body))
+			text += fmt.Sprintf("(up to %d, replies last %v, takes %v)%s", s.n, s.repliesLast, s.takes, c.text(s.body))
 		case opLoop:
 			text += fmt.Sprintf("×%d{%s}", s.n, c.text(s.body))
 		case opBranch, opSince:

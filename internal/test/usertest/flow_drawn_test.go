@@ -214,10 +214,10 @@ const flowsOfRun = `
 	SELECT n.workflow_id || '/' || n.node, coalesce(n.name, ''), n.outcome, coalesce(x.mark_open, false),
 	       CASE WHEN n.stuck THEN (SELECT a.error FROM attempts a WHERE a.workflow_id = n.workflow_id AND a.node = n.node AND a.how = 1 ORDER BY a.turn DESC LIMIT 1) ELSE '' END,
 	       ARRAY(SELECT coalesce(c.name, 'undo') FROM calls c WHERE c.workflow_id = n.workflow_id AND c.node = n.node ORDER BY c.place),
-	       ARRAY(SELECT c.notes FROM calls c WHERE c.workflow_id = n.workflow_id AND c.node = n.node)
-	  FROM (SELECT workflow_id, node, name, flags, 0 AS outcome, stuck_at IS NOT NULL AS stuck FROM jobs WHERE workflow_id = heddle_last_run($1)
+	       ARRAY(SELECT c.notes FROM calls c WHERE c.workflow_id = n.workflow_id AND c.node = n.node), n.opts
+	  FROM (SELECT workflow_id, node, name, flags, opts, 0 AS outcome, stuck_at IS NOT NULL AS stuck FROM jobs WHERE workflow_id = heddle_last_run($1)
 	        UNION ALL
-	        SELECT workflow_id, node, name, flags, outcome, false FROM finished_jobs WHERE workflow_id = heddle_last_run($1)) n
+	        SELECT workflow_id, node, name, flags, opts, outcome, false FROM finished_jobs WHERE workflow_id = heddle_last_run($1)) n
 	  LEFT JOIN flows x USING (workflow_id, node)
 	 WHERE n.flags & 4096 <> 0`
 
@@ -230,7 +230,11 @@ func (s *engineStage) flows() (flows map[string]drawn.Flow, ids map[string]strin
 		var f drawn.Flow
 		var id, path string
 		var notes [][]byte
-		s.check(rows.Scan(&id, &path, &f.Outcome, &f.Problem, &f.Stuck, &f.Calls, &notes))
+		var opts []byte
+		s.check(rows.Scan(&id, &path, &f.Outcome, &f.Problem, &f.Stuck, &f.Calls, &notes, &opts))
+		var options heddlev1.JobOptions
+		s.check(proto.Unmarshal(opts, &options))
+		f.Tags = options.GetTags()
 		for _, encoded := range notes {
 			var n heddlev1.CallNotes
 			if s.check(proto.Unmarshal(encoded, &n)) && n.GetLate() {

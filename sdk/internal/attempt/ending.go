@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -54,6 +55,7 @@ func (c *ControlError) Unwrap() error { return c.Err }
 type End struct {
 	Ending heddlev1.Ending
 	Error  string
+	Codes  errcode.Set
 	// Delay and Throttled are those of a ControlError.
 	Delay     time.Duration
 	Throttled string
@@ -99,6 +101,13 @@ func Classify(err, cause error) End {
 	case err == nil, Is(err, ErrDone):
 		return End{Ending: heddlev1.Ending_ENDING_SUCCEEDED}
 	}
+	end := classifyError(err, cause)
+	end.Codes = endCodes(err, cause)
+	return end
+}
+
+// classifyError is Classify for an attempt that has not succeeded, without the codes.
+func classifyError(err, cause error) End {
 	text := TextOf(err)
 	c := ControlOf(err)
 	isControl := c != nil

@@ -63,13 +63,14 @@ func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 	case round.Err == nil:
 		return end, round.Round
 	}
-	// The round's own error decides the ending. That of middleware only supplies the text.
+	// The round's own error decides the ending. That of middleware only supplies the text, and may add codes.
 	roundEnd := Classify(round.Err, cause)
 	output.Result = nil
 	if output.Err == nil {
 		output.Err = round.Err
 	} else {
 		roundEnd.Error = end.Error
+		roundEnd.Codes = roundEnd.Codes.With(end.Codes.List()...)
 	}
 	return roundEnd, round.Round
 }

@@ -23,13 +23,23 @@ const (
 type storedFailure struct {
 	Text   string   `json:"error"`
 	Causes []string `json:"causes,omitempty"`
+	// Codes is nil only if an older worker has stored the failure.
+	Codes []string `json:"codes"`
 }
 
 func (f *storedFailure) Error() string { return f.Text }
 
 // Is compares target with the original error and those that it wrapped, by their texts. So
 // errors.Is leads a later attempt into the same branch as the attempt in which the step failed.
+// An error that has a code is compared by that.
 func (f *storedFailure) Is(target error) bool {
+	if code := codeOf(target); code != "" && f.Codes != nil {
+		return slices.Contains(f.Codes, code)
+	}
+	return f.hasTextOf(target)
+}
+
+func (f *storedFailure) hasTextOf(target error) bool {
 	text := shortText(target)
 	return text == f.Text || slices.Contains(f.Causes, text)
 }
@@ -44,7 +54,7 @@ func (f *storedFailure) addCauses(err error) {
 	if err == nil || len(f.Causes) == maxFailureCauses {
 		return
 	}
-	if !f.Is(err) {
+	if !f.hasTextOf(err) {
 		f.Causes = append(f.Causes, shortText(err))
 	}
 	f.addCauses(errors.Unwrap(err))
@@ -69,7 +79,7 @@ func (a *Attempt) storeIfFinal(ctx context.Context, name string, stepErr error, 
 	if c := ControlOf(stepErr); c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED_NO_RETRY {
 		return stepErr
 	}
-	f := &storedFailure{Text: shortText(stepErr)}
+	f := &storedFailure{Text: shortText(stepErr), Codes: append([]string{}, CodesOf(stepErr).List()...)}
 	f.addCauses(stepErr)
 	body, err := json.Marshal(f)
 	if err == nil {

@@ -50,6 +50,7 @@ func (r *Round) fillBatch(c *Call, fill Fill) {
 	edited.Unfilled = false
 	edited.Outcome = 0
 	edited.Error = ""
+	edited.ErrorCodes = nil
 	edited.Counts = nil
 	edited.CancelRequested = false
 

@@ -24,6 +24,8 @@ type Call struct {
 	reached     bool // the function has made the call in this round
 	answerRead  bool // the function has read its answer in this round
 	nodePending bool // the next write creates its node
+	isTake      bool // the function has made the call with Take
+	hasReplied  bool // the function has replied to its message in this round
 	// neverStored is true of a call that a halted function has made. It only stands in for a call: waiting for it stops the function.
 	neverStored bool
 	guessed     bool // a preview has made up its answer
@@ -108,6 +110,7 @@ type CallKey struct {
 	IsExact bool
 	Type    heddlev1.CallType
 	Kind    string // of the job, or the name of the signal
+	isTake  bool
 }
 
 // findCall begins a call of the function. It returns the call's full name, and the stored call of that name,
@@ -219,6 +222,7 @@ func (r *Round) addCallIfAllowed(name string, key CallKey) *Call {
 
 // beginNewAction is called before the flow does anything that no earlier round has done.
 func (r *Round) beginNewAction() {
+	r.exitIfTakeIsNotRejected()
 	r.markFailuresUsed()
 	r.pastReplay.Store(true)
 }
@@ -227,7 +231,7 @@ func (r *Round) beginNewAction() {
 // may depend on those failures, so a retry must no longer run those calls again.
 func (r *Round) markFailuresUsed() {
 	for _, c := range r.failuresRead {
-		c.edit().Used = true
+		c.markUsed()
 	}
 	r.failuresRead = r.failuresRead[:0]
 }
@@ -312,6 +316,7 @@ func (r *Round) Start(child ChildSpec) *Call {
 
 // neverStoredCall returns the stand-in for a child or batch that a halted function wants to start.
 func (r *Round) neverStoredCall(name string) *Call {
+	r.hasSkippedCall = true
 	return &Call{round: r, Call: &heddlev1.Call{Name: name, Place: -1}, neverStored: true}
 }
 
@@ -342,6 +347,9 @@ func (r *Round) checkOwnCall(c *Call) {
 func (c *Call) Await() {
 	r := c.round
 	r.checkCaller()
+	if c.GetOutcome() == 0 && !c.neverStored {
+		r.exitIfTakeIsNotRejected()
+	}
 	switch {
 	case c.neverStored && r.undoing: // an undo function has to be able to see that the child never began
 		c.Outcome = heddlev1.Outcome_OUTCOME_CANCELLED
@@ -374,7 +382,7 @@ func (c *Call) Cancel() {
 	if !c.GetUsed() {
 		r.exitIfPanicking()
 		r.beginNewAction()
-		c.edit().Used = true
+		c.markUsed()
 	}
 	if c.Running() {
 		r.exitIf(r.cancelNodes(c))

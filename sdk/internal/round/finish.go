@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -80,6 +81,7 @@ func (r *Round) stopsWhereCodeFails() bool {
 
 // succeed ends the flow with a result. If children are still open, it parks the flow until they have ended.
 func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
+	r.hasSucceeded = true
 	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
@@ -93,6 +95,7 @@ func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
 	if againErr != nil && end.kind == exitReturned {
 		end.round.Again = append([]byte{}, againErr.Args...) // never nil, because nil means that the flow does not continue
 		end.round.AgainWith = againErr.Options
+		end.round.Tags = r.storedTags
 	}
 	return end
 }
@@ -142,7 +145,7 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 	control := attempt.ControlOf(functionEnd.err)
 	switch {
 	case r.state.GetOverdue():
-		why.Err = errors.New("deadline exceeded")
+		why.Err = attempt.WithCodes(errors.New("deadline exceeded"), []string{errcode.Timeout})
 	case r.stopping:
 		why.Ending = heddlev1.Ending_ENDING_CANCELLED
 		if functionEnd.kind == exitStuck {

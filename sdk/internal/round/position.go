@@ -131,8 +131,9 @@ func (r *Round) checkMayProceed(what string) error {
 	case r.undoing:
 		return nil
 	case r.owedRejection != nil:
-		return fmt.Errorf("the flow has rejected the message of the call %q, but its code now %s without rejecting it again; keep the old check for such messages, with f.Since after the Receive",
-			r.owedRejection.GetName(), what)
+		return notRejectedAgain(r.owedRejection, what)
+	case r.rejectionOwedToTake() != nil:
+		return notRejectedAgain(r.rejectionOwedToTake(), what)
 	case r.isStrict() && r.position.isBehind() && flow.StrictRefusesLateCalls.Applies():
 		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before it gets there; restore the old code, or keep it for such flows with f.Since",
 			r.nextAhead(), what)
@@ -146,7 +147,7 @@ func (r *Round) exitIfCallRefused(name string) {
 		r.stopAt(name)
 	}
 	r.exitIfPanicking()
-	if r.owedRejection == nil && !r.position.isBehind() && !r.undoHasSince {
+	if r.owedRejection == nil && r.rejectionOwedToTake() == nil && !r.position.isBehind() && !r.undoHasSince {
 		return // checkMayProceed would find nothing, so its text need not be formatted
 	}
 	if err := r.checkMayProceed(fmt.Sprintf("makes the new call %q", name)); err != nil {
@@ -187,7 +188,7 @@ func (r *Round) isPastThisLine() bool {
 	if r.undoing {
 		return r.unreachedUndoCalls > 0
 	}
-	return r.hasUndoMarker || r.position.isBehind() || r.hasLateWorkToCome() || r.hasStoredReplyAhead()
+	return r.hasUndoMarker || r.position.isBehind() || r.hasLateWorkToCome() || r.hasStoredReplyAhead() || r.hasReplyToTakeAhead()
 }
 
 // hasLateWorkToCome reports whether a late step or child is stored after highestReached, and the function has yet to reach it.

@@ -1,6 +1,7 @@
 package round
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -15,8 +16,11 @@ import (
 // noteMessageRead records that the function reads the message of a call. The next Reply is for that message.
 func (r *Round) noteMessageRead(c *Call) {
 	r.lastReceive = c
-	r.hasReplied = false
-	if r.mustRepeatReply(c) && r.hasRejected(c) && flow.RejectionsStand.Applies() {
+	switch {
+	case !r.mustRepeatReply(c):
+	case c.isTake:
+		r.takesToAnswerAgain = append(r.takesToAnswerAgain, c)
+	case r.hasRejected(c) && flow.RejectionsStand.Applies():
 		r.owedRejection = c
 	}
 }
@@ -38,7 +42,7 @@ func (r *Round) hasRejected(c *Call) bool {
 
 // hasStoredReplyAhead reports whether the flow has replied to the last message, and the function has not come to that yet.
 func (r *Round) hasStoredReplyAhead() bool {
-	return r.lastReceive != nil && !r.hasReplied && r.mustRepeatReply(r.lastReceive)
+	return r.lastReceive != nil && !r.lastReceive.hasReplied && r.mustRepeatReply(r.lastReceive)
 }
 
 // Reply replies to the message that was received last: with rejection if that is not nil, and otherwise with
@@ -49,13 +53,28 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	if c == nil {
 		r.ExitStuck("Reply was called before the flow had received a message")
 	}
-	if r.hasReplied {
+	if c.isTake { // the reply may be meant for an earlier Receive, and must not reach another sender
+		r.ExitStuck("f.Reply was called, but the call %q has taken the last message with Take; use the Reply of that message, or reply to a Receive before the next Take", c.GetName())
+	}
+	c.Reply(encode, rejection)
+}
+
+// Reply is Round.Reply for the message of the call.
+func (c *Call) Reply(encode func() ([]byte, error), rejection error) {
+	r := c.round
+	r.checkCaller()
+	// A halted function gets past Start without starting anything. Its reply would promise work that nobody does.
+	followsSkippedCall := r.hasSkippedCall && !r.undoing && (!c.GetReplied() || r.hasUndoMarker)
+	if c.hasReplied || followsSkippedCall {
 		return
 	}
 	r.checkReply(c, rejection != nil)
-	r.hasReplied = true
-	r.owedRejection = nil
-	if c.GetReplied() {
+	c.hasReplied = true
+	if r.owedRejection == c {
+		r.owedRejection = nil
+	}
+	r.takesToAnswerAgain = slices.DeleteFunc(r.takesToAnswerAgain, func(take *Call) bool { return take == c })
+	if c.GetReplied() || c.isPassed() {
 		return
 	}
 	reply := &heddlev1.Reply{Message: c.GetMessage()}
@@ -64,6 +83,7 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	}
 	if rejection != nil {
 		reply.Error = errorText(rejection, "rejected")
+		reply.ErrorCodes = r.codesToStore(c, rejection)
 	} else {
 		reply.Value = r.encodeReply(c, encode)
 	}
@@ -72,6 +92,10 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	c.edit().Replied = true
 	r.pending.replies = append(r.pending.replies, reply)
 	r.pending.bytes += len(reply.Value)
+	if c.isTake {
+		r.editNotes(c, func(n *heddlev1.CallNotes) { n.CallsAtReply = reply.Calls })
+		r.addPendingBytes(len(c.GetResult()) + len(reply.Error)) // a flow may reply to more messages at once than one write holds
+	}
 }
 
 // encodeReply returns the value of a reply. If that is too large, it returns a value that says so.
@@ -89,10 +113,11 @@ func (r *Round) encodeReply(c *Call, encode func() ([]byte, error)) []byte {
 // checkReply makes the flow stuck if a reply reverses what the flow has decided about the message of a call.
 // A message without a reply counts as accepted once the flow has gone on to further calls.
 func (r *Round) checkReply(c *Call, rejects bool) {
-	const advice = "keep the old check for such messages, with f.Since after the Receive"
+	advice := c.replyAdvice()
+	owesRejection := r.owedRejection == c || c.isTake && r.mustRepeatReply(c) && r.hasRejected(c) && flow.RejectionsOfTakesStand.Applies()
 	switch {
 	case r.undoing:
-	case r.owedRejection != nil && !rejects:
+	case owesRejection && !rejects:
 		r.ExitStuck("the flow has rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), advice)
 	case !rejects || !flow.AcceptancesStand.Applies():
 	case r.mustRepeatReply(c) && !r.hasRejected(c):
@@ -100,4 +125,17 @@ func (r *Round) checkReply(c *Call, rejects bool) {
 	case !c.GetReplied() && r.position.hasWorkAhead():
 		r.ExitStuck("the flow has gone on to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), advice)
 	}
+}
+
+// notRejectedAgain returns the error of a function that does something before it has repeated the rejection of a call's message.
+func notRejectedAgain(c *Call, what string) error {
+	return fmt.Errorf("the flow has rejected the message of the call %q, but its code now %s without rejecting it again; %s", c.GetName(), what, c.replyAdvice())
+}
+
+// replyAdvice says how to heal a flow whose code has reversed its reply to the message of the call.
+func (c *Call) replyAdvice() string {
+	if c.isTake {
+		return "keep the old code for such messages, with f.Since after the Take"
+	}
+	return "keep the old check for such messages, with f.Since after the Receive"
 }

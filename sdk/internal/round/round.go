@@ -56,11 +56,18 @@ type Round struct {
 	// argsGaps is how the flow's arguments differed from their Go type when a round first read them.
 	argsGaps *heddlev1.FieldGaps
 
-	// lastReceive is the call that has received the last message. hasReplied is true once the function has replied to it.
+	// lastReceive is the call that has received the last message.
 	lastReceive *Call
-	hasReplied  bool
 	// owedRejection is lastReceive if an earlier round has rejected its message and this round has not done so yet.
 	owedRejection *Call
+	// takesToAnswerAgain are the Takes to whose messages an earlier round has replied, and this one has not yet.
+	takesToAnswerAgain []*Call
+	// hasSkippedCall is true once a halted function has got past a call that is never stored.
+	hasSkippedCall bool
+
+	tags         []*heddlev1.FlowTag // the last values that this round has set
+	storedTags   *heddlev1.FlowTags  // nil if the flow has none
+	hasSucceeded bool                // the function has returned nil or Again, and that counts
 
 	stopping    bool // the flow was cancelled, or is past its deadline
 	paused      bool // the response to the last write says that the flow is paused
@@ -186,6 +193,7 @@ func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBacken
 	r.flowNowUs = r.beganUs
 	r.pastReplay.Store(r.leftToReplay == 0)
 	r.fillMailboxes()
+	r.loadTags()
 	if a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration() > 0 {
 		a.OnProgress = func(done, total int64, note string) {
 			if watchdog := r.watchdog.Load(); watchdog != nil {

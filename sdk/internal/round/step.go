@@ -87,6 +87,7 @@ func (c *Call) succeed(atUs int64, result []byte) {
 	edited.EndedUs = atUs
 	edited.Result = result
 	edited.Error = ""
+	edited.ErrorCodes = nil
 }
 
 // noteCutOff records whether a step may have done its work although it returns an error. That is so if this try
@@ -152,6 +153,7 @@ func (r *Round) countFailure(c *Call, err error) {
 	edited.Outcome = 0
 	edited.EndedUs = 0
 	edited.Error = errorText(err, "it has failed")
+	edited.ErrorCodes = r.codesToStore(c, err)
 
 	control := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
 	if requested := attempt.ControlOf(r.attempt.SnoozeIfCodecFailed(err)); requested != nil {

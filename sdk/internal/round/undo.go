@@ -158,7 +158,7 @@ func (r *Round) runUndos(plan *heddlev1.Undoing) *exit {
 func (r *Round) addUndoMarker(name string, plan *heddlev1.Undoing) {
 	for _, c := range r.calls {
 		if c.isUnsuccessful() && !c.GetUsed() {
-			c.edit().Used = true
+			c.markUsed()
 		}
 	}
 	marker := r.addCall(name, heddlev1.CallType_CALL_TYPE_UNDO)

@@ -130,12 +130,14 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 	if c == nil {
 		c = r.addCallIfAllowed(name, key)
 	}
+	c.isTake = key.isTake
 	keys, timer := r.eventKeys(events, c.GetAtUs())
 	wasOpen := c.GetOutcome() == 0
 	if wasOpen {
 		if r.isHalted() {
 			r.exitWith(&exit{kind: exitStopped})
 		}
+		r.exitIfTakeIsNotRejected()
 		c.updateEvents(events, keys, timer)
 		r.endWaitOrPark(c, events, keys, timer)
 	}
@@ -233,6 +235,9 @@ func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int)
 	edited.Winner = keys[race.winner]
 	if signal := events[race.winner].Signal; signal != "" && c.GetType() == heddlev1.CallType_CALL_TYPE_RECEIVE {
 		box := r.mailboxes[signal]
+		if c.isTake {
+			r.keepOpen(c, box.messages[0])
+		}
 		edited.Message = box.messages[0].GetNumber()
 		edited.Result = box.messages[0].GetValue()
 		r.keepHeaders(c, box.messages[0].GetHeaders())

@@ -76,6 +76,7 @@ func (r *Round) takePending() (*heddlev1.Round, error) {
 		}
 		out.Calls = append(out.Calls, call)
 	}
+	r.addTags(out)
 	out.Undos = r.undosToStore()
 	r.owedUndos = cmp.Or(out.Undos, r.owedUndos)
 	*pending = pendingWrite{writes: pending.writes, undosWritten: len(r.undos), published: pending.published, publishedSum: pending.publishedSum}
@@ -141,6 +142,7 @@ func copyToStore(c *heddlev1.Call) *heddlev1.Call {
 		out.Outcome = c.Outcome
 		out.Result = c.Result
 		out.Error = c.Error
+		out.ErrorCodes = c.ErrorCodes
 	}
 	return out
 }
@@ -175,7 +177,7 @@ func (r *Round) write() *exit {
 // writeIfNeeded is write, but does nothing if no change is pending.
 func (r *Round) writeIfNeeded() *exit {
 	owesMoreUndos := r.undosToStore() != nil && flow.UndosAreStoredBeforeSteps.Applies()
-	if len(r.pending.calls)+len(r.pending.replies) == 0 && !owesMoreUndos && !r.stateChanged() {
+	if len(r.pending.calls)+len(r.pending.replies) == 0 && !owesMoreUndos && !r.tagsChanged() && !r.stateChanged() {
 		return nil
 	}
 	return r.write()

@@ -215,7 +215,8 @@ func (c *callCache) remove(key flowKey) cachedCalls {
 func isFinal(c *heddlev1.Call, keepsNotes bool) bool {
 	lacksArgsGaps := c.GetPlace() == 0 && c.GetNotes().GetArgsGaps() == nil
 	lacksMessageGaps := c.GetMessage() != 0 && c.GetNotes().GetMessageGaps() == nil
-	if c.GetFilling() || (keepsNotes && (lacksArgsGaps || lacksMessageGaps)) {
+	mayGetReply := c.GetNotes().GetStaysOpen() && !c.GetReplied()
+	if c.GetFilling() || mayGetReply || (keepsNotes && (lacksArgsGaps || lacksMessageGaps)) {
 		return false
 	}
 	// A retry can run a failed call again, unless it is marked as used.

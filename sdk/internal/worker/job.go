@@ -154,7 +154,7 @@ func (j *job) buildReport(output *attempt.Output, end attempt.End, round *heddle
 	r.Lease = j.Lease.GetLease()
 	r.Ending = end.Ending
 	r.Result = output.Result
-	r.Error = storableError(end.Error)
+	j.setError(r, end)
 	r.Then = output.Then
 	r.Steps = j.UsedSteps()
 	r.Done = j.TriedToFinishInTx()
@@ -170,6 +170,16 @@ func (j *job) buildReport(output *attempt.Output, end attempt.End, round *heddle
 		r.Throttled = end.Throttled
 	}
 	return r
+}
+
+// setError puts the error of an attempt into its report. If the engines would lose a code of the application, the text says so.
+func (j *job) setError(r *heddlev1.AttemptReport, end attempt.End) {
+	r.Error = storableError(end.Error)
+	if j.together {
+		r.ErrorCodes = end.Codes.List()
+	} else if own := end.Codes.OfApplication(); len(own) > 0 {
+		r.Error += fmt.Sprintf(" (errors.Is will not find %q, which needs engines that know heddle.NewError; upgrade all engines of the cluster)", own[0])
+	}
 }
 
 // finishJob frees the slot of a handler that has returned, and queues its report. r is nil if the lease is lost.

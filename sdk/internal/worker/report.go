@@ -316,6 +316,7 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 		j.replacedByFailure = true
 		r.Ending = heddlev1.Ending_ENDING_FAILED
 		r.Error = storableError(fmt.Sprintf("%s (the report was refused: %s)", truncate(old.GetError(), 1000), text))
+		r.ErrorCodes = old.GetErrorCodes()
 	default:
 		w.log.Error("report refused", "workflow", j.WorkflowID(), "node", old.GetNode(), "error", why)
 		j.session.forgetLease(j)

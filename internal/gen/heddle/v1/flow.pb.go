@@ -123,6 +123,8 @@ type Call struct {
 	Outcome Outcome `protobuf:"varint,8,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
 	Result  []byte  `protobuf:"bytes,9,opt,name=result,proto3" json:"result,omitempty"`
 	Error   string  `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport. Needs FlowState.together.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// The number of its node. The engine sets it.
 	Node int32 `protobuf:"varint,11,opt,name=node,proto3" json:"node,omitempty"`
 	// The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone.
@@ -265,6 +267,13 @@ func (x *Call) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Call) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *Call) GetNode() int32 {
@@ -415,6 +424,14 @@ type CallNotes struct {
 	Late bool `protobuf:"varint,1,opt,name=late,proto3" json:"late,omitempty"`
 	// The step has not succeeded, and one of its attempts was lost or has timed out.
 	CutOff bool `protobuf:"varint,2,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
+	// This and the next three need FlowState.together.
+	KnowsErrorCodes bool `protobuf:"varint,55,opt,name=knows_error_codes,json=knowsErrorCodes,proto3" json:"knows_error_codes,omitempty"`
+	// The flow may still reply to the message of this receive after it has received others.
+	StaysOpen bool `protobuf:"varint,56,opt,name=stays_open,json=staysOpen,proto3" json:"stays_open,omitempty"`
+	// Of such a message: when it was sent, and how many calls the flow had when it replied.
+	SentUs       int64 `protobuf:"varint,57,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	CallsAtReply int32 `protobuf:"varint,58,opt,name=calls_at_reply,json=callsAtReply,proto3" json:"calls_at_reply,omitempty"`
 	// Only in the first call: how the flow's arguments differed from their type when they were first read.
 	ArgsGaps *FieldGaps `protobuf:"bytes,3,opt,name=args_gaps,json=argsGaps,proto3" json:"args_gaps,omitempty"`
 	// The same for the message of a receive.
@@ -473,6 +490,34 @@ func (x *CallNotes) GetCutOff() bool {
 		return x.CutOff
 	}
 	return false
+}
+
+func (x *CallNotes) GetKnowsErrorCodes() bool {
+	if x != nil {
+		return x.KnowsErrorCodes
+	}
+	return false
+}
+
+func (x *CallNotes) GetStaysOpen() bool {
+	if x != nil {
+		return x.StaysOpen
+	}
+	return false
+}
+
+func (x *CallNotes) GetSentUs() int64 {
+	if x != nil {
+		return x.SentUs
+	}
+	return 0
+}
+
+func (x *CallNotes) GetCallsAtReply() int32 {
+	if x != nil {
+		return x.CallsAtReply
+	}
+	return 0
 }
 
 func (x *CallNotes) GetArgsGaps() *FieldGaps {
@@ -725,6 +770,8 @@ type CallMember struct {
 	Args    []byte                 `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
 	Result  []byte                 `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	Error   string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// As in Call.
 	MayHaveRun    bool `protobuf:"varint,5,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -787,6 +834,13 @@ func (x *CallMember) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *CallMember) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *CallMember) GetMayHaveRun() bool {
@@ -904,6 +958,8 @@ type FlowState struct {
 	Mail []*Mail `protobuf:"bytes,9,rep,name=mail,proto3" json:"mail,omitempty"`
 	// SHA-256 of the published state. Empty: there is none.
 	PublishedSum []byte `protobuf:"bytes,10,opt,name=published_sum,json=publishedSum,proto3" json:"published_sum,omitempty"`
+	// As a round has last stored them.
+	Tags *FlowTags `protobuf:"bytes,55,opt,name=tags,proto3" json:"tags,omitempty"`
 	// The places of stored calls that the last round did not make.
 	Unreached []int32 `protobuf:"varint,11,rep,packed,name=unreached,proto3" json:"unreached,omitempty"`
 	// The most bytes of arguments, a result, a reply or the published state.
@@ -1033,6 +1089,13 @@ func (x *FlowState) GetPublishedSum() []byte {
 	return nil
 }
 
+func (x *FlowState) GetTags() *FlowTags {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
 func (x *FlowState) GetUnreached() []int32 {
 	if x != nil {
 		return x.Unreached
@@ -1139,6 +1202,8 @@ type Round struct {
 	Replies   []*Reply `protobuf:"bytes,5,rep,name=replies,proto3" json:"replies,omitempty"`
 	// Unset: as before.
 	Published []byte `protobuf:"bytes,6,opt,name=published,proto3,oneof" json:"published,omitempty"`
+	// Unset: as before. A round with again has to repeat them. Needs FlowState.together.
+	Tags *FlowTags `protobuf:"bytes,55,opt,name=tags,proto3" json:"tags,omitempty"`
 	// Unset: as before.
 	Unreached *Places `protobuf:"bytes,7,opt,name=unreached,proto3" json:"unreached,omitempty"`
 	// The round knows that the flow is stopping.
@@ -1226,6 +1291,13 @@ func (x *Round) GetReplies() []*Reply {
 func (x *Round) GetPublished() []byte {
 	if x != nil {
 		return x.Published
+	}
+	return nil
+}
+
+func (x *Round) GetTags() *FlowTags {
+	if x != nil {
+		return x.Tags
 	}
 	return nil
 }
@@ -1351,6 +1423,8 @@ type Reply struct {
 	Value   []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport. Needs FlowState.together.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes.
 	Calls         int32 `protobuf:"varint,4,opt,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1408,11 +1482,152 @@ func (x *Reply) GetError() string {
 	return ""
 }
 
+func (x *Reply) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
+}
+
 func (x *Reply) GetCalls() int32 {
 	if x != nil {
 		return x.Calls
 	}
 	return 0
+}
+
+// FlowTags are all tags that the function of a flow has set.
+type FlowTags struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Tags  []*FlowTag             `protobuf:"bytes,1,rep,name=tags,proto3" json:"tags,omitempty"`
+	// The run, era and life in which the counts and positions hold, in at most 200 bytes. Only rounds read it.
+	History       string `protobuf:"bytes,2,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowTags) Reset() {
+	*x = FlowTags{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowTags) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowTags) ProtoMessage() {}
+
+func (x *FlowTags) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowTags.ProtoReflect.Descriptor instead.
+func (*FlowTags) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *FlowTags) GetTags() []*FlowTag {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *FlowTags) GetHistory() string {
+	if x != nil {
+		return x.History
+	}
+	return ""
+}
+
+// FlowTag gives the flow's job the tag "name=value", in place of those that begin with "name=".
+type FlowTag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Empty: the job has no tag of this name.
+	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
+	// 1 plus the highest place that it had reached without late calls, and whether it was undoing its work.
+	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Position      int32 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
+	Undo          bool  `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowTag) Reset() {
+	*x = FlowTag{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowTag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowTag) ProtoMessage() {}
+
+func (x *FlowTag) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowTag.ProtoReflect.Descriptor instead.
+func (*FlowTag) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *FlowTag) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FlowTag) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *FlowTag) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FlowTag) GetPosition() int32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *FlowTag) GetUndo() bool {
+	if x != nil {
+		return x.Undo
+	}
+	return false
 }
 
 type Places struct {
@@ -1424,7 +1639,7 @@ type Places struct {
 
 func (x *Places) Reset() {
 	*x = Places{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	mi := &file_heddle_v1_flow_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1651,7 @@ func (x *Places) String() string {
 func (*Places) ProtoMessage() {}
 
 func (x *Places) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	mi := &file_heddle_v1_flow_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1664,7 @@ func (x *Places) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Places.ProtoReflect.Descriptor instead.
 func (*Places) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Places) GetPlaces() []int32 {
@@ -1476,7 +1691,7 @@ type Awaited struct {
 
 func (x *Awaited) Reset() {
 	*x = Awaited{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	mi := &file_heddle_v1_flow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1703,7 @@ func (x *Awaited) String() string {
 func (*Awaited) ProtoMessage() {}
 
 func (x *Awaited) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	mi := &file_heddle_v1_flow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1716,7 @@ func (x *Awaited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Awaited.ProtoReflect.Descriptor instead.
 func (*Awaited) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Awaited) GetNodes() []int32 {
@@ -1536,7 +1751,7 @@ var File_heddle_v1_flow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\"\xcd\x06\n" +
+	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\"\xee\x06\n" +
 	"\x04Call\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1548,7 +1763,9 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\aoutcome\x18\b \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x16\n" +
 	"\x06result\x18\t \x01(\fR\x06result\x12\x14\n" +
 	"\x05error\x18\n" +
-	" \x01(\tR\x05error\x12\x12\n" +
+	" \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12\x12\n" +
 	"\x04node\x18\v \x01(\x05R\x04node\x12\x12\n" +
 	"\x04used\x18\f \x01(\bR\x04used\x12\x12\n" +
 	"\x04undo\x18\r \x01(\bR\x04undo\x12\x18\n" +
@@ -1569,10 +1786,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\xb9\x03\n" +
+	"mayHaveRun\"\xc3\x04\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
-	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x121\n" +
+	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x12*\n" +
+	"\x11knows_error_codes\x187 \x01(\bR\x0fknowsErrorCodes\x12\x1d\n" +
+	"\n" +
+	"stays_open\x188 \x01(\bR\tstaysOpen\x12\x17\n" +
+	"\asent_us\x189 \x01(\x03R\x06sentUs\x12$\n" +
+	"\x0ecalls_at_reply\x18: \x01(\x05R\fcallsAtReply\x121\n" +
 	"\targs_gaps\x18\x03 \x01(\v2\x14.heddle.v1.FieldGapsR\bargsGaps\x127\n" +
 	"\fmessage_gaps\x18\x04 \x01(\v2\x14.heddle.v1.FieldGapsR\vmessageGaps\x12Q\n" +
 	"\x0fmessage_headers\x18< \x03(\v2(.heddle.v1.CallNotes.MessageHeadersEntryR\x0emessageHeaders\x12,\n" +
@@ -1595,13 +1817,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"codeFailed\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x16\n" +
 	"\x06waived\x18\x04 \x01(\bR\x06waived\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\bR\x06failed\"\x9e\x01\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\"\xbf\x01\n" +
 	"\n" +
 	"CallMember\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\x12 \n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12 \n" +
 	"\fmay_have_run\x18\x05 \x01(\bR\n" +
 	"mayHaveRun\"\xed\x01\n" +
 	"\x04Mail\x12\x16\n" +
@@ -1613,7 +1837,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x06\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -1625,7 +1849,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x04more\x18\b \x01(\bR\x04more\x12#\n" +
 	"\x04mail\x18\t \x03(\v2\x0f.heddle.v1.MailR\x04mail\x12#\n" +
 	"\rpublished_sum\x18\n" +
-	" \x01(\fR\fpublishedSum\x12\x1c\n" +
+	" \x01(\fR\fpublishedSum\x12'\n" +
+	"\x04tags\x187 \x01(\v2\x13.heddle.v1.FlowTagsR\x04tags\x12\x1c\n" +
 	"\tunreached\x18\v \x03(\x05R\tunreached\x12\x19\n" +
 	"\bmax_body\x18\f \x01(\x05R\amaxBody\x12\x19\n" +
 	"\x05again\x18\r \x01(\fH\x00R\x05again\x88\x01\x01\x12\x1f\n" +
@@ -1643,14 +1868,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +
-	"\x06_again\"\x96\x04\n" +
+	"\x06_again\"\xbf\x04\n" +
 	"\x05Round\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12%\n" +
 	"\x05calls\x18\x02 \x03(\v2\x0f.heddle.v1.CallR\x05calls\x12*\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x14.heddle.v1.CallNodesR\x05nodes\x12\x1c\n" +
 	"\tabandoned\x18\x04 \x03(\x05R\tabandoned\x12*\n" +
 	"\areplies\x18\x05 \x03(\v2\x10.heddle.v1.ReplyR\areplies\x12!\n" +
-	"\tpublished\x18\x06 \x01(\fH\x00R\tpublished\x88\x01\x01\x12/\n" +
+	"\tpublished\x18\x06 \x01(\fH\x00R\tpublished\x88\x01\x01\x12'\n" +
+	"\x04tags\x187 \x01(\v2\x13.heddle.v1.FlowTagsR\x04tags\x12/\n" +
 	"\tunreached\x18\a \x01(\v2\x11.heddle.v1.PlacesR\tunreached\x12\x1a\n" +
 	"\bstopping\x18\b \x01(\bR\bstopping\x12,\n" +
 	"\aawaited\x18\t \x01(\v2\x12.heddle.v1.AwaitedR\aawaited\x12\x19\n" +
@@ -1667,12 +1893,23 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12&\n" +
 	"\x05graph\x18\x02 \x01(\v2\x10.heddle.v1.GraphR\x05graph\x12\x17\n" +
 	"\x04into\x18\x03 \x01(\x05H\x00R\x04into\x88\x01\x01B\a\n" +
-	"\x05_into\"c\n" +
+	"\x05_into\"\x84\x01\n" +
 	"\x05Reply\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\x03R\amessage\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\x12\x14\n" +
-	"\x05calls\x18\x04 \x01(\x05R\x05calls\" \n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12\x14\n" +
+	"\x05calls\x18\x04 \x01(\x05R\x05calls\"L\n" +
+	"\bFlowTags\x12&\n" +
+	"\x04tags\x18\x01 \x03(\v2\x12.heddle.v1.FlowTagR\x04tags\x12\x18\n" +
+	"\ahistory\x18\x02 \x01(\tR\ahistory\"y\n" +
+	"\aFlowTag\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x05R\x05count\x12\x1a\n" +
+	"\bposition\x18\x04 \x01(\x05R\bposition\x12\x12\n" +
+	"\x04undo\x18\x05 \x01(\bR\x04undo\" \n" +
 	"\x06Places\x12\x16\n" +
 	"\x06places\x18\x01 \x03(\x05R\x06places\"l\n" +
 	"\aAwaited\x12\x14\n" +
@@ -1708,7 +1945,7 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_heddle_v1_flow_proto_goTypes = []any{
 	(CallType)(0),      // 0: heddle.v1.CallType
 	(*Call)(nil),       // 1: heddle.v1.Call
@@ -1722,46 +1959,51 @@ var file_heddle_v1_flow_proto_goTypes = []any{
 	(*Round)(nil),      // 9: heddle.v1.Round
 	(*CallNodes)(nil),  // 10: heddle.v1.CallNodes
 	(*Reply)(nil),      // 11: heddle.v1.Reply
-	(*Places)(nil),     // 12: heddle.v1.Places
-	(*Awaited)(nil),    // 13: heddle.v1.Awaited
-	nil,                // 14: heddle.v1.CallNotes.MessageHeadersEntry
-	nil,                // 15: heddle.v1.Mail.HeadersEntry
-	nil,                // 16: heddle.v1.FlowState.ForgottenEntry
-	(Outcome)(0),       // 17: heddle.v1.Outcome
-	(*Counts)(nil),     // 18: heddle.v1.Counts
-	(*JobSpec)(nil),    // 19: heddle.v1.JobSpec
-	(*Graph)(nil),      // 20: heddle.v1.Graph
+	(*FlowTags)(nil),   // 12: heddle.v1.FlowTags
+	(*FlowTag)(nil),    // 13: heddle.v1.FlowTag
+	(*Places)(nil),     // 14: heddle.v1.Places
+	(*Awaited)(nil),    // 15: heddle.v1.Awaited
+	nil,                // 16: heddle.v1.CallNotes.MessageHeadersEntry
+	nil,                // 17: heddle.v1.Mail.HeadersEntry
+	nil,                // 18: heddle.v1.FlowState.ForgottenEntry
+	(Outcome)(0),       // 19: heddle.v1.Outcome
+	(*Counts)(nil),     // 20: heddle.v1.Counts
+	(*JobSpec)(nil),    // 21: heddle.v1.JobSpec
+	(*Graph)(nil),      // 22: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	17, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	19, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
 	2,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
-	18, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	20, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
 	6,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
 	3,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
 	3,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
-	14, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
+	16, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
 	5,  // 8: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	17, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	15, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
+	19, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	17, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
 	1,  // 11: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
 	7,  // 12: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	4,  // 13: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	16, // 14: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
-	1,  // 15: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	10, // 16: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	11, // 17: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	12, // 18: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	13, // 19: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	4,  // 20: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	5,  // 21: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	19, // 22: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
-	20, // 23: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	12, // 13: heddle.v1.FlowState.tags:type_name -> heddle.v1.FlowTags
+	4,  // 14: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
+	18, // 15: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	1,  // 16: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	10, // 17: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	11, // 18: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	12, // 19: heddle.v1.Round.tags:type_name -> heddle.v1.FlowTags
+	14, // 20: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	15, // 21: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	4,  // 22: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	5,  // 23: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	21, // 24: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
+	22, // 25: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	13, // 26: heddle.v1.FlowTags.tags:type_name -> heddle.v1.FlowTag
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }
@@ -1779,7 +2021,7 @@ func file_heddle_v1_flow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -738,6 +738,9 @@ type AttemptReport struct {
 	Ending     Ending                 `protobuf:"varint,4,opt,name=ending,proto3,enum=heddle.v1.Ending" json:"ending,omitempty"`
 	Result     []byte                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
 	Error      string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// What programs recognize the error by: up to 16 codes, each of 1 to 200 bytes without control characters.
+	// The engine adds "heddle.timeout" if a time limit has ended the work. Needs PollResponse.together.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// Delay before the next attempt (failed: overrides the policy; snoozed).
 	After *durationpb.Duration `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
 	// How long the handler ran, and how long ago it ended, by the worker's
@@ -836,6 +839,13 @@ func (x *AttemptReport) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *AttemptReport) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *AttemptReport) GetAfter() *durationpb.Duration {
@@ -2898,7 +2908,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xf1\x03\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\x92\x04\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -2906,7 +2916,9 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x05lease\x18\x03 \x01(\x04R\x05lease\x12)\n" +
 	"\x06ending\x18\x04 \x01(\x0e2\x11.heddle.v1.EndingR\x06ending\x12\x16\n" +
 	"\x06result\x18\x05 \x01(\fR\x06result\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\x12/\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12/\n" +
 	"\x05after\x18\a \x01(\v2\x19.google.protobuf.DurationR\x05after\x12\x15\n" +
 	"\x06ran_us\x18\b \x01(\x03R\x05ranUs\x12 \n" +
 	"\fended_us_ago\x18\t \x01(\x03R\n" +

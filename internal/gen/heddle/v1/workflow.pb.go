@@ -2233,6 +2233,8 @@ type WaitResponse struct {
 	// Result and error of a job, also of a single one to which nodes were added.
 	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	Error  string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// The result as text, where it is JSON; only in answers that are JSON
 	// themselves.
 	ResultJson string `protobuf:"bytes,5,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
@@ -2301,6 +2303,13 @@ func (x *WaitResponse) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *WaitResponse) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *WaitResponse) GetResultJson() string {
@@ -2612,13 +2621,15 @@ func (x *ResultsRequest) GetPath() string {
 }
 
 type Result struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Outcome       Outcome                `protobuf:"varint,3,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
-	Result        []byte                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
-	Error         string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	Args          []byte                 `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Name    string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Outcome Outcome                `protobuf:"varint,3,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
+	Result  []byte                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	Error   string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport.
+	ErrorCodes    []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	Args          []byte   `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2686,6 +2697,13 @@ func (x *Result) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Result) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *Result) GetArgs() []byte {
@@ -3593,6 +3611,8 @@ type PostResponse struct {
 	ReplyJson string `protobuf:"bytes,6,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
 	// Why the flow has rejected the message.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// As in AttemptReport.
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	// The flow is not waiting for this signal, but a flow inside it is: the path of that one.
 	AwaitedAt string `protobuf:"bytes,8,opt,name=awaited_at,json=awaitedAt,proto3" json:"awaited_at,omitempty"`
 	// The number of that flow's node. It is also set if the flow has no path.
@@ -3678,6 +3698,13 @@ func (x *PostResponse) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *PostResponse) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
 }
 
 func (x *PostResponse) GetAwaitedAt() string {
@@ -4776,12 +4803,14 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12)\n" +
-	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xd8\x01\n" +
+	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xf9\x01\n" +
 	"\fWaitResponse\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12&\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12\x1f\n" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x18\n" +
 	"\arefused\x18\x06 \x01(\bR\arefused\x12!\n" +
@@ -4806,13 +4835,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
-	"\x04path\x18\x03 \x01(\tR\x04path\"\xa0\x01\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"\xc1\x01\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x16\n" +
 	"\x06result\x18\x04 \x01(\fR\x06result\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\x12\x12\n" +
+	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12\x12\n" +
 	"\x04args\x18\x06 \x01(\fR\x04args\"T\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
@@ -4890,7 +4921,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04wait\x18\t \x01(\v2\x19.google.protobuf.DurationR\x04wait\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9d\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\x02\n" +
 	"\fPostResponse\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
@@ -4900,7 +4931,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05reply\x18\x05 \x01(\fR\x05reply\x12\x1d\n" +
 	"\n" +
 	"reply_json\x18\x06 \x01(\tR\treplyJson\x12\x14\n" +
-	"\x05error\x18\a \x01(\tR\x05error\x12\x1d\n" +
+	"\x05error\x18\a \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x187 \x03(\tR\n" +
+	"errorCodes\x12\x1d\n" +
 	"\n" +
 	"awaited_at\x18\b \x01(\tR\tawaitedAt\x12!\n" +
 	"\fawaited_node\x18\t \x01(\x05R\vawaitedNode\"_\n" +

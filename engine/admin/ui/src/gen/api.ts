@@ -1505,6 +1505,8 @@ export interface WaitResponse {
   /** Result and error of a job, also of a single one to which nodes were added. */
   result?: Bytes;
   error?: string;
+  /** As in AttemptReport. */
+  errorCodes?: string[];
   /**
    * The result as text, where it is JSON; only in answers that are JSON
    * themselves.
@@ -1565,6 +1567,8 @@ export interface Result {
   outcome?: Outcome;
   result?: Bytes;
   error?: string;
+  /** As in AttemptReport. */
+  errorCodes?: string[];
   args?: Bytes;
 }
 
@@ -1737,6 +1741,8 @@ export interface PostResponse {
   replyJson?: string;
   /** Why the flow has rejected the message. */
   error?: string;
+  /** As in AttemptReport. */
+  errorCodes?: string[];
   /** The flow is not waiting for this signal, but a flow inside it is: the path of that one. */
   awaitedAt?: string;
   /** The number of that flow's node. It is also set if the flow has no path. */
@@ -2172,6 +2178,8 @@ export interface Call {
   outcome?: Outcome;
   result?: Bytes;
   error?: string;
+  /** As in AttemptReport. Needs FlowState.together. */
+  errorCodes?: string[];
   /** The number of its node. The engine sets it. */
   node?: number;
   /** The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone. */
@@ -2227,6 +2235,16 @@ export interface CallNotes {
   late?: boolean;
   /** The step has not succeeded, and one of its attempts was lost or has timed out. */
   cutOff?: boolean;
+  /**
+   * The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
+   * This and the next three need FlowState.together.
+   */
+  knowsErrorCodes?: boolean;
+  /** The flow may still reply to the message of this receive after it has received others. */
+  staysOpen?: boolean;
+  /** Of such a message: when it was sent, and how many calls the flow had when it replied. */
+  sentUs?: Int64;
+  callsAtReply?: number;
   /** Only in the first call: how the flow's arguments differed from their type when they were first read. */
   argsGaps?: FieldGaps;
   /** The same for the message of a receive. */
@@ -2281,6 +2299,8 @@ export interface CallMember {
   args?: Bytes;
   result?: Bytes;
   error?: string;
+  /** As in AttemptReport. */
+  errorCodes?: string[];
   /** As in Call. */
   mayHaveRun?: boolean;
 }
@@ -2317,6 +2337,8 @@ export interface FlowState {
   mail?: Mail[];
   /** SHA-256 of the published state. Empty: there is none. */
   publishedSum?: Bytes;
+  /** As a round has last stored them. */
+  tags?: FlowTags;
   /** The places of stored calls that the last round did not make. */
   unreached?: number[];
   /** The most bytes of arguments, a result, a reply or the published state. */
@@ -2364,6 +2386,8 @@ export interface Round {
   replies?: Reply[];
   /** Unset: as before. */
   published?: Bytes;
+  /** Unset: as before. A round with again has to repeat them. Needs FlowState.together. */
+  tags?: FlowTags;
   /** Unset: as before. */
   unreached?: Places;
   /** The round knows that the flow is stopping. */
@@ -2402,8 +2426,31 @@ export interface Reply {
   value?: Bytes;
   /** If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox. */
   error?: string;
+  /** As in AttemptReport. Needs FlowState.together. */
+  errorCodes?: string[];
   /** How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes. */
   calls?: number;
+}
+
+/** FlowTags are all tags that the function of a flow has set. */
+export interface FlowTags {
+  tags?: FlowTag[];
+  /** The run, era and life in which the counts and positions hold, in at most 200 bytes. Only rounds read it. */
+  history?: string;
+}
+
+/** FlowTag gives the flow's job the tag "name=value", in place of those that begin with "name=". */
+export interface FlowTag {
+  name?: string;
+  /** Empty: the job has no tag of this name. */
+  value?: string;
+  /**
+   * How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
+   * 1 plus the highest place that it had reached without late calls, and whether it was undoing its work.
+   */
+  count?: number;
+  position?: number;
+  undo?: boolean;
 }
 
 export interface Places {
@@ -2731,6 +2778,11 @@ export interface AttemptReport {
   ending?: Ending;
   result?: Bytes;
   error?: string;
+  /**
+   * What programs recognize the error by: up to 16 codes, each of 1 to 200 bytes without control characters.
+   * The engine adds "heddle.timeout" if a time limit has ended the work. Needs PollResponse.together.
+   */
+  errorCodes?: string[];
   /** Delay before the next attempt (failed: overrides the policy; snoozed). */
   after?: Duration;
   /**

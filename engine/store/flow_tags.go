@@ -1,0 +1,77 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// The tags that a flow's function sets go into the options of its job, and into the index of tags. So whatever
+// reads the tags of jobs knows them.
+
+// storeTags plans the writes of the tags that a round brings.
+func (p *roundPlanner) storeTags(set *heddlev1.FlowTags) error {
+	if err := flow.CheckTagCount(p.tagsOfJob(), set); err != nil {
+		return tables.Invalid("round: tags: %v", err)
+	}
+	encoded, err := proto.Marshal(set)
+	if err != nil {
+		return fmt.Errorf("encode the tags: %w", err)
+	}
+	p.addRareWrite(db.SetFlowTagsSQL, p.graph.id, int32(p.id), encoded)
+	return p.replaceTagsOfJob(flow.WithTags(p.tagsOfJob(), set))
+}
+
+// dropTagsOfContinuedRun takes the function's tags from a run that Again ends. The next run has them. If this one
+// kept them, a filter would still find the flow by its old values.
+func (p *roundPlanner) dropTagsOfContinuedRun() error {
+	if p.item.Round.Tags == nil {
+		return nil
+	}
+	return p.replaceTagsOfJob(flow.WithoutTags(p.tagsOfJob(), p.item.Round.Tags))
+}
+
+func (p *roundPlanner) tagsOfJob() []string {
+	return decodeJobOptions(p.graph.rows[p.id].opts).GetTags()
+}
+
+// replaceTagsOfJob gives the flow's job these tags, in the database and in the graph.
+func (p *roundPlanner) replaceTagsOfJob(tags []string) error {
+	before := p.tagsOfJob()
+	if slices.Equal(before, tags) {
+		return nil
+	}
+	row := p.graph.rows[p.id]
+	options := &heddlev1.JobOptions{}
+	proto.Merge(options, decodeJobOptions(row.opts))
+	options.Tags = tags
+	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(options)
+	if err != nil {
+		return fmt.Errorf("encode the options with the tags: %w", err)
+	}
+	if len(opts) > max(bounds.Options, len(row.opts)) {
+		return tables.Invalid("round: tags: the options of the flow would have %d bytes, but at most %d are allowed; use fewer or shorter tags", len(opts), bounds.Options)
+	}
+	row.opts = opts
+	p.graph.rows[p.id] = row
+	p.addRareWrite(db.ReplaceTagsSQL, opts, p.graph.id, int32(p.id), tagHashesExcept(before, tags), tagHashesExcept(tags, before))
+	return nil
+}
+
+// tagHashesExcept returns the hashes of the tags that are not among others.
+func tagHashesExcept(tags, others []string) []int64 {
+	var hashes []int64
+	for _, tag := range tags {
+		if !slices.Contains(others, tag) {
+			hashes = append(hashes, tables.TagHash([]byte(tag), false))
+		}
+	}
+	return hashes
+}

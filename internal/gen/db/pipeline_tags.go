@@ -1,0 +1,7 @@
+package db
+
+// The statements about the tags of flows, which travel in pipelines.
+const (
+	SetFlowTagsSQL = setFlowTags
+	ReplaceTagsSQL = replaceTags
+)
