@@ -151,6 +151,8 @@ WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@keeps::bool[]) AS keep
 ), gone AS (
     DELETE FROM calls c USING r WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node AND c.place >= r.place RETURNING c.workflow_id AS id, c.child
+), unsent AS (
+    DELETE FROM outbox o USING r WHERE o.workflow_id = ANY(ARRAY[r.id]) AND o.node = r.node AND o.place >= r.place
 ), ended AS (
     UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node, flags = f.flags | 33554432
       FROM gone g WHERE f.workflow_id = ANY(ARRAY[g.id]) AND f.node = g.child

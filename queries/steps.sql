@@ -90,6 +90,7 @@ SELECT d.workflow_id, d.node, d.result
 -- With all that flows have stored.
 WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY(@ids::uuid[])),
      c AS (DELETE FROM calls WHERE workflow_id = ANY(@ids::uuid[])),
+     o AS (DELETE FROM outbox WHERE workflow_id = ANY(@ids::uuid[])),
      f AS (DELETE FROM flows WHERE workflow_id = ANY(@ids::uuid[]) RETURNING mailbox),
      m AS (DELETE FROM messages WHERE workflow_id = ANY(@ids::uuid[] || ARRAY(SELECT mailbox FROM f WHERE mailbox IS NOT NULL)))
 DELETE FROM steps WHERE workflow_id = ANY(@ids::uuid[]);
@@ -97,6 +98,7 @@ DELETE FROM steps WHERE workflow_id = ANY(@ids::uuid[]);
 -- name: RemoveStepsOfDay :exec
 WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
      c AS (DELETE FROM calls WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
+     o AS (DELETE FROM outbox WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid),
      f AS (DELETE FROM flows WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid RETURNING mailbox),
      u AS (DELETE FROM messages WHERE workflow_id = ANY(ARRAY(SELECT mailbox FROM f WHERE mailbox IS NOT NULL))),
      m AS (DELETE FROM messages WHERE workflow_id >= @first::uuid AND workflow_id < @last::uuid)

@@ -164,6 +164,7 @@ var contents = map[string]string{
 	"steps":               "stored steps",
 	"calls":               "calls of flows",
 	"messages":            "messages to flows",
+	"outbox":              "messages and detached children that no engine has delivered yet",
 	"flows":               "published states and other records of flows",
 	"done_jobs":           "records of jobs that handlers finished in their own transactions",
 	"job_logs":            "pieces of logs",

@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Future is a job or a batch that a flow has started, a question that it has asked, or an [Await]. It is
+// Future is a job or a batch that a flow has started, a question that it has asked, a message that it has sent, or an [Await]. It is
 // valid in the round that made it: keep it in a local variable of the function.
 type Future[R any] struct {
 	call       *round.Call

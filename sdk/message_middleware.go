@@ -16,7 +16,7 @@ import (
 // OutgoingMessage is what ClientConfig.MessageMiddleware sees of a message or a signal that is being sent.
 // Middleware may change its Headers. Other changes have no effect.
 type OutgoingMessage struct {
-	// Method says how it is sent: "Post", "PostTo", "PostOrStart", "PostToAll", "Send" (also for Offer), "Tell",
+	// Method says how it is sent: "Post", "PostTo", "PostOrStart", "PostToAll", "Send" (also for Offer), "Tell" (also for TellAt and TellOrStart),
 	// "TellParent", or "PostTx" for a post in a transaction.
 	Method string
 	// Signal is the name of the signal.

@@ -117,6 +117,10 @@ func (p *program) answer(c *heddlev1.FlowCall) string {
 	switch {
 	case c.GetError() != "":
 		return c.GetError()
+	case c.GetRecipient() != "":
+		return "to " + c.GetRecipient()
+	case c.GetAddress() != "":
+		return "run " + c.GetAddress()
 	case c.GetMembers() != nil:
 		return counts(c.GetMembers())
 	case c.GetResultSize() > 0:

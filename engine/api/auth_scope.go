@@ -66,6 +66,11 @@ func (c scopedCaller) confineRound(round *heddlev1.Round) error {
 			return err
 		}
 	}
+	for _, delivery := range round.GetDeliveries() {
+		if err := c.confineSubmission(cmp.Or(delivery.GetChild(), delivery.GetMessage().GetStart())); err != nil {
+			return err
+		}
+	}
 	if queue := round.GetAgainWith().GetQueue(); queue != "" {
 		return c.checkQueue(queue)
 	}

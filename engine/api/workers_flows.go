@@ -125,7 +125,11 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 		return model.Report{}, auditRefusal(ctx, err)
 	}
 	round, err := s.limits.Round(m.GetRound())
-	return model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored, Round: round}, err
+	if err != nil {
+		return model.Report{}, err
+	}
+	report := model.Report{Job: lease.Job, Lease: lease.ID, Ending: model.EndStored, Round: round}
+	return report, s.authorizeDeliveries(ctx, m.GetRound(), &report)
 }
 
 // CancelCalls cancels calls of a flow, on behalf of its running round.

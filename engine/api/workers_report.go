@@ -72,6 +72,9 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 			report, fault = s.limits.ReportWithPaths(message, resolve)
 			report.KeepsResourceOpen = !caller.mayClose(report.ThrottledBy)
 		}
+		if fault == nil && report.Round != nil {
+			fault = s.authorizeDeliveries(ctx, message.GetRound(), &report)
+		}
 		if parents.readErr != nil {
 			return nil, nil, parents.readErr
 		}

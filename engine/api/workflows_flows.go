@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -59,24 +58,15 @@ func (s *workflowService) addAwaitingChild(ctx context.Context, outer uid.Job, s
 
 // convertPost checks and converts a message, and finds out which flow it is for.
 func (s *workflowService) convertPost(ctx context.Context, m *heddlev1.PostRequest) (post model.Post, err error) {
-	post = model.Post{Key: m.GetUnique(), Signal: m.GetSignal(), ID: m.GetId(), By: access.From(ctx).Name, Sender: restrictionOf(ctx)}
-	post.Value, err = s.limits.Value(m.GetValue(), m.GetValueJson())
+	post, err = s.limits.Message(m)
 	if err != nil {
 		return post, err
 	}
+	post.By = access.From(ctx).Name
+	post.Sender = restrictionOf(ctx)
 	post.Wait, err = wire.Duration("wait", m.GetWait(), maxWait)
 	if err != nil {
 		return post, err
-	}
-	if err := errors.Join(wire.CheckKnownFields(m), wire.RequiredText("signal", post.Signal), wire.OptionalText("id", post.ID), wire.OptionalText("unique", post.Key)); err != nil {
-		return post, err
-	}
-	post.Headers = m.GetHeaders()
-	if err := wire.MessageHeaders(post.Headers); err != nil {
-		return post, err
-	}
-	if post.ID == "" {
-		post.ID = uuid.NewString()
 	}
 	err = s.setRecipient(ctx, m, &post)
 	return post, err
@@ -94,7 +84,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 		if err := scopedCaller(access.From(ctx)).confineSubmission(start); err != nil {
 			return err
 		}
-		post.Start, err = s.convertStart(start, post.Sender)
+		post.Start, err = s.limits.FlowToStart(start, post.Sender)
 		post.Key = start.GetUnique()
 		return wire.Within("start", err)
 	case post.Key != "" && m.GetWorkflowId() != "":
@@ -118,21 +108,6 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	}
 	post.To = uid.Job{Workflow: id, Node: int32(node)}
 	return err
-}
-
-// convertStart checks and converts the flow that a message starts if no run holds its unique key.
-func (s *workflowService) convertStart(m *heddlev1.Submission, by *model.Restriction) (*model.Submission, error) {
-	switch {
-	case m.GetFlow() == nil:
-		return nil, wire.Invalid("flow", "is not set; only a flow has a mailbox")
-	case m.GetUnique() == "":
-		return nil, wire.Invalid("unique", "is empty; the message goes to the run that holds this key")
-	case m.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN:
-		return nil, wire.Invalid("on_conflict", "is %s, but the message goes to the run that holds the key; leave it out", m.GetOnConflict())
-	}
-	sub, err := s.limits.Submission(m)
-	sub.By = by
-	return &sub, err
 }
 
 // awaitReply reads the state of a message after each change of its flow. It returns once that state

@@ -162,6 +162,7 @@ func (f *flusher) write(group []*item) {
 			}
 			// If a try in doubt has committed, its effects are lost, and it may have started cascades.
 			effects.Cascades = effects.Cascades || wasInDoubt
+			effects.Deliveries = effects.Deliveries || wasInDoubt
 			f.afterCommit(group, finishes, flushed, &effects, mark)
 			return
 		case errors.Is(err, takeover.ErrFenced):

@@ -35,6 +35,9 @@ func (l *Leader) ApplyEffects(eff *model.Effects) {
 	}
 	l.ends.Note(eff)
 	l.awaitedRuns.noteEnded(eff.Ended)
+	if eff.Deliveries {
+		pace.Wake(l.wakes.outbox)
+	}
 	if eff.Cascades {
 		pace.Wake(l.wakes.cascades)
 	}

@@ -169,6 +169,8 @@ func (l *Leader) postOnce(p model.Post) model.Posted {
 // writePosts writes a group of messages in one transaction. It then starts the runs for those that have found no
 // flow and ask for a start.
 func (l *Leader) writePosts(posts []model.Post) ([]model.Posted, error) {
+	l.postMu.Lock()
+	defer l.postMu.Unlock()
 	reign, leading := l.cfg.Reign()
 	if !leading {
 		return nil, api.ErrNotLeader

@@ -75,6 +75,7 @@ func (l *Leader) importInbox(ctx context.Context) {
 		if stop {
 			return
 		}
+		pace.Wake(l.wakes.outbox) // transactions that post send the same notification
 		pause = min(2*pause, InboxPoll)
 		if l.wakes.inboxNotified.Swap(false) || n > 0 {
 			pause = firstInboxPause

@@ -124,6 +124,8 @@ type Leader struct {
 
 	// startSemaphore lets the loops of a new reign make their first tries one after the other.
 	startSemaphore chan struct{}
+	// postMu lets the posts of callers and those from the outbox take turns.
+	postMu sync.Mutex
 	// importMu allows one import of the inbox at a time.
 	importMu sync.Mutex
 	// pauseMu is held from the write of a pause or a resume until the dispatcher knows of it. The dispatcher thus
@@ -188,7 +190,7 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	l.limitsMu.Unlock()
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
-		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox,
+		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox, l.deliverOutbox,
 		l.runSchedules, l.deliverEarlySignals, l.saveStartsPeriodically,
 		l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches,
 		l.watchUnserved, l.publishFeatures, l.indexTags, l.watchLoops, l.watchProblems,

@@ -13,6 +13,7 @@ import (
 type wakes struct {
 	cascades chan struct{}
 	inbox    chan struct{}
+	outbox   chan struct{}
 	expiry   chan struct{}
 
 	operations chan struct{}
@@ -25,7 +26,7 @@ type wakes struct {
 
 func newWakes() *wakes {
 	one := func() chan struct{} { return make(chan struct{}, 1) }
-	return &wakes{cascades: one(), inbox: one(), expiry: one(), operations: one()}
+	return &wakes{cascades: one(), inbox: one(), outbox: one(), expiry: one(), operations: one()}
 }
 
 // noteExpiryOf calls noteExpiry for the first of these newly written rows to expire.

@@ -20,6 +20,7 @@ type Effects struct {
 	Touched        []uid.Workflow          // workflows in which anything has changed
 	Resumed        []uid.Workflow          // workflows whose pause was lifted by a cancel
 	Cascades       bool                    // the transaction has started cascades
+	Deliveries     bool                    // the transaction has added rows to the outbox
 	// FirstTimerAt is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.
 	// It is 0 if they have no timers.
 	FirstTimerAt int64

@@ -20,6 +20,8 @@ type Round struct {
 	Unreached *heddlev1.Places   // the stored calls that the round has not come to; if nil, the stored list stays
 	Stopping  bool               // the round knows that its flow is stopping
 	Awaited   *heddlev1.Awaited  // what the flow waits for, or nil
+	// Deliveries are what its calls put into the outbox.
+	Deliveries []Delivery
 	// ContinueArgs are the arguments of the next run or lap. They are nil unless the function has returned Again.
 	ContinueArgs []byte
 	// ContinueOptions are the options that Again changes, or nil. An empty queue means that the queue stays.

@@ -23,6 +23,8 @@ type Post struct {
 	By      string // the name of the sender
 	// Sender is set if the sender is restricted.
 	Sender *Restriction
+	// OutboxRow is the number of the row that the message comes from, or 0.
+	OutboxRow int64
 	// Wait is how long the sender waits for a reply.
 	Wait time.Duration
 }

@@ -40,6 +40,7 @@ func (e *effectsBuilder) addAll(other model.Effects) {
 	e.Touched = append(e.Touched, other.Touched...)
 	e.Resumed = append(e.Resumed, other.Resumed...)
 	e.Cascades = e.Cascades || other.Cascades
+	e.Deliveries = e.Deliveries || other.Deliveries
 	e.NoteTimer(other.FirstTimerAt)
 }
 

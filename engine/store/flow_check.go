@@ -71,6 +71,9 @@ func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int
 	if c.decodeErr != nil {
 		return tables.Invalid("a stored call of the flow cannot be decoded: %v", c.decodeErr)
 	}
+	if err := c.keepAnswers(round); err != nil {
+		return tables.Invalid("round: %v", err)
+	}
 	addedBytes := c.addedBytes(round)
 	if addedBytes > 0 && int(row.callBytes)+addedBytes > flow.StoredBytes {
 		return tables.Invalid("round: the calls of the flow would have more than %d MiB; return Again earlier, or keep large values elsewhere", flow.StoredBytes>>20)

@@ -74,6 +74,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	var messages messageParams
 	writer := &decisionWriter{}
 	stored := map[messageKey]bool{}
+	refused := refusedSignals{}
 	for _, i := range todo {
 		post := &posts[i]
 		result := &results[i]
@@ -85,7 +86,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		g := graphs.get(to.Workflow)
 		id := dag.ID(to.Node)
 		mailbox := mailboxes[to]
-		result.Err = g.checkMessage(id, mailbox, post)
+		result.Err = refused.keepOrder(to, post, g.checkMessage(id, mailbox, post))
 		if result.Err != nil {
 			continue
 		}
@@ -114,6 +115,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		// wait for the standby (C11).
 		tx.queue(db.WriteCommitRecordSQL)
 	}
+	deliveredPosts(posts, results, func(r *model.Posted) bool { return r.Err == nil }).queue(tx)
 	effects, err := graphs.decideAndCommit(ctx, tx, writer)
 	return results, effects, err
 }
@@ -165,8 +167,12 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 		return fmt.Errorf("%w: no run holds the unique key %q", model.ErrNotFound, post.Key)
 	case post.To.Node == 0 && isPlainGraph:
 		return fmt.Errorf("%w: run %s is a graph; name the path of a flow in it, or send a signal to a node that waits", model.ErrRefused, run)
+	case !exists && keyIsHeld && post.OutboxRow != 0: // the run has got its key, and is still in the inbox
+		return model.ErrKeyBusy
 	case !exists:
 		return fmt.Errorf("%w: workflow %s", model.ErrNotFound, run)
+	case !row.Open() && post.OutboxRow != 0: // to a flow, a recipient that has ended is the same as one that retention has removed
+		return fmt.Errorf("%w: %s", model.ErrNotFound, flow.NoOpenFlowText)
 	case row.Flags()&tables.FlagFlow == 0:
 		return fmt.Errorf("%w: that job of run %s is not a flow, so it has no mailbox; to end a node that waits, send it a signal", model.ErrRefused, run)
 	case row.Ended():

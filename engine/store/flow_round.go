@@ -21,7 +21,7 @@ import (
 type flowItem struct {
 	index int // in flush.items
 
-	// hasAwaitedMail is true if a message that the round waits for has already arrived.
+	// hasAwaitedMail is true if a message, or the answer of a delivery, that the round waits for has already arrived.
 	hasAwaitedMail bool
 	// receivesDroppedMail is true if the round receives a message that somebody has dropped or redirected since the
 	// round read it.
@@ -71,6 +71,7 @@ type roundsPlan struct {
 	items []flowItem
 
 	calls            db.PutCallsParams
+	deliveries       db.PutDeliveriesParams
 	receivedMessages db.TakeMessagesParams
 	replies          db.PutRepliesParams
 	published        db.PublishParams
@@ -100,6 +101,7 @@ func (f *flush) queueRoundReads(tx *pipelinedTx, graphs *graphSet, plan *roundsP
 	f.queueCallsToStandAt(tx, plan)
 	graphs.queueBatchReads(tx, batches)
 	f.queueMailReads(tx, plan)
+	f.queueDeliveryReads(tx, plan)
 }
 
 // queueMailReads queues the reads that set hasAwaitedMail, receivesDroppedMail and start of the items.
@@ -209,6 +211,9 @@ func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *round
 func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuilder) {
 	if p := &plan.calls; len(p.Ids) > 0 {
 		tx.queue(db.PutCallsSQL, p.Ids, p.Nodes, p.Places, p.Children, p.Bodies, p.Names, p.Notes)
+	}
+	if p := &plan.deliveries; len(p.Ids) > 0 {
+		tx.queue(db.PutDeliveriesSQL, p.Ids, p.Nodes, p.Places, p.Lanes, p.ToParents, p.Undos, p.Authors, p.Restrictions, p.Bodies)
 	}
 	if p := &plan.receivedMessages; len(p.Ids) > 0 {
 		tx.queue(db.TakeMessagesSQL, p.Ids, p.Nodes, p.Numbers, p.Places, p.StayOpen)

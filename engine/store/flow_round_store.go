@@ -63,7 +63,7 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 		p.addRareWrite(db.SetUndosSQL, id, node, round.Undos.GetCount(), round.Undos.GetPositions())
 	}
 	p.writer.effects.Touched = append(p.writer.effects.Touched, id)
-	return nil
+	return p.addDeliveries(round)
 }
 
 // addRareWrite adds a statement that is about this flow only.

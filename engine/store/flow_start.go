@@ -69,6 +69,10 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 		if err := inheritUnreadMessages(ctx, db.New(tx), submissions, messages.WorkflowIds); err != nil {
 			return err
 		}
+		delivered := deliveredPosts(posts, results, func(r *model.Posted) bool { return r.Started })
+		if err := delivered.mark(ctx, joinTx(tx)); err != nil {
+			return err
+		}
 		_, err = tx.Exec(ctx, db.PutMessagesSQL, messages.args()...)
 		return err
 	})

@@ -46,8 +46,8 @@ func denyForeignAddressees(ctx context.Context, q *db.Queries, posts []model.Pos
 	var claims []model.Claim
 	var indexes []int
 	for i := range posts {
-		if posts[i].Sender != nil && !errors.Is(results[i].Err, model.ErrNotStarted) {
-			claims = append(claims, model.Claim{By: posts[i].Sender, Run: results[i].Run})
+		if needsClaim(&posts[i], results[i].Err) {
+			claims = append(claims, model.Claim{By: posts[i].Sender, Run: results[i].Run, AsHandler: posts[i].OutboxRow != 0})
 			indexes = append(indexes, i)
 		}
 	}
@@ -65,6 +65,19 @@ func denyForeignAddressees(ctx context.Context, q *db.Queries, posts []model.Pos
 		}
 	}
 	return slices.DeleteFunc(todo, func(i int) bool { return results[i].Err != nil }), err
+}
+
+// needsClaim reports whether the run of a message must be in the reach of its sender. found is the error of findAddressees.
+// A flow may also tell the runs of which its worker could take a job. For a worker without a scope, those are all.
+func needsClaim(post *model.Post, found error) bool {
+	switch {
+	case post.Sender == nil, errors.Is(found, model.ErrNotStarted):
+		return false
+	case post.OutboxRow == 0:
+		return true
+	}
+	takesAnyJob := post.Sender.RunsJobs && len(post.Sender.Queues) == 0
+	return !takesAnyJob && !errors.Is(found, model.ErrNotFound) && !errors.Is(found, model.ErrKeyBusy)
 }
 
 // mayInheritMessages reports whether a new run, which is one of submissions, may get the unread messages of a failed run.

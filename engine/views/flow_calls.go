@@ -121,6 +121,8 @@ func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, max
 		Name:       c.GetName(),
 		Type:       c.GetType(),
 		Kind:       c.GetKind(),
+		Recipient:  c.GetRecipient(),
+		Address:    c.GetAddress(),
 		After:      c.GetAfter(),
 		Events:     c.GetEvents(),
 		Winner:     c.GetWinner(),

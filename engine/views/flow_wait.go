@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -72,6 +73,9 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 		if at := row.RunAt.Time; state.Timed {
 			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), max(0, at.Sub(now).Round(time.Second))))
 		}
+	}
+	if flow.IsDelivery(last.GetType()) && last.GetOutcome() == 0 && len(parts) == 0 {
+		parts = append(parts, "for "+flow.DescribeDelivery(last))
 	}
 	wait.text = "the flow is waiting " + cmp.Or(joinInSentence(parts, "or"), "for its next round")
 	switch {

@@ -145,7 +145,7 @@ func (r *Remains) lastWork() map[int32]bool {
 	last := map[int32]bool{}
 	for _, c := range r.Calls {
 		if goesOn := !c.GetNotes().GetLate() && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE; goesOn {
-			if !HasNode(c.GetType()) {
+			if !HasNode(c.GetType()) && !IsDelivery(c.GetType()) {
 				clear(last)
 			}
 			for _, place := range c.GetAfter() {
@@ -161,7 +161,7 @@ func (r *Remains) lastWork() map[int32]bool {
 
 // IsWork reports whether calls of a type can change the world: steps, children and batches, but not waits.
 func IsWork(t heddlev1.CallType) bool {
-	return t == heddlev1.CallType_CALL_TYPE_STEP || HasNode(t) && !HasWaitNode(t)
+	return t == heddlev1.CallType_CALL_TYPE_STEP || IsDelivery(t) || HasNode(t) && !HasWaitNode(t)
 }
 
 // MarkText returns a mark as people read it, such as "undo failed". It is empty for no mark.

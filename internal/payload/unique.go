@@ -27,3 +27,6 @@ func (c Chain) UniqueKey(key string) string {
 	}
 	return key
 }
+
+// WithoutHashOfArgs shortens a key of UniqueByArgs to what it says about the kind. It returns any other key as it is.
+func WithoutHashOfArgs(key string) string { return hashOfArgs.ReplaceAllLiteralString(key, ":...") }

@@ -19,8 +19,8 @@ import (
 
 // Client returns a client for code under test that submits work. What it submits arrives in
 // this engine: check it with [Engine.WantSubmitted] or [Submitted], or run it with Drain.
-// Unique keys work as on a real engine. Any other call of the client or its runs returns
-// an error.
+// Unique keys work as on a real engine. The client can also post messages, send signals, find a run by its key, and
+// read a published state. A post that waits for a reply calls Drain. Any other call of the client or its runs returns an error.
 //
 // Of a config, the propagators, the middleware and the interceptors are used. If it has codecs, they
 // become those of the engine, as with [Engine.UseCodecs].
@@ -30,13 +30,18 @@ func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	mux.Handle(heddlev1connect.WorkflowServiceSubmitProcedure, connect.NewUnaryHandler(heddlev1connect.WorkflowServiceSubmitProcedure, e.serveSubmit))
 	mux.Handle(heddlev1connect.WorkflowServiceSubmitStreamProcedure, connect.NewClientStreamHandler(heddlev1connect.WorkflowServiceSubmitStreamProcedure, e.serveStream))
 	mux.Handle(heddlev1connect.ClusterServiceStatusProcedure, connect.NewUnaryHandler(heddlev1connect.ClusterServiceStatusProcedure, serveStatus))
+	serveMethod(e, mux, heddlev1connect.WorkflowServicePostProcedure, e.servePost)
+	serveMethod(e, mux, heddlev1connect.WorkflowServiceSignalProcedure, e.serveSignal)
+	serveMethod(e, mux, heddlev1connect.WorkflowServiceFindProcedure, e.serveFind)
+	serveMethod(e, mux, heddlev1connect.WorkflowServicePublishedProcedure, e.servePublished)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		why := fmt.Errorf("the client of sdktest only submits, and cannot call %s; use the methods of sdktest.Run in the test, or a real engine", path.Base(r.URL.Path))
+		why := fmt.Errorf("the client of sdktest only submits, posts, sends and finds, and cannot call %s; use the methods of sdktest.Run in the test, or a real engine", path.Base(r.URL.Path))
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeFailedPrecondition, why)) // into memory
 	})
 	cfg := heddle.ClientConfig{Addrs: []string{"http://sdktest"}, HTTPClient: inMemory{mux}, RetryFor: -1, Logger: e.log}
 	for _, c := range config {
 		cfg.Propagators, cfg.Middleware, cfg.Interceptors = c.Propagators, c.Middleware, c.Interceptors
+		cfg.MessageMiddleware = c.MessageMiddleware
 		if len(c.Codecs) > 0 {
 			e.UseCodecs(c.Codecs...)
 		}

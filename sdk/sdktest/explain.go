@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -56,6 +57,11 @@ func (r *Run) explainParked(id dag.ID) []heddle.Reason {
 	}
 	if !f.until.IsZero() {
 		events = append(events, fmt.Sprintf("the time %s, in %s", f.until.Format(time.RFC3339), f.until.Sub(r.e.now).Round(time.Millisecond)))
+	}
+	for _, c := range f.calls {
+		if flow.IsDelivery(c.GetType()) && c.GetOutcome() == 0 && len(events) == 0 {
+			events = append(events, flow.DescribeDelivery(c))
+		}
 	}
 	if len(events) == 0 {
 		events = []string{"its calls to end"}

@@ -201,9 +201,10 @@ func (r *Run) roundEnd(id dag.ID, end attempt.End, round *heddlev1.Round) flow.R
 		ending = flow.Cancelled
 	}
 	signals := round.GetAwaited().GetSignals()
+	isAnswered := slices.ContainsFunc(round.GetAwaited().GetDeliveries(), f.hasAnswer)
 	return flow.RoundEnd{
 		Ending: ending, Continues: round != nil && round.Again != nil, NamesEvents: round.GetAwaited() != nil,
-		HasAwaitedMail: slices.ContainsFunc(f.mail, func(m *message) bool { return !m.taken && slices.Contains(signals, m.signal) }),
+		HasAwaitedMail: isAnswered || slices.ContainsFunc(f.mail, func(m *message) bool { return !m.taken && slices.Contains(signals, m.signal) }),
 		KnowsOfStop:    f.leasedStopping, HasOpenCalls: n.Total > 0, TopLevel: r.isSingle(id),
 		Stopping: n.Stopping, Overdue: f.overdue, ForceCancelled: n.Cancelled,
 	}

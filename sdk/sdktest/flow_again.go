@@ -143,6 +143,7 @@ func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
 // forget lets a flow forget its calls from a place on. Their messages return to the mailbox, unless keep is set.
 func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 	f := r.jobs[id].flow
+	r.dropDeliveries(id, from)
 	use := dag.Event{Kind: dag.Use, Node: id}
 	for _, c := range f.calls[from:] {
 		if node := dag.ID(c.GetNode()); node != 0 {

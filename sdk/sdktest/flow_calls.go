@@ -159,6 +159,7 @@ func (b backend) CancelCalls(_ context.Context, nodes []int32) error {
 // write stores a round. It returns the nodes that calls have got, by their places.
 func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	f := r.jobs[id].flow
+	f.keepAnswers(round)
 	if err := r.checkWrite(id, round); err != nil {
 		return nil, err
 	}
@@ -201,6 +202,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 			m.stayHere()
 		}
 	}
+	r.send(id, round)
 	for _, reply := range round.GetReplies() {
 		m := f.message(reply.GetMessage())
 		m.reply = reply

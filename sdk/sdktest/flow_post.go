@@ -12,7 +12,6 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -64,11 +63,14 @@ func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions
 	m, o := e.compose(s.Name(), value, opts)
 	defer e.lock()()
 	id := r.findFlow(o.Path)
-	key := messageKey{unique: r.unique.GetUnique(), node: id, signal: m.signal, id: o.ID}
-	if key.unique == "" {
-		key.origin = r.origin
-	}
+	key := r.keyOfMessage(id, m.signal, o.ID)
 	if e.messages[key] == nil {
+		if n := r.sim.Node(id); n.State == dag.Ended {
+			e.t.Fatalf("sdktest: post %s: %s has ended (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
+		}
+		if err := r.checkRoom(id, m); err != nil {
+			e.t.Fatalf("sdktest: post %s: %v", m.signal, err)
+		}
 		r.post(id, key, m)
 	}
 	return e.reply(e.messages[key], o.Reply)
@@ -90,29 +92,16 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], flow heddle.Job, value T,
 		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", m.signal)
 	}
 	defer e.lock()()
-	key, submitted := messageKey{unique: start.GetUnique(), node: 1, signal: m.signal, id: o.ID}, "joined"
 	m.followsKey = o.Reply == nil
-	switch h := e.holder(key.unique); {
-	case e.messages[key] != nil:
-		m = e.messages[key]
-	case h == nil:
-		previous := e.latest[key.unique]
-		r, err := e.submit(start)
-		if err != nil {
-			e.t.Fatalf("sdktest: %v", err)
-		}
-		if previous != nil && previous.work == r.work && previous.sim.Node(1).Outcome == dag.Failed {
-			previous.handOver(r, func(m *message) bool { return m.followsKey })
-		}
-		r.post(1, key, m)
-		submitted = "created"
-	case h.run.work != workOf(start):
-		e.t.Fatalf("sdktest: %s (%s) holds the unique key %q", h.run.ID(), h.run.work, key.unique)
-	default:
-		m.start = start
-		h.run.post(1, key, m)
+	m, started, err := e.postOrStart(start, m, o.ID)
+	if err != nil {
+		e.t.Fatalf("sdktest: post %s: %v", s.Name(), err)
 	}
-	err := e.reply(m, o.Reply)
+	submitted := "joined"
+	if started {
+		submitted = "created"
+	}
+	err = e.reply(m, o.Reply)
 	return m.run.as(submitted), err
 }
 
@@ -166,18 +155,6 @@ func (e *Engine) compose(signal string, value any, opts []heddle.PostOptions) (*
 func (r *Run) post(id dag.ID, key messageKey, m *message) {
 	e, f := r.e, r.jobs[id].flow
 	e.t.Helper()
-	if n := r.sim.Node(id); n.State == dag.Ended {
-		e.t.Fatalf("sdktest: post %s: %s has ended (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
-	}
-	box := flow.Mailbox{}
-	for _, other := range f.mail {
-		if !other.taken {
-			box.Add(other.signal, len(other.value))
-		}
-	}
-	if why := box.Refusal(m.signal, len(m.value), slices.Contains(f.listens, m.signal)); why != "" {
-		e.t.Fatalf("sdktest: post %s: %s %s; let it receive some first", m.signal, r.called(id), why)
-	}
 	e.messages[key] = m
 	m.number, m.sent = int64(len(e.messages)), e.now
 	r.deliver(id, m)
@@ -222,8 +199,7 @@ func (e *Engine) reply(m *message, into any) error {
 	}
 	e.drain()
 	r := m.run
-	open := r.jobs[m.node].flow == m.flow && r.sim.Node(m.node).State != dag.Ended
-	passed := m.takenBy < 0 || !m.staysOpen && slices.ContainsFunc(m.flow.mail, func(other *message) bool { return other.taken && other.takenBy > m.takenBy })
+	open, passed := m.progress()
 	switch why, lost := attempt.WhyLost(m.reply.GetValue()); {
 	case lost:
 		return fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrNoResult, why)
@@ -243,4 +219,12 @@ func (e *Engine) reply(m *message, into any) error {
 			m.signal, r.explain(m.node)[0].Text)
 	}
 	return nil
+}
+
+// progress reports whether the flow of a message is open, and whether it has gone past the message.
+func (m *message) progress() (open, passed bool) {
+	r := m.run
+	open = r.jobs[m.node].flow == m.flow && r.sim.Node(m.node).State != dag.Ended
+	passed = m.takenBy < 0 || !m.staysOpen && slices.ContainsFunc(m.flow.mail, func(other *message) bool { return other.taken && other.takenBy > m.takenBy })
+	return open, passed
 }

@@ -1,11 +1,14 @@
 package sdktest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -14,7 +17,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
 
-// ImportSQL takes into e what sdksql, sdkpgx and the SQL function heddle_submit have written
+// ImportSQL takes into e what sdksql, sdkpgx and the SQL functions heddle_submit and heddle_post have written
 // into a database, and removes it there, as a real engine does. Check it with
 // [Engine.WantSubmitted] or [Submitted], or run it with Drain. A graph from heddle_submit can
 // be checked, but does not run.
@@ -57,12 +60,48 @@ func (e *Engine) importFrom(schemas []string, ask func(query string, into *strin
 	if err != nil {
 		e.t.Fatalf("sdktest: import: %v", err)
 	}
+	posts, err := e.takePosts(schema, ask)
+	if err != nil {
+		e.t.Fatalf("sdktest: import the messages: %v", err)
+	}
 	defer e.lock()()
+	e.outbox = append(e.outbox, posts...)
 	for _, body := range bodies {
 		if err := e.importOne(body); err != nil && !errors.As(err, new(keyTaken)) {
 			e.t.Fatalf("sdktest: import: %v", err)
 		}
 	}
+}
+
+// takePosts removes the messages from the outbox of a database, and returns them in their order. The tables of an earlier release have none.
+func (e *Engine) takePosts(schema string, ask func(query string, into *string) error) (posts []*delivery, err error) {
+	var text string
+	table := inbox.Table(schema, "outbox")
+	err = ask(fmt.Sprintf(`select (to_regclass(convert_from(decode('%x', 'hex'), 'UTF8')) is not null)::text`, table), &text)
+	if err != nil || text != "true" {
+		return nil, err
+	}
+	err = ask(`with taken as (delete from `+table+` returning number, body)
+		select coalesce(json_agg(encode(body, 'base64') order by number), '[]')::text from taken`, &text)
+	var bodies [][]byte
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &bodies)
+	}
+	for _, body := range bodies {
+		d, err := submission.DecodeDelivery(body)
+		if err := cmp.Or(err, payload.TransformInPlace(e.t.Context(), d, e.codecChain().Decode)); err != nil {
+			return nil, err
+		}
+		if m := d.GetMessage(); submission.IsJSON(body) {
+			m.Value = []byte(m.GetValueJson())
+			if m.Start != nil {
+				m.Start.Id = uuid.Must(uuid.NewV7()).String()
+				asTheSDKWrites(m.Start.GetFlow(), m.Start)
+			}
+		}
+		posts = append(posts, &delivery{Delivery: d, lane: flow.Lane(d)})
+	}
+	return posts, err
 }
 
 func (e *Engine) importOne(body []byte) error {

@@ -108,6 +108,7 @@ type Engine struct {
 	unreached                map[string]bool // names of calls that rounds may leave out
 	checksFlows, allowsStuck bool
 	stuckFlows               []stuckFlow
+	outbox                   []*delivery
 
 	schedules []*Schedule
 	limits    limits
@@ -254,8 +255,9 @@ func (e *Engine) Advance(d time.Duration) {
 	e.drain()
 }
 
-// next is the queue that holds the job due first; nil: there is none.
+// next delivers the outbox, and returns the queue that holds the job due first, or nil if there is none.
 func (e *Engine) next() *queue {
+	e.deliverOutbox()
 	e.waiting.prune()
 	e.retries.prune()
 	switch {

@@ -3,6 +3,7 @@ package sdktest
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
@@ -78,29 +79,36 @@ func (r *Run) Approve(path string, d heddle.Decision) {
 
 func (r *Run) signal(path, name string, s sent, want dag.Outcome) {
 	r.e.t.Helper()
-	id := r.find(path)
+	if err := r.offer(r.find(path), name, s, want); err != nil {
+		r.e.t.Fatalf("sdktest: %v", err)
+	}
+}
+
+// offer gives a signal or a decision to a node. It returns an error unless the node can end as want.
+func (r *Run) offer(id dag.ID, name string, s sent, want dag.Outcome) error {
 	j, n := r.jobs[id], r.sim.Node(id)
 	switch waits := j.wait.GetSignal(); {
 	case j.flow != nil:
-		r.e.t.Fatalf("sdktest: %s has a mailbox, and is not a node that waits; use sdktest.Post", r.called(id))
+		return fmt.Errorf("%s has a mailbox, and is not a node that waits; use sdktest.Post", r.called(id))
 	case !forSomebody(j.wait):
-		r.e.t.Fatalf("sdktest: %s does not wait for a signal", r.called(id))
+		return fmt.Errorf("%s does not wait for a signal", r.called(id))
 	case name != "" && waits == "":
-		r.e.t.Fatalf("sdktest: %s waits for a decision, not for the signal %q", r.called(id), name)
+		return fmt.Errorf("%s waits for a decision, not for the signal %q", r.called(id), name)
 	case name != "" && name != waits:
-		r.e.t.Fatalf("sdktest: %s waits for the signal %q, not for %q", r.called(id), waits, name)
+		return fmt.Errorf("%s waits for the signal %q, not for %q", r.called(id), waits, name)
 	case n.State == dag.Ended && n.Outcome != want:
-		r.e.t.Fatalf("sdktest: %s has already ended: %s %s", r.called(id), n.Outcome, j.err)
+		return fmt.Errorf("%s has already ended: %s %s", r.called(id), n.Outcome, j.err)
 	case r.over() && want == dag.Succeeded && approval.Compare(j.result, s.value, waits == "") == approval.Different:
-		r.e.t.Fatalf("sdktest: the workflow has ended, and %s has taken another value", r.called(id))
+		return fmt.Errorf("the workflow has ended, and %s has taken another value", r.called(id))
 	case n.State == dag.Ended || j.sent != nil:
-		return // the first one counts
+		return nil // the first one counts
 	}
 	s.life = n.Life
 	j.sent = &s
 	if n.State == dag.Released {
 		r.wake(id)
 	}
+	return nil
 }
 
 // due is when a node that waits ends by itself.

@@ -24,6 +24,7 @@ type holder struct {
 type keyTaken string
 
 func (k keyTaken) Error() string { return string(k) }
+func (k keyTaken) Unwrap() error { return heddle.ErrAlreadyExists }
 
 // once submits work with a unique key.
 func (e *Engine) once(s *heddlev1.Submission) (*Run, error) {

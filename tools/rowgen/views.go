@@ -37,6 +37,7 @@ var views = []view{
 	{name: "FinishNodes"},
 	{name: "FirstStarts"},
 	{name: "FlowHistories"},
+	{name: "AnsweredDeliveries"},
 	{name: "HaveMail"},
 	{name: "HeadersOfWorkflow"},
 	{name: "LeftOutAmong"},

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -61,6 +62,11 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 		}
 		round.Nodes = append(round.Nodes, nodes)
 	}
+	deliveries, err := l.convertDeliveries(m.GetDeliveries(), callByPlace)
+	if err != nil {
+		return nil, err
+	}
+	round.Deliveries = deliveries
 	for _, node := range m.GetAbandoned() {
 		round.Abandoned = append(round.Abandoned, dag.ID(node))
 	}
@@ -95,6 +101,7 @@ func checkRoundLists(m *heddlev1.Round) error {
 		length, maxLength int
 	}{
 		{"abandoned", len(m.GetAbandoned()), maxCalls},
+		{"deliveries", len(m.GetDeliveries()), len(m.GetCalls())},
 		{"replies", len(m.GetReplies()), maxCalls + flow.MaxUnreadMessages},
 		{"unreached.places", len(m.GetUnreached().GetPlaces()), maxCalls},
 		{"tags.tags", len(m.GetTags().GetTags()), maxTags},
@@ -151,7 +158,11 @@ func (l Limits) checkCall(call *heddlev1.Call) error {
 			return Invalid("after", "%d is not the place of a call before this one, which has the place %d", place, call.GetPlace())
 		}
 	}
-	if len(call.GetArgs())+len(call.GetMembers()) > 0 || call.GetCounts() != nil || call.GetMayHaveRun() {
+	if err := cmp.Or(checkText("recipient", call.GetRecipient(), flow.RecipientBytes), OptionalText("address", call.GetAddress()), l.checkBodySize("args", len(call.GetArgs()))); err != nil {
+		return err
+	}
+	hasArgsOfNode := len(call.GetArgs()) > 0 && call.GetType() != heddlev1.CallType_CALL_TYPE_DETACH
+	if hasArgsOfNode || len(call.GetMembers()) > 0 || call.GetCounts() != nil || call.GetMayHaveRun() {
 		return Invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
 	}
 	return l.checkBodySize("result", len(call.GetResult()))
@@ -249,7 +260,7 @@ func checkFlowTags(set *heddlev1.FlowTags) error {
 // checkAwaited checks the events that a parked flow waits for. A call whose node this round creates
 // has no node number yet, so it is named by its place. getsNode has those places.
 func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
-	if n := len(awaited.GetNodes()) + len(awaited.GetPlaces()) + len(awaited.GetSignals()); n > flow.Events {
+	if n := len(awaited.GetNodes()) + len(awaited.GetPlaces()) + len(awaited.GetDeliveries()) + len(awaited.GetSignals()); n > flow.Events {
 		return Invalid("", "%d events are over the limit of %d", n, flow.Events)
 	}
 	for i, signal := range awaited.GetSignals() {

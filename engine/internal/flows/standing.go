@@ -24,7 +24,8 @@ func StandingAmong(calls []*heddlev1.Call, awaited *heddlev1.Awaited) (standing 
 	at := lastOf(calls, func(c *heddlev1.Call) bool { return c.GetUndo() == undoing && isOpenFor(c, awaited) })
 	if at == nil {
 		at = lastOf(calls, func(c *heddlev1.Call) bool {
-			return slices.Contains(awaited.GetPlaces(), c.GetPlace()) || c.GetNode() != 0 && slices.Contains(awaited.GetNodes(), c.GetNode())
+			byPlace := slices.Contains(awaited.GetPlaces(), c.GetPlace()) || slices.Contains(awaited.GetDeliveries(), c.GetPlace())
+			return byPlace || c.GetNode() != 0 && slices.Contains(awaited.GetNodes(), c.GetNode())
 		})
 	}
 	found = at != nil
@@ -73,7 +74,7 @@ func isOpenFor(c *heddlev1.Call, awaited *heddlev1.Awaited) bool {
 }
 
 func awaitsNodes(awaited *heddlev1.Awaited) bool {
-	return len(awaited.GetNodes())+len(awaited.GetPlaces()) > 0
+	return len(awaited.GetNodes())+len(awaited.GetPlaces())+len(awaited.GetDeliveries()) > 0
 }
 
 // waitingFor returns why a parked flow stands at a call, which may be nil.
@@ -83,7 +84,7 @@ func waitingFor(at *heddlev1.Call, awaited *heddlev1.Awaited) heddlev1.WaitingFo
 		return heddlev1.WaitingFor_WAITING_FOR_FIRST
 	case at.GetType() == heddlev1.CallType_CALL_TYPE_APPROVAL:
 		return heddlev1.WaitingFor_WAITING_FOR_APPROVAL
-	case at.GetType() == heddlev1.CallType_CALL_TYPE_AWAIT:
+	case at.GetType() == heddlev1.CallType_CALL_TYPE_AWAIT, flow.IsDelivery(at.GetType()):
 		return heddlev1.WaitingFor_WAITING_FOR_RUN
 	case awaited == nil, awaitsNodes(awaited):
 		return heddlev1.WaitingFor_WAITING_FOR_JOB

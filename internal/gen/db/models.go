@@ -419,6 +419,22 @@ type Operation struct {
 	TriedNodes []int32
 }
 
+type Outbox struct {
+	Number      int64
+	Lane        int64
+	WorkflowID  *uid.Workflow
+	Node        *int32
+	Place       *int32
+	Parent      *int32
+	Undo        bool
+	Cancelled   bool
+	Delayed     bool
+	DeliveredTo *string
+	Author      string
+	Restriction []byte
+	Body        []byte
+}
+
 type Payload struct {
 	WorkflowID uid.Workflow
 	Node       int32

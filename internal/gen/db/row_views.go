@@ -588,6 +588,14 @@ func (v FlowHistoriesView) LapsIsNull() bool         { return v.raw[2] == nil }
 func (v FlowHistoriesView) Forgotten() string        { return v.raw.text(3) }
 func (v FlowHistoriesView) ForgottenIsNull() bool    { return v.raw[3] == nil }
 
+// AnsweredDeliveriesView is a row of the queries below it.
+type AnsweredDeliveriesView struct{ raw rawRow }
+
+const AnsweredDeliveriesQuery Query[AnsweredDeliveriesView] = answeredDeliveries
+
+func (v AnsweredDeliveriesView) Ord() int32      { return v.raw.int4(0) }
+func (v AnsweredDeliveriesView) OrdIsNull() bool { return v.raw[0] == nil }
+
 // HaveMailView is a row of the queries below it.
 type HaveMailView struct{ raw rawRow }
 

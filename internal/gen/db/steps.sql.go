@@ -256,6 +256,7 @@ func (q *Queries) ReadSteps(ctx context.Context, arg ReadStepsParams) ([]ReadSte
 const removeSteps = `-- name: RemoveSteps :exec
 WITH d AS (DELETE FROM done_jobs WHERE workflow_id = ANY($1::uuid[])),
      c AS (DELETE FROM calls WHERE workflow_id = ANY($1::uuid[])),
+     o AS (DELETE FROM outbox WHERE workflow_id = ANY($1::uuid[])),
      f AS (DELETE FROM flows WHERE workflow_id = ANY($1::uuid[]) RETURNING mailbox),
      m AS (DELETE FROM messages WHERE workflow_id = ANY($1::uuid[] || ARRAY(SELECT mailbox FROM f WHERE mailbox IS NOT NULL)))
 DELETE FROM steps WHERE workflow_id = ANY($1::uuid[])
@@ -270,6 +271,7 @@ func (q *Queries) RemoveSteps(ctx context.Context, ids []uid.Workflow) error {
 const removeStepsOfDay = `-- name: RemoveStepsOfDay :exec
 WITH d AS (DELETE FROM done_jobs WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
      c AS (DELETE FROM calls WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
+     o AS (DELETE FROM outbox WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid),
      f AS (DELETE FROM flows WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid RETURNING mailbox),
      u AS (DELETE FROM messages WHERE workflow_id = ANY(ARRAY(SELECT mailbox FROM f WHERE mailbox IS NOT NULL))),
      m AS (DELETE FROM messages WHERE workflow_id >= $1::uuid AND workflow_id < $2::uuid)

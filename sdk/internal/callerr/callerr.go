@@ -138,3 +138,16 @@ func withGoAdvice(code connect.Code, message string) string {
 	}
 	return message
 }
+
+// Sentinel returns the error that users can test for after a response with this code, or nil.
+func Sentinel(code connect.Code) error { return sentinels[code] }
+
+// RefusalCode returns the code with which an engine would refuse a request for this reason.
+func RefusalCode(reason error) connect.Code {
+	for _, code := range []connect.Code{connect.CodeNotFound, connect.CodeAlreadyExists, connect.CodeInvalidArgument, connect.CodePermissionDenied} {
+		if errors.Is(reason, sentinels[code]) {
+			return code
+		}
+	}
+	return connect.CodeFailedPrecondition
+}

@@ -1,4 +1,4 @@
-// Package inbox writes into the tables submissions and done_jobs, inside a transaction of the
+// Package inbox writes into the tables submissions, outbox and done_jobs, inside a transaction of the
 // user. sdkpgx and sdksql call it, each with its own sort of transaction. It knows no driver and
 // starts no goroutine.
 package inbox

@@ -49,8 +49,10 @@ func (c *Call) ensureCopy() {
 	}
 }
 
-// Running reports whether the call has a node that has not ended.
-func (c *Call) Running() bool { return c.GetOutcome() == 0 && (c.GetNode() != 0 || c.nodePending) }
+// Running reports whether the call has a node or a delivery that has not ended.
+func (c *Call) Running() bool {
+	return c.GetOutcome() == 0 && (c.GetNode() != 0 || c.nodePending || c.isDelivery())
+}
 
 // isUnsuccessful reports whether the call has ended with another outcome than success.
 func (c *Call) isUnsuccessful() bool {
@@ -90,6 +92,7 @@ func withoutNumber(name string) (plain string, numbered bool) {
 
 // callTypeNames are the types of calls as error messages name them.
 var callTypeNames = map[heddlev1.CallType]string{
+	heddlev1.CallType_CALL_TYPE_TELL: "a Tell", heddlev1.CallType_CALL_TYPE_DETACH: "a Detach",
 	heddlev1.CallType_CALL_TYPE_CHILD: "a job", heddlev1.CallType_CALL_TYPE_MAP: "a Map", heddlev1.CallType_CALL_TYPE_BATCH: "a Batch",
 	heddlev1.CallType_CALL_TYPE_APPROVAL: "an approval", heddlev1.CallType_CALL_TYPE_STEP: "a step", heddlev1.CallType_CALL_TYPE_SLEEP: "a sleep",
 	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of the undoing",

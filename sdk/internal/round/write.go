@@ -29,6 +29,8 @@ type pendingWrite struct {
 	abandoned []int32 // nodes of half-filled batches that are replaced by new ones
 	replies   []*heddlev1.Reply
 	bytes     int // an estimate of the size, as in sizeWithNodes
+	// deliveries are what the new calls send.
+	deliveries []*heddlev1.Delivery
 	// undosWritten is how many undo functions the function had registered at the last write.
 	undosWritten int
 
@@ -68,6 +70,7 @@ func (r *Round) Publish(state any) {
 func (r *Round) takePending() (*heddlev1.Round, error) {
 	pending := &r.pending
 	out := &heddlev1.Round{Writes: pending.writes, Nodes: pending.nodes, Abandoned: pending.abandoned, Replies: pending.replies, Stopping: r.stopping}
+	out.Deliveries = pending.deliveries
 	for _, c := range pending.calls {
 		c.isDirty = false
 		call := copyToStore(c.Call)
@@ -137,6 +140,11 @@ func copyToStore(c *heddlev1.Call) *heddlev1.Call {
 		Filling: c.Filling, Tries: c.Tries, Life: c.Life, Message: c.Message, FlowBeganUs: c.FlowBeganUs, Events: c.Events, Winner: c.Winner, After: c.After,
 		Awaited: c.Awaited, Unfilled: c.Unfilled,
 	}
+	if flow.IsDelivery(c.Type) {
+		out.Recipient = c.Recipient
+		out.Args = c.Args
+		flow.KeepAnswer(c, out)
+	}
 	if !flow.HasNode(c.Type) || c.Unfilled || c.Filling {
 		out.EndedUs = c.EndedUs
 		out.Outcome = c.Outcome
@@ -195,7 +203,7 @@ func (r *Round) stateChanged() bool {
 
 // cancelNodes asks the engine to cancel the nodes of open calls, unless it was asked before. It returns nil if the round may go on.
 func (r *Round) cancelNodes(calls ...*Call) *exit {
-	calls = slices.DeleteFunc(calls, (*Call).GetCancelRequested)
+	calls = slices.DeleteFunc(calls, func(c *Call) bool { return c.GetCancelRequested() || c.isDelivery() })
 	if len(calls) == 0 {
 		return nil
 	}
@@ -221,9 +229,12 @@ func (r *Round) cancelNodes(calls ...*Call) *exit {
 func (r *Round) parkedExit(calls []*Call, signals []string, untilUs int64) *exit {
 	awaited := &heddlev1.Awaited{Signals: signals, UntilUs: untilUs}
 	for _, c := range calls {
-		if c.nodePending { // the node has no number yet
+		switch {
+		case c.isDelivery():
+			awaited.Deliveries = append(awaited.Deliveries, c.GetPlace())
+		case c.nodePending: // the node has no number yet
 			awaited.Places = append(awaited.Places, c.GetPlace())
-		} else {
+		default:
 			awaited.Nodes = append(awaited.Nodes, c.GetNode())
 		}
 	}

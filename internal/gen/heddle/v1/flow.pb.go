@@ -42,6 +42,10 @@ const (
 	CallType_CALL_TYPE_SINCE CallType = 10
 	// Its node is a wait for the end of another run. Needs FlowState.together.
 	CallType_CALL_TYPE_AWAIT CallType = 11
+	// A message to another flow, and a child that is a run of its own. Each has a Delivery and no node, and the engine
+	// writes its answer. Both need FlowState.together.
+	CallType_CALL_TYPE_TELL   CallType = 12
+	CallType_CALL_TYPE_DETACH CallType = 13
 )
 
 // Enum value maps for CallType.
@@ -59,6 +63,8 @@ var (
 		9:  "CALL_TYPE_UNDO",
 		10: "CALL_TYPE_SINCE",
 		11: "CALL_TYPE_AWAIT",
+		12: "CALL_TYPE_TELL",
+		13: "CALL_TYPE_DETACH",
 	}
 	CallType_value = map[string]int32{
 		"CALL_TYPE_UNSPECIFIED": 0,
@@ -73,6 +79,8 @@ var (
 		"CALL_TYPE_UNDO":        9,
 		"CALL_TYPE_SINCE":       10,
 		"CALL_TYPE_AWAIT":       11,
+		"CALL_TYPE_TELL":        12,
+		"CALL_TYPE_DETACH":      13,
 	}
 )
 
@@ -153,6 +161,12 @@ type Call struct {
 	Awaited bool `protobuf:"varint,27,opt,name=awaited,proto3" json:"awaited,omitempty"`
 	// The jobs of the batch could not be made. The call has its own answer, not that of its node.
 	Unfilled bool `protobuf:"varint,28,opt,name=unfilled,proto3" json:"unfilled,omitempty"`
+	// Whom a tell is for, as text for people, of at most 256 bytes. A detach stores its args instead.
+	Recipient string `protobuf:"bytes,50,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	// The answer of a tell or a detach: the id of the job that has got the message, or of the child's run.
+	Address string `protobuf:"bytes,51,opt,name=address,proto3" json:"address,omitempty"`
+	// Why one has failed, as a code of the API such as "not_found".
+	Refusal string `protobuf:"bytes,52,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	// Unset in a Round: as before. Needs FlowState.keeps_notes.
 	Notes *CallNotes `protobuf:"bytes,29,opt,name=notes,proto3" json:"notes,omitempty"`
 	// The engine fills in the rest when it reads a call with a node.
@@ -372,6 +386,27 @@ func (x *Call) GetUnfilled() bool {
 		return x.Unfilled
 	}
 	return false
+}
+
+func (x *Call) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *Call) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Call) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 func (x *Call) GetNotes() *CallNotes {
@@ -1200,6 +1235,8 @@ type Round struct {
 	// Batches that were never filled, and that a new one of the same name replaces.
 	Abandoned []int32  `protobuf:"varint,4,rep,packed,name=abandoned,proto3" json:"abandoned,omitempty"`
 	Replies   []*Reply `protobuf:"bytes,5,rep,name=replies,proto3" json:"replies,omitempty"`
+	// Needs FlowState.together.
+	Deliveries []*Delivery `protobuf:"bytes,50,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
 	// Unset: as before.
 	Published []byte `protobuf:"bytes,6,opt,name=published,proto3,oneof" json:"published,omitempty"`
 	// Unset: as before. A round with again has to repeat them. Needs FlowState.together.
@@ -1288,6 +1325,13 @@ func (x *Round) GetReplies() []*Reply {
 	return nil
 }
 
+func (x *Round) GetDeliveries() []*Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
 func (x *Round) GetPublished() []byte {
 	if x != nil {
 		return x.Published
@@ -1351,6 +1395,109 @@ func (x *Round) GetAgainWith() *JobSpec {
 	return nil
 }
 
+// Delivery is what a tell or a detach sends. It comes with the write that opens its call.
+type Delivery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The place of a call in Round.calls.
+	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
+	// Types that are valid to be assigned to Content:
+	//
+	//	*Delivery_Message
+	//	*Delivery_Child
+	Content isDelivery_Content `protobuf_oneof:"content"`
+	// The message names no flow, and is for the nearest one around the sender.
+	ToParent      bool `protobuf:"varint,4,opt,name=to_parent,json=toParent,proto3" json:"to_parent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Delivery) Reset() {
+	*x = Delivery{}
+	mi := &file_heddle_v1_flow_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Delivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Delivery) ProtoMessage() {}
+
+func (x *Delivery) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_flow_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
+func (*Delivery) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Delivery) GetPlace() int32 {
+	if x != nil {
+		return x.Place
+	}
+	return 0
+}
+
+func (x *Delivery) GetContent() isDelivery_Content {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *Delivery) GetMessage() *PostRequest {
+	if x != nil {
+		if x, ok := x.Content.(*Delivery_Message); ok {
+			return x.Message
+		}
+	}
+	return nil
+}
+
+func (x *Delivery) GetChild() *Submission {
+	if x != nil {
+		if x, ok := x.Content.(*Delivery_Child); ok {
+			return x.Child
+		}
+	}
+	return nil
+}
+
+func (x *Delivery) GetToParent() bool {
+	if x != nil {
+		return x.ToParent
+	}
+	return false
+}
+
+type isDelivery_Content interface {
+	isDelivery_Content()
+}
+
+type Delivery_Message struct {
+	// It has no wait. In a round, it has no path either.
+	Message *PostRequest `protobuf:"bytes,2,opt,name=message,proto3,oneof"`
+}
+
+type Delivery_Child struct {
+	// A job or a flow. It gets another id if its own is in use, or more than an hour off.
+	Child *Submission `protobuf:"bytes,3,opt,name=child,proto3,oneof"`
+}
+
+func (*Delivery_Message) isDelivery_Content() {}
+
+func (*Delivery_Child) isDelivery_Content() {}
+
 // CallNodes adds the node of a call, or more jobs to its batch.
 type CallNodes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1367,7 +1514,7 @@ type CallNodes struct {
 
 func (x *CallNodes) Reset() {
 	*x = CallNodes{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[9]
+	mi := &file_heddle_v1_flow_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1526,7 @@ func (x *CallNodes) String() string {
 func (*CallNodes) ProtoMessage() {}
 
 func (x *CallNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[9]
+	mi := &file_heddle_v1_flow_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1539,7 @@ func (x *CallNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallNodes.ProtoReflect.Descriptor instead.
 func (*CallNodes) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CallNodes) GetPlace() int32 {
@@ -1433,7 +1580,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[10]
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1592,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[10]
+	mi := &file_heddle_v1_flow_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1605,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Reply) GetMessage() int64 {
@@ -1508,7 +1655,7 @@ type FlowTags struct {
 
 func (x *FlowTags) Reset() {
 	*x = FlowTags{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1667,7 @@ func (x *FlowTags) String() string {
 func (*FlowTags) ProtoMessage() {}
 
 func (x *FlowTags) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[11]
+	mi := &file_heddle_v1_flow_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1680,7 @@ func (x *FlowTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowTags.ProtoReflect.Descriptor instead.
 func (*FlowTags) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *FlowTags) GetTags() []*FlowTag {
@@ -1567,7 +1714,7 @@ type FlowTag struct {
 
 func (x *FlowTag) Reset() {
 	*x = FlowTag{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	mi := &file_heddle_v1_flow_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1579,7 +1726,7 @@ func (x *FlowTag) String() string {
 func (*FlowTag) ProtoMessage() {}
 
 func (x *FlowTag) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[12]
+	mi := &file_heddle_v1_flow_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1592,7 +1739,7 @@ func (x *FlowTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowTag.ProtoReflect.Descriptor instead.
 func (*FlowTag) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FlowTag) GetName() string {
@@ -1639,7 +1786,7 @@ type Places struct {
 
 func (x *Places) Reset() {
 	*x = Places{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[13]
+	mi := &file_heddle_v1_flow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1798,7 @@ func (x *Places) String() string {
 func (*Places) ProtoMessage() {}
 
 func (x *Places) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[13]
+	mi := &file_heddle_v1_flow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1811,7 @@ func (x *Places) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Places.ProtoReflect.Descriptor instead.
 func (*Places) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Places) GetPlaces() []int32 {
@@ -1684,14 +1831,16 @@ type Awaited struct {
 	// A message of one of these signals.
 	Signals []string `protobuf:"bytes,3,rep,name=signals,proto3" json:"signals,omitempty"`
 	// 0: no time.
-	UntilUs       int64 `protobuf:"varint,4,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
+	UntilUs int64 `protobuf:"varint,4,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
+	// The answer of one of these tells or detaches, by their places. Needs FlowState.together.
+	Deliveries    []int32 `protobuf:"varint,50,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Awaited) Reset() {
 	*x = Awaited{}
-	mi := &file_heddle_v1_flow_proto_msgTypes[14]
+	mi := &file_heddle_v1_flow_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1852,7 @@ func (x *Awaited) String() string {
 func (*Awaited) ProtoMessage() {}
 
 func (x *Awaited) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_flow_proto_msgTypes[14]
+	mi := &file_heddle_v1_flow_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1865,7 @@ func (x *Awaited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Awaited.ProtoReflect.Descriptor instead.
 func (*Awaited) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Awaited) GetNodes() []int32 {
@@ -1747,11 +1896,18 @@ func (x *Awaited) GetUntilUs() int64 {
 	return 0
 }
 
+func (x *Awaited) GetDeliveries() []int32 {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
 var File_heddle_v1_flow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\n" +
-	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\"\xee\x06\n" +
+	"\x14heddle/v1/flow.proto\x12\theddle.v1\x1a\x16heddle/v1/common.proto\x1a\x18heddle/v1/workflow.proto\"\xc0\a\n" +
 	"\x04Call\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1779,7 +1935,10 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06winner\x18\x15 \x01(\tR\x06winner\x12\x14\n" +
 	"\x05after\x18\x16 \x03(\x05R\x05after\x12\x18\n" +
 	"\aawaited\x18\x1b \x01(\bR\aawaited\x12\x1a\n" +
-	"\bunfilled\x18\x1c \x01(\bR\bunfilled\x12*\n" +
+	"\bunfilled\x18\x1c \x01(\bR\bunfilled\x12\x1c\n" +
+	"\trecipient\x182 \x01(\tR\trecipient\x12\x18\n" +
+	"\aaddress\x183 \x01(\tR\aaddress\x12\x18\n" +
+	"\arefusal\x184 \x01(\tR\arefusal\x12*\n" +
 	"\x05notes\x18\x1d \x01(\v2\x14.heddle.v1.CallNotesR\x05notes\x12\x12\n" +
 	"\x04args\x18\x17 \x01(\fR\x04args\x12)\n" +
 	"\x10cancel_requested\x18\x18 \x01(\bR\x0fcancelRequested\x12)\n" +
@@ -1868,13 +2027,16 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +
-	"\x06_again\"\xbf\x04\n" +
+	"\x06_again\"\xf4\x04\n" +
 	"\x05Round\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12%\n" +
 	"\x05calls\x18\x02 \x03(\v2\x0f.heddle.v1.CallR\x05calls\x12*\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x14.heddle.v1.CallNodesR\x05nodes\x12\x1c\n" +
 	"\tabandoned\x18\x04 \x03(\x05R\tabandoned\x12*\n" +
-	"\areplies\x18\x05 \x03(\v2\x10.heddle.v1.ReplyR\areplies\x12!\n" +
+	"\areplies\x18\x05 \x03(\v2\x10.heddle.v1.ReplyR\areplies\x123\n" +
+	"\n" +
+	"deliveries\x182 \x03(\v2\x13.heddle.v1.DeliveryR\n" +
+	"deliveries\x12!\n" +
 	"\tpublished\x18\x06 \x01(\fH\x00R\tpublished\x88\x01\x01\x12'\n" +
 	"\x04tags\x187 \x01(\v2\x13.heddle.v1.FlowTagsR\x04tags\x12/\n" +
 	"\tunreached\x18\a \x01(\v2\x11.heddle.v1.PlacesR\tunreached\x12\x1a\n" +
@@ -1888,7 +2050,13 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"again_with\x18\r \x01(\v2\x12.heddle.v1.JobSpecR\tagainWithB\f\n" +
 	"\n" +
 	"_publishedB\b\n" +
-	"\x06_again\"k\n" +
+	"\x06_again\"\xab\x01\n" +
+	"\bDelivery\x12\x14\n" +
+	"\x05place\x18\x01 \x01(\x05R\x05place\x122\n" +
+	"\amessage\x18\x02 \x01(\v2\x16.heddle.v1.PostRequestH\x00R\amessage\x12-\n" +
+	"\x05child\x18\x03 \x01(\v2\x15.heddle.v1.SubmissionH\x00R\x05child\x12\x1b\n" +
+	"\tto_parent\x18\x04 \x01(\bR\btoParentB\t\n" +
+	"\acontent\"k\n" +
 	"\tCallNodes\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12&\n" +
 	"\x05graph\x18\x02 \x01(\v2\x10.heddle.v1.GraphR\x05graph\x12\x17\n" +
@@ -1911,12 +2079,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\bposition\x18\x04 \x01(\x05R\bposition\x12\x12\n" +
 	"\x04undo\x18\x05 \x01(\bR\x04undo\" \n" +
 	"\x06Places\x12\x16\n" +
-	"\x06places\x18\x01 \x03(\x05R\x06places\"l\n" +
+	"\x06places\x18\x01 \x03(\x05R\x06places\"\x8c\x01\n" +
 	"\aAwaited\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\x12\x16\n" +
 	"\x06places\x18\x02 \x03(\x05R\x06places\x12\x18\n" +
 	"\asignals\x18\x03 \x03(\tR\asignals\x12\x19\n" +
-	"\buntil_us\x18\x04 \x01(\x03R\auntilUs*\x8d\x02\n" +
+	"\buntil_us\x18\x04 \x01(\x03R\auntilUs\x12\x1e\n" +
+	"\n" +
+	"deliveries\x182 \x03(\x05R\n" +
+	"deliveries*\xb7\x02\n" +
 	"\bCallType\x12\x19\n" +
 	"\x15CALL_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fCALL_TYPE_CHILD\x10\x01\x12\x11\n" +
@@ -1930,7 +2101,9 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0eCALL_TYPE_UNDO\x10\t\x12\x13\n" +
 	"\x0fCALL_TYPE_SINCE\x10\n" +
 	"\x12\x13\n" +
-	"\x0fCALL_TYPE_AWAIT\x10\vB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\x0fCALL_TYPE_AWAIT\x10\v\x12\x12\n" +
+	"\x0eCALL_TYPE_TELL\x10\f\x12\x14\n" +
+	"\x10CALL_TYPE_DETACH\x10\rB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_flow_proto_rawDescOnce sync.Once
@@ -1945,65 +2118,71 @@ func file_heddle_v1_flow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_flow_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_heddle_v1_flow_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_heddle_v1_flow_proto_goTypes = []any{
-	(CallType)(0),      // 0: heddle.v1.CallType
-	(*Call)(nil),       // 1: heddle.v1.Call
-	(*CallNotes)(nil),  // 2: heddle.v1.CallNotes
-	(*FieldGaps)(nil),  // 3: heddle.v1.FieldGaps
-	(*Undos)(nil),      // 4: heddle.v1.Undos
-	(*Undoing)(nil),    // 5: heddle.v1.Undoing
-	(*CallMember)(nil), // 6: heddle.v1.CallMember
-	(*Mail)(nil),       // 7: heddle.v1.Mail
-	(*FlowState)(nil),  // 8: heddle.v1.FlowState
-	(*Round)(nil),      // 9: heddle.v1.Round
-	(*CallNodes)(nil),  // 10: heddle.v1.CallNodes
-	(*Reply)(nil),      // 11: heddle.v1.Reply
-	(*FlowTags)(nil),   // 12: heddle.v1.FlowTags
-	(*FlowTag)(nil),    // 13: heddle.v1.FlowTag
-	(*Places)(nil),     // 14: heddle.v1.Places
-	(*Awaited)(nil),    // 15: heddle.v1.Awaited
-	nil,                // 16: heddle.v1.CallNotes.MessageHeadersEntry
-	nil,                // 17: heddle.v1.Mail.HeadersEntry
-	nil,                // 18: heddle.v1.FlowState.ForgottenEntry
-	(Outcome)(0),       // 19: heddle.v1.Outcome
-	(*Counts)(nil),     // 20: heddle.v1.Counts
-	(*JobSpec)(nil),    // 21: heddle.v1.JobSpec
-	(*Graph)(nil),      // 22: heddle.v1.Graph
+	(CallType)(0),       // 0: heddle.v1.CallType
+	(*Call)(nil),        // 1: heddle.v1.Call
+	(*CallNotes)(nil),   // 2: heddle.v1.CallNotes
+	(*FieldGaps)(nil),   // 3: heddle.v1.FieldGaps
+	(*Undos)(nil),       // 4: heddle.v1.Undos
+	(*Undoing)(nil),     // 5: heddle.v1.Undoing
+	(*CallMember)(nil),  // 6: heddle.v1.CallMember
+	(*Mail)(nil),        // 7: heddle.v1.Mail
+	(*FlowState)(nil),   // 8: heddle.v1.FlowState
+	(*Round)(nil),       // 9: heddle.v1.Round
+	(*Delivery)(nil),    // 10: heddle.v1.Delivery
+	(*CallNodes)(nil),   // 11: heddle.v1.CallNodes
+	(*Reply)(nil),       // 12: heddle.v1.Reply
+	(*FlowTags)(nil),    // 13: heddle.v1.FlowTags
+	(*FlowTag)(nil),     // 14: heddle.v1.FlowTag
+	(*Places)(nil),      // 15: heddle.v1.Places
+	(*Awaited)(nil),     // 16: heddle.v1.Awaited
+	nil,                 // 17: heddle.v1.CallNotes.MessageHeadersEntry
+	nil,                 // 18: heddle.v1.Mail.HeadersEntry
+	nil,                 // 19: heddle.v1.FlowState.ForgottenEntry
+	(Outcome)(0),        // 20: heddle.v1.Outcome
+	(*Counts)(nil),      // 21: heddle.v1.Counts
+	(*JobSpec)(nil),     // 22: heddle.v1.JobSpec
+	(*PostRequest)(nil), // 23: heddle.v1.PostRequest
+	(*Submission)(nil),  // 24: heddle.v1.Submission
+	(*Graph)(nil),       // 25: heddle.v1.Graph
 }
 var file_heddle_v1_flow_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Call.type:type_name -> heddle.v1.CallType
-	19, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
+	20, // 1: heddle.v1.Call.outcome:type_name -> heddle.v1.Outcome
 	2,  // 2: heddle.v1.Call.notes:type_name -> heddle.v1.CallNotes
-	20, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
+	21, // 3: heddle.v1.Call.counts:type_name -> heddle.v1.Counts
 	6,  // 4: heddle.v1.Call.members:type_name -> heddle.v1.CallMember
 	3,  // 5: heddle.v1.CallNotes.args_gaps:type_name -> heddle.v1.FieldGaps
 	3,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
-	16, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
+	17, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
 	5,  // 8: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	19, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	17, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
+	20, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	18, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
 	1,  // 11: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
 	7,  // 12: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	12, // 13: heddle.v1.FlowState.tags:type_name -> heddle.v1.FlowTags
+	13, // 13: heddle.v1.FlowState.tags:type_name -> heddle.v1.FlowTags
 	4,  // 14: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	18, // 15: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	19, // 15: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
 	1,  // 16: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	10, // 17: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	11, // 18: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	12, // 19: heddle.v1.Round.tags:type_name -> heddle.v1.FlowTags
-	14, // 20: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	15, // 21: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	4,  // 22: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	5,  // 23: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	21, // 24: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
-	22, // 25: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	13, // 26: heddle.v1.FlowTags.tags:type_name -> heddle.v1.FlowTag
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	11, // 17: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	12, // 18: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	10, // 19: heddle.v1.Round.deliveries:type_name -> heddle.v1.Delivery
+	13, // 20: heddle.v1.Round.tags:type_name -> heddle.v1.FlowTags
+	15, // 21: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	16, // 22: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	4,  // 23: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	5,  // 24: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	22, // 25: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
+	23, // 26: heddle.v1.Delivery.message:type_name -> heddle.v1.PostRequest
+	24, // 27: heddle.v1.Delivery.child:type_name -> heddle.v1.Submission
+	25, // 28: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	14, // 29: heddle.v1.FlowTags.tags:type_name -> heddle.v1.FlowTag
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }
@@ -2012,16 +2191,21 @@ func file_heddle_v1_flow_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_init()
+	file_heddle_v1_workflow_proto_init()
 	file_heddle_v1_flow_proto_msgTypes[7].OneofWrappers = []any{}
 	file_heddle_v1_flow_proto_msgTypes[8].OneofWrappers = []any{}
-	file_heddle_v1_flow_proto_msgTypes[9].OneofWrappers = []any{}
+	file_heddle_v1_flow_proto_msgTypes[9].OneofWrappers = []any{
+		(*Delivery_Message)(nil),
+		(*Delivery_Child)(nil),
+	}
+	file_heddle_v1_flow_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_flow_proto_rawDesc), len(file_heddle_v1_flow_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

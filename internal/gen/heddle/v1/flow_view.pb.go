@@ -474,15 +474,17 @@ func (x *InnerFlow) GetSignals() []string {
 type FlowCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Call.
-	Place  int32    `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
-	Name   string   `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Type   CallType `protobuf:"varint,3,opt,name=type,proto3,enum=heddle.v1.CallType" json:"type,omitempty"`
-	Kind   string   `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	Node   int32    `protobuf:"varint,5,opt,name=node,proto3" json:"node,omitempty"`
-	After  []int32  `protobuf:"varint,6,rep,packed,name=after,proto3" json:"after,omitempty"`
-	Events []string `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
-	Winner string   `protobuf:"bytes,8,opt,name=winner,proto3" json:"winner,omitempty"`
-	Undo   bool     `protobuf:"varint,9,opt,name=undo,proto3" json:"undo,omitempty"`
+	Place     int32    `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
+	Name      string   `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Type      CallType `protobuf:"varint,3,opt,name=type,proto3,enum=heddle.v1.CallType" json:"type,omitempty"`
+	Kind      string   `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	Recipient string   `protobuf:"bytes,50,opt,name=recipient,proto3" json:"recipient,omitempty"`
+	Address   string   `protobuf:"bytes,51,opt,name=address,proto3" json:"address,omitempty"`
+	Node      int32    `protobuf:"varint,5,opt,name=node,proto3" json:"node,omitempty"`
+	After     []int32  `protobuf:"varint,6,rep,packed,name=after,proto3" json:"after,omitempty"`
+	Events    []string `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
+	Winner    string   `protobuf:"bytes,8,opt,name=winner,proto3" json:"winner,omitempty"`
+	Undo      bool     `protobuf:"varint,9,opt,name=undo,proto3" json:"undo,omitempty"`
 	// A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
 	// cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
 	State  State                  `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
@@ -569,6 +571,20 @@ func (x *FlowCall) GetType() CallType {
 func (x *FlowCall) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *FlowCall) GetRecipient() string {
+	if x != nil {
+		return x.Recipient
+	}
+	return ""
+}
+
+func (x *FlowCall) GetAddress() string {
+	if x != nil {
+		return x.Address
 	}
 	return ""
 }
@@ -1795,12 +1811,14 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
-	"\asignals\x18\x04 \x03(\tR\asignals\"\x99\x06\n" +
+	"\asignals\x18\x04 \x03(\tR\asignals\"\xd1\x06\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
 	"\x04type\x18\x03 \x01(\x0e2\x13.heddle.v1.CallTypeR\x04type\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x1c\n" +
+	"\trecipient\x182 \x01(\tR\trecipient\x12\x18\n" +
+	"\aaddress\x183 \x01(\tR\aaddress\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\x05R\x04node\x12\x14\n" +
 	"\x05after\x18\x06 \x03(\x05R\x05after\x12\x16\n" +
 	"\x06events\x18\a \x03(\tR\x06events\x12\x16\n" +

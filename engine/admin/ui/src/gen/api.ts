@@ -2155,7 +2155,7 @@ export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
 }
 
-export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE" | "CALL_TYPE_AWAIT";
+export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE" | "CALL_TYPE_AWAIT" | "CALL_TYPE_TELL" | "CALL_TYPE_DETACH";
 
 /** Call is one thing that a flow has asked for. */
 export interface Call {
@@ -2210,6 +2210,12 @@ export interface Call {
   awaited?: boolean;
   /** The jobs of the batch could not be made. The call has its own answer, not that of its node. */
   unfilled?: boolean;
+  /** Whom a tell is for, as text for people, of at most 256 bytes. A detach stores its args instead. */
+  recipient?: string;
+  /** The answer of a tell or a detach: the id of the job that has got the message, or of the child's run. */
+  address?: string;
+  /** Why one has failed, as a code of the API such as "not_found". */
+  refusal?: string;
   /** Unset in a Round: as before. Needs FlowState.keeps_notes. */
   notes?: CallNotes;
   /** The engine fills in the rest when it reads a call with a node. */
@@ -2384,6 +2390,8 @@ export interface Round {
   /** Batches that were never filled, and that a new one of the same name replaces. */
   abandoned?: number[];
   replies?: Reply[];
+  /** Needs FlowState.together. */
+  deliveries?: Delivery[];
   /** Unset: as before. */
   published?: Bytes;
   /** Unset: as before. A round with again has to repeat them. Needs FlowState.together. */
@@ -2405,6 +2413,18 @@ export interface Round {
    * An engine that does not know this field refuses the round.
    */
   againWith?: JobSpec;
+}
+
+/** Delivery is what a tell or a detach sends. It comes with the write that opens its call. */
+export interface Delivery {
+  /** The place of a call in Round.calls. */
+  place?: number;
+  /** It has no wait. In a round, it has no path either. */
+  message?: PostRequest;
+  /** A job or a flow. It gets another id if its own is in use, or more than an hour off. */
+  child?: Submission;
+  /** The message names no flow, and is for the nearest one around the sender. */
+  toParent?: boolean;
 }
 
 /** CallNodes adds the node of a call, or more jobs to its batch. */
@@ -2467,6 +2487,8 @@ export interface Awaited {
   signals?: string[];
   /** 0: no time. */
   untilUs?: Int64;
+  /** The answer of one of these tells or detaches, by their places. Needs FlowState.together. */
+  deliveries?: number[];
 }
 
 export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX";
@@ -3149,6 +3171,8 @@ export interface FlowCall {
   name?: string;
   type?: CallType;
   kind?: string;
+  recipient?: string;
+  address?: string;
   node?: number;
   after?: number[];
   events?: string[];

@@ -1,0 +1,177 @@
+package lead
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/group"
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/submission"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+const (
+	// outboxPoll is how often the leader reads the outbox if neither a round nor the inbox's loop wakes it.
+	outboxPoll = 30 * time.Second
+	// Delayed rows are tried again after minResumePause, or after resumePauseFactor times as long as it took to find them.
+	minResumePause    = 500 * time.Millisecond
+	resumePauseFactor = 20
+)
+
+// deliverOutbox delivers what flows and the transactions of users have sent.
+func (l *Leader) deliverOutbox(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "delivery of the outbox")
+	hasDelayed := true // an earlier leader may have left some
+	var resumeAt time.Time
+	for {
+		var found bool
+		failed, stop := loop.try(ctx, func() (err error) {
+			if begin := time.Now(); hasDelayed && !begin.Before(resumeAt) {
+				hasDelayed, err = l.store.ResumeOutbox(ctx)
+				if err != nil {
+					return err
+				}
+				resumeAt = time.Now().Add(max(minResumePause, min(resumePauseFactor*time.Since(begin), InboxPoll)))
+			}
+			var delayed bool
+			found, delayed, err = l.deliverDueRows(ctx)
+			hasDelayed = hasDelayed || delayed
+			return err
+		})
+		hasDelayed = hasDelayed || failed
+		pause := outboxPoll
+		if hasDelayed {
+			pause = max(time.Until(resumeAt), time.Millisecond)
+		}
+		if stop || !failed && !found && !pace.Wait(ctx, l.wakes.outbox, pause) {
+			return
+		}
+	}
+}
+
+// delivery is a row of the outbox with its decoded body, which is a message or a child.
+type delivery struct {
+	*store.OutboxRow
+	post  *model.Post
+	path  string // of the message's flow in its run, until it is resolved
+	child *model.Submission
+}
+
+// deliverDueRows delivers the oldest rows that are due. It reports whether it has found any, and delayed any.
+func (l *Leader) deliverDueRows(ctx context.Context) (found, delayed bool, err error) {
+	rows, inboxHasRows, err := l.store.ReadOutbox(ctx)
+	if err != nil || len(rows) == 0 {
+		return false, false, err
+	}
+	reign, leading := l.cfg.Reign()
+	if !leading {
+		return false, false, api.ErrNotLeader
+	}
+	if inboxHasRows {
+		l.drainInbox(ctx)
+	}
+	messages, children := l.decodeDeliveries(rows)
+	if err := deliverApart(children, func(part []*delivery) error { return l.detach(ctx, reign, part) }); err != nil {
+		return false, false, err
+	}
+	if err := l.deliverMessages(ctx, messages); err != nil {
+		return false, false, err
+	}
+	for _, row := range rows {
+		if row.GivesUp && row.MustWait() {
+			row.Err = model.ErrWithdrawn
+		}
+	}
+	l.postMu.Lock()
+	defer l.postMu.Unlock()
+	mark := l.node.Begin()
+	delayed, effects, err := l.store.AnswerOutbox(ctx, reign, rows)
+	l.afterTx(mark, &effects, err)
+	return true, delayed, err
+}
+
+// decodeDeliveries decodes the rows that have yet to be tried. An invalid one gets its error, and is left out.
+func (l *Leader) decodeDeliveries(rows []*store.OutboxRow) (messages, children []*delivery) {
+	for _, row := range rows {
+		if row.Address != "" || row.Err != nil {
+			continue
+		}
+		d := &delivery{OutboxRow: row}
+		row.Err = l.decodeDelivery(d)
+		switch {
+		case row.Err != nil:
+		case d.child != nil:
+			children = append(children, d)
+		default:
+			messages = append(messages, d)
+		}
+	}
+	return messages, children
+}
+
+func (l *Leader) decodeDelivery(d *delivery) error {
+	m, err := submission.DecodeDelivery(d.Body)
+	if err != nil {
+		return create.AsInvalid(err)
+	}
+	if m.GetChild() != nil {
+		d.child, err = l.cfg.Limits.DetachedChild(m.GetChild())
+		if err == nil {
+			d.child.Author = d.Author
+			d.child.By = d.Restriction
+		}
+		return err
+	}
+	d.post, err = l.cfg.Limits.OutboxMessage(m)
+	if err != nil {
+		return err
+	}
+	d.path = m.GetMessage().GetPath()
+	d.post.OutboxRow = d.Number
+	d.post.By = d.Author
+	d.post.Sender = d.Restriction
+	switch {
+	case d.post.Start != nil:
+		d.post.Start.By = d.Restriction
+	case m.GetToParent() && d.Parent == 0:
+		return fmt.Errorf("%w: %s", model.ErrNotFound, flow.NoParentText)
+	case m.GetToParent():
+		d.post.To = uid.Job{Workflow: d.Sender.Workflow, Node: d.Parent}
+	}
+	return nil
+}
+
+// deliverApart calls deliver with all deliveries. One whose data the database refuses fails alone.
+func deliverApart(all []*delivery, deliver func([]*delivery) error) error {
+	if len(all) == 0 {
+		return nil
+	}
+	return group.Bisect(all, deliver, pg.MayConcernOneRow, func(faulty *delivery, err error) error {
+		faulty.Err = create.AsInvalid(err)
+		return nil
+	})
+}
+
+// detach creates children in one transaction.
+func (l *Leader) detach(ctx context.Context, reign model.Reign, all []*delivery) error {
+	var rows []*store.OutboxRow
+	var children []model.Submission
+	for _, d := range all {
+		if err := l.requireFeaturesOf(ctx, d.child); err != nil {
+			return err
+		}
+		rows = append(rows, d.OutboxRow)
+		children = append(children, *d.child)
+	}
+	mark := l.node.Begin()
+	created, err := l.store.Detach(ctx, reign, rows, children)
+	l.afterSubmit(mark, created)
+	return err
+}

@@ -1,0 +1,77 @@
+package heddle
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// Detach starts a job from a flow as a run of its own, and returns the id of that run once it exists. The flow does
+// not wait for its end, and a cancel of the flow does not reach it. It is started once, whatever crashes.
+//
+// The call is named "detach" and the kind, or has the Name in the options. The job passes ClientConfig.Middleware and gets the headers of
+// the propagators, but inherits no options. If a run holds its unique key, Detach returns the id of that run, or [ErrAlreadyExists] with
+// ConflictRefuse. The flow is stuck with any other OnConflict, and if its worker's token may not submit.
+func (k Kind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
+	return detach[A](f, k.Job(args, opts...))
+}
+
+// Detach is [Kind.Detach] for a flow. [Signal.TellAt] takes the id that it returns.
+func (k FlowKind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
+	return detach[A](f, k.Job(args, opts...))
+}
+
+func detach[A any](f *Flow, job Job) (string, error) {
+	key := callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_DETACH)
+	if !key.IsExact {
+		key.Name = textcut.Prefix("detach "+key.Name, bounds.Text)
+	}
+	nameless := *job.opts
+	nameless.Name = ""
+	job.opts = &nameless
+	job.hasOwnName = false
+	if err := cmp.Or(nameless.check(), job.checkLone()); err != nil {
+		f.round.ExitStuck("the call %q: %v", key.Name, err)
+	}
+	if nameless.OnConflict != ConflictJoin && nameless.OnConflict != ConflictRefuse {
+		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; for the others, submit the job in a step", key.Name)
+	}
+	c := f.round.Send(round.DeliverySpec{
+		ChildSpec: round.ChildSpec{CallKey: key, Args: job.args, Difference: func(stored []byte) string { return argsDifference[A](stored, job.args) }},
+		Build: func() (*heddlev1.Delivery, error) {
+			ctx := f.round.Context()
+			child, err := deferredSubmission(ctx, clientOfHandler(ctx), job)
+			return &heddlev1.Delivery{Content: &heddlev1.Delivery_Child{Child: child}}, err
+		},
+	})
+	c.Await()
+	return deliveredTo(c)
+}
+
+// deferredSubmission passes a job through the client's middleware, and returns its submission instead of sending it. c may be nil.
+func deferredSubmission(ctx context.Context, c *Client, job Job) (*heddlev1.Submission, error) {
+	if c == nil {
+		return newSubmission(ctx, nil, job, codecsFor(ctx, nil))
+	}
+	var passed atomic.Pointer[heddlev1.Submission]
+	deferred := job
+	deferred.post = func(ctx context.Context) (*Run, error) {
+		s, err := newSubmission(ctx, c, job, c.codecs)
+		if err != nil {
+			return nil, err
+		}
+		passed.Store(s)
+		return c.Run(s.GetId()), nil
+	}
+	_, err := c.submit(ctx, deferred)
+	if err == nil && passed.Load() == nil {
+		err = fmt.Errorf("%w: the client's middleware has returned no error, but has not passed the job of kind %q on", ErrRefused, job.kind)
+	}
+	return passed.Load(), err
+}

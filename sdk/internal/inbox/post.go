@@ -1,0 +1,72 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/txpost"
+)
+
+// PostOptions are those of sdkpgx and sdksql.
+type PostOptions struct {
+	Client *heddle.Client
+	Schema string
+	ID     string
+	Path   string
+}
+
+// Post writes a message into the table outbox.
+func Post(ctx context.Context, tx Tx, m txpost.Message, o PostOptions) error {
+	m.ID = o.ID
+	m.Path = o.Path
+	err := txpost.Send(ctx, o.Client, m, func(ctx context.Context, message *heddlev1.PostRequest) error {
+		if o.Client == nil && attempt.From(ctx) == nil {
+			payload.WarnOfBypass()
+		}
+		if err := checkMessage(ctx, tx, o.Schema, message); err != nil {
+			return err
+		}
+		delivery := &heddlev1.Delivery{Content: &heddlev1.Delivery_Message{Message: message}}
+		body, err := proto.Marshal(delivery)
+		if err != nil {
+			return err
+		}
+		insert := `insert into ` + Table(o.Schema, "outbox") + ` (lane, body) values (hashtextextended($1::text, 0), $2::bytea) returning true`
+		return tx(ctx, insert, []any{flow.Lane(delivery), body}, new(bool))
+	})
+	if err != nil {
+		return fmt.Errorf("post in a transaction: %w", err)
+	}
+	return nil
+}
+
+// checkMessage returns an error if the engines of a database would not take a message. Its statement works with every
+// version of the tables, because an error would abort the user's transaction.
+func checkMessage(ctx context.Context, tx Tx, schema string, m *heddlev1.PostRequest) error {
+	var comment string
+	var hasInbox, hasOutbox bool
+	err := tx(ctx, `select coalesce(obj_description(to_regclass($1::text), 'pg_class'), ''), to_regclass($1::text) is not null, to_regclass($2::text) is not null`,
+		[]any{Table(schema, "submissions"), Table(schema, "outbox")}, &comment, &hasInbox, &hasOutbox)
+	maxBody := newBounds(comment, time.Time{}).MaxBody
+	size := max(len(m.GetValue()), len(m.GetStart().GetFlow().GetArgs()))
+	switch {
+	case err != nil:
+		return err
+	case !hasInbox:
+		return NoTable(Table(schema, "outbox"))
+	case !hasOutbox:
+		return fmt.Errorf("%w: the engines of this database do not support that yet; upgrade all of them", heddle.ErrRefused)
+	case size > maxBody:
+		return fmt.Errorf("%w: the value or the flow's arguments have %d bytes, but at most %d are allowed; keep them elsewhere and pass a key, or start the engine with a larger --max-body",
+			heddle.ErrInvalid, size, maxBody)
+	}
+	return nil
+}

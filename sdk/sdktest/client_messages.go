@@ -1,0 +1,123 @@
+package sdktest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/approval"
+	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
+)
+
+// serveMethod serves a method of the client. serve runs under the engine's lock, sees plain payloads, and returns the errors of the SDK.
+func serveMethod[Req, Res any](e *Engine, mux *http.ServeMux, procedure string, serve func(*Req) (*Res, error)) {
+	mux.Handle(procedure, connect.NewUnaryHandler(procedure, func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Res], error) {
+		if err := payload.TransformInPlace(ctx, req.Any().(proto.Message), e.codecChain().Decode); err != nil {
+			return nil, connect.NewError(connect.CodeInvalidArgument, err)
+		}
+		defer e.lock()()
+		answer, err := serve(req.Msg)
+		switch {
+		case errors.Is(err, heddle.ErrOverloaded):
+			return nil, connect.NewError(connect.CodeResourceExhausted, err)
+		case err != nil:
+			return nil, connect.NewError(callerr.RefusalCode(err), err)
+		}
+		res := connect.NewResponse(answer)
+		return res, payload.TransformInPlace(ctx, res.Any().(proto.Message), e.codecChain().Encode)
+	}))
+}
+
+func (e *Engine) serveFind(req *heddlev1.FindRequest) (*heddlev1.FindResponse, error) {
+	r := e.findByKey(req.GetUnique())
+	if r == nil {
+		return nil, fmt.Errorf("%w: no run has the unique key %q", heddle.ErrNotFound, req.GetUnique())
+	}
+	return &heddlev1.FindResponse{WorkflowId: r.ID(), Holds: e.holder(req.GetUnique()) != nil}, nil
+}
+
+func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, error) {
+	switch size := e.storedBytes(req.GetValue()); {
+	case size > attempt.DefaultMaxResultBytes:
+		return nil, fmt.Errorf("%w: value: %d bytes are over the limit of %d", heddle.ErrInvalid, size, attempt.DefaultMaxResultBytes)
+	case req.GetSignal() == "" || max(len(req.GetSignal()), len(req.GetId())) > bounds.Text:
+		return nil, fmt.Errorf("%w: the signal and the id must have 1 to %d bytes", heddle.ErrInvalid, bounds.Text)
+	case req.GetStart() != nil && (req.GetStart().GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || req.GetPath() != ""):
+		return nil, fmt.Errorf("%w: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", heddle.ErrInvalid)
+	}
+	m, started, err := e.postRequest(req)
+	if err != nil {
+		return nil, err
+	}
+	res := &heddlev1.PostResponse{Started: started}
+	if req.GetWait().AsDuration() > time.Microsecond { // the shortest wait only announces a later one
+		e.drain()
+		res.State = m.finalState()
+		if res.State == 0 {
+			return nil, fmt.Errorf("sdktest: there is no reply yet, because %s; post the message with an ID, call Advance, and post it again with Reply", m.run.explain(m.node)[0].Text)
+		}
+		res.Reply = m.reply.GetValue()
+		res.Error = m.reply.GetError()
+		res.ErrorCodes = m.reply.GetErrorCodes()
+	}
+	res.WorkflowId = m.run.ID()
+	return res, nil
+}
+
+// finalState returns what has become of a message, or 0 if it may still get a reply.
+func (m *message) finalState() heddlev1.MessageState {
+	switch open, passed := m.progress(); {
+	case m.reply.GetError() != "":
+		return heddlev1.MessageState_MESSAGE_STATE_REJECTED
+	case m.reply != nil:
+		return heddlev1.MessageState_MESSAGE_STATE_REPLIED
+	case m.taken && (passed || !open):
+		return heddlev1.MessageState_MESSAGE_STATE_NO_REPLY
+	case !open:
+		return heddlev1.MessageState_MESSAGE_STATE_UNREAD
+	}
+	return 0
+}
+
+func (e *Engine) servePublished(req *heddlev1.PublishedRequest) (*heddlev1.PublishedResponse, error) {
+	r, node, err := e.recipientOf(&heddlev1.PostRequest{WorkflowId: req.GetWorkflowId(), Path: req.GetPath()})
+	if err != nil {
+		return nil, err
+	}
+	state := r.jobs[node].flow.published
+	return &heddlev1.PublishedResponse{WorkflowId: r.ID(), Published: state != nil, State: state}, nil
+}
+
+func (e *Engine) serveSignal(req *heddlev1.SignalRequest) (*heddlev1.SignalResponse, error) {
+	r := e.targetByID(req.GetWorkflowId())
+	if r == nil {
+		return nil, fmt.Errorf("%w: workflow %s", heddle.ErrNotFound, req.GetWorkflowId())
+	}
+	id, err := r.resolve(dag.Root, req.GetPath())
+	if err != nil {
+		return nil, err
+	}
+	want, state := dag.Succeeded, heddlev1.State_STATE_SUCCEEDED
+	if req.GetReject() != "" {
+		want, state = dag.Failed, heddlev1.State_STATE_FAILED
+	}
+	if err := r.offer(id, req.GetSignal(), sent{value: req.GetValue(), reject: req.GetReject()}, want); err != nil {
+		return nil, err
+	}
+	counts := r.jobs[id].result
+	if kept := r.jobs[id].sent; kept != nil {
+		counts, state = kept.value, heddlev1.State_STATE_BLOCKED
+	}
+	return &heddlev1.SignalResponse{State: state, NotTaken: approval.Compare(counts, req.GetValue(), false) == approval.Different}, nil
+}

@@ -1,0 +1,129 @@
+package sdktest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+var errFlowEnded = fmt.Errorf("%w: the flow has ended, and receives no more messages", heddle.ErrRefused)
+
+// postRequest stores a message that comes from a client or from the outbox. For a repeat, it returns the first one.
+func (e *Engine) postRequest(req *heddlev1.PostRequest) (m *message, started bool, err error) {
+	m = &message{signal: req.GetSignal(), value: req.GetValue(), headers: req.GetHeaders()}
+	id := cmp.Or(req.GetId(), uuid.NewString())
+	if req.GetStart() != nil {
+		m.followsKey = req.GetWait() == nil
+		return e.postOrStart(req.GetStart(), m, id)
+	}
+	if first := e.messages[messageKey{unique: req.GetUnique(), node: 1, signal: m.signal, id: id}]; first != nil && req.GetPath() == "" {
+		return first, false, nil
+	}
+	r, node, err := e.recipientOf(req)
+	if err != nil {
+		return nil, false, err
+	}
+	key := r.keyOfMessage(node, m.signal, id)
+	if first := e.messages[key]; first != nil {
+		return first, false, nil
+	}
+	if err := r.checkRoom(node, m); err != nil {
+		return nil, false, err
+	}
+	n := r.sim.Node(node)
+	m.followsKey = req.GetUnique() != "" && (n.Stopping || n.Cancelled)
+	r.post(node, key, m)
+	return m, false, nil
+}
+
+// postOrStart posts to the holder of a flow's unique key, which it starts if there is none.
+func (e *Engine) postOrStart(start *heddlev1.Submission, m *message, id string) (stored *message, started bool, err error) {
+	key := messageKey{unique: start.GetUnique(), node: 1, signal: m.signal, id: id}
+	h := e.holder(key.unique)
+	switch {
+	case e.messages[key] != nil:
+		return e.messages[key], false, nil
+	case h == nil:
+		previous := e.latest[key.unique]
+		r, err := e.submit(start)
+		if err != nil {
+			return nil, false, err
+		}
+		if previous != nil && previous.work == r.work && previous.sim.Node(1).Outcome == dag.Failed {
+			previous.handOver(r, func(m *message) bool { return m.followsKey })
+		}
+		r.post(1, key, m)
+		return m, true, nil
+	case h.run.work != workOf(start):
+		return nil, false, keyTaken(fmt.Sprintf("%s (%s) holds the unique key %q", h.run.ID(), h.run.work, key.unique))
+	}
+	if err := h.run.checkRoom(1, m); err != nil {
+		return nil, false, err
+	}
+	m.start = start
+	h.run.post(1, key, m)
+	return m, false, nil
+}
+
+// recipientOf finds the flow that a request names by a key or an id.
+func (e *Engine) recipientOf(req *heddlev1.PostRequest) (r *Run, node dag.ID, err error) {
+	r = e.targetByID(req.GetWorkflowId())
+	if h := e.holder(req.GetUnique()); h != nil {
+		r = h.run
+	}
+	node = dag.ID(req.GetNode())
+	switch {
+	case r == nil && req.GetUnique() != "":
+		return nil, 0, fmt.Errorf("%w: no run holds the unique key %q", heddle.ErrNotFound, req.GetUnique())
+	case r == nil:
+		return nil, 0, fmt.Errorf("%w: workflow %s", heddle.ErrNotFound, req.GetWorkflowId())
+	case node > 1 || req.GetPath() != "":
+		r = cmp.Or(e.targets.earlier[req.GetWorkflowId()], r) // only the whole flow follows Again
+	}
+	if node == 0 {
+		node, err = r.resolve(dag.Root, req.GetPath())
+	}
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case int(node) >= len(r.jobs):
+		return nil, 0, errFlowEnded
+	case r.jobs[node].flow == nil:
+		return nil, 0, fmt.Errorf("%w: %s is not a flow, so it has no mailbox", heddle.ErrRefused, r.called(node))
+	}
+	return r, node, nil
+}
+
+// keyOfMessage returns what makes a message to a flow of the run count once.
+func (r *Run) keyOfMessage(node dag.ID, signal, id string) messageKey {
+	key := messageKey{unique: r.unique.GetUnique(), node: node, signal: signal, id: id}
+	if key.unique == "" {
+		key.origin = r.origin
+	}
+	return key
+}
+
+// checkRoom returns an error if a flow has ended, or if its mailbox is too full for a message.
+func (r *Run) checkRoom(id dag.ID, m *message) error {
+	if r.sim.Node(id).State == dag.Ended {
+		return errFlowEnded
+	}
+	f := r.jobs[id].flow
+	box := flow.Mailbox{}
+	for _, other := range f.mail {
+		if !other.taken {
+			box.Add(other.signal, len(other.value))
+		}
+	}
+	if why := box.Refusal(m.signal, len(m.value), slices.Contains(f.listens, m.signal)); why != "" {
+		return fmt.Errorf("%w: %s %s; let it receive some first", heddle.ErrOverloaded, r.called(id), why)
+	}
+	return nil
+}
