@@ -35,6 +35,9 @@ func (r flowReader) KeepsNotes() bool { return r.leader.KeepsFlowNotes() }
 // WorkTogether implements api.Flows.
 func (r flowReader) WorkTogether() bool { return r.leader.FlowsWorkTogether() }
 
+// RequireRunWaits implements api.Flows.
+func (r flowReader) RequireRunWaits(ctx context.Context) error { return r.leader.RequireRunWaits(ctx) }
+
 // Path implements api.Flows.
 func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {
 	if _, err := r.leader.Admit(lease); err != nil {

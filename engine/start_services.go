@@ -72,6 +72,7 @@ func (e *Engine) newCompleter() *finish.Completer {
 
 		WorkerName:           func(session uint64) string { return e.scheduler().Name(session) },
 		ExplainFullResources: func(lane dispatch.LanePriority) string { return e.scheduler().explainKeptBack(lane) },
+		ExamineRunWaits:      func(ctx context.Context, waits []uid.Job) error { return e.leader.ExamineRunWaits(ctx, waits) },
 		FindDoneInTx: func(ctx context.Context, jobs []uid.Job) (map[uid.Job][]byte, error) {
 			return e.steps.FindDoneInTx(ctx, jobs)
 		},

@@ -54,7 +54,7 @@ SELECT count(*) FROM (
 SELECT j.workflow_id, j.node
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
- WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3);
+ WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4);
 
 -- name: FailingInside :many
 -- The jobs inside flows (4096), at any depth, that wait for another attempt. flow is the one that was asked for.

@@ -10,13 +10,14 @@ SELECT c.relname::text AS name, (i.inhrelid IS NOT NULL AND NOT i.inhdetachpendi
  ORDER BY c.relname;
 
 -- name: DayPinned :one
--- Whether something of these ids must stay: an open job, the last result of a schedule, a workflow or lone
+-- Whether something of these ids must stay: an open job, the target of an open wait, the last result of a schedule, a workflow or lone
 -- job that has not ended before the cutoff, or a flow whose mark nobody has dismissed.
 SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id >= @first::uuid AND j.workflow_id < @last::uuid)
      OR EXISTS (SELECT FROM (SELECT heddle_runs_with_last_results() AS id) l WHERE l.id >= @first::uuid AND l.id < @last::uuid)
      OR EXISTS (SELECT FROM flows x WHERE x.workflow_id >= @first::uuid AND x.workflow_id < @last::uuid AND x.mark_open)
      OR EXISTS (SELECT FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND (w.state <> 2 OR w.finished_at >= @cutoff))
-     OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid AND f.batch IS NULL AND f.finished_at >= @cutoff))::bool AS pinned;
+     OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid AND f.batch IS NULL AND f.finished_at >= @cutoff)
+     OR heddle_any_awaited(@first::uuid, @last::uuid))::bool AS pinned;
 
 -- name: DayOpen :one
 SELECT EXISTS (SELECT FROM jobs j WHERE j.workflow_id >= @first::uuid AND j.workflow_id < @last::uuid);
@@ -29,6 +30,7 @@ SELECT count(*) FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.w
 SELECT w.id, w.next_node FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND w.state = 2 AND w.finished_at < @cutoff
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))
  ORDER BY w.id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
 
 -- name: LockWorkflow :many
@@ -39,6 +41,7 @@ SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid AND f.batch IS NULL AND f.finished_at < @cutoff
    AND f.workflow_id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(f.workflow_id))
  ORDER BY f.workflow_id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
 
 -- name: FindLeftovers :many

@@ -32,6 +32,7 @@ SELECT d.workflow_id FROM keyed d
 SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state = 2 AND w.finished_at < @cutoff
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))
  ORDER BY w.id FOR UPDATE SKIP LOCKED;
 
 -- name: TakeEndedLoneJobsAmong :many
@@ -39,4 +40,5 @@ SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id = ANY(@ids::uuid[]) AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.batch IS NULL AND f.finished_at < @cutoff
    AND f.workflow_id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(f.workflow_id))
  ORDER BY f.workflow_id FOR UPDATE SKIP LOCKED;

@@ -201,7 +201,7 @@ var contents = map[string]string{
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
-	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
+	"run_waits": "", "seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
 	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "",
 	"audit.args": "former arguments of jobs", "schedules.paused_by": "", "schedules.pause_note": "",
 }
@@ -272,12 +272,20 @@ func losses(ctx context.Context, tx pgx.Tx, steps []Migration) ([]Loss, error) {
 	return append(all, flows...), err
 }
 
+// addsRunWaits is the version of the migration that adds waits for other runs.
+const addsRunWaits = 48
+
 // obstacles are the workflows with which a migration refuses to be taken back, by its version.
 var obstacles = map[int]struct{ workflows, what, cure string }{
 	14: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route < 0`,
 		what:      "workflows wait for a signal, an approval or a time, which the earlier release does not know",
 		cure:      "let them end, or cancel them on the admin page, while the engines are running",
+	},
+	addsRunWaits: {
+		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route = -4`,
+		what:      "workflows wait for other runs, which the earlier release does not know",
+		cure:      "let them end, or cancel them, while the engines are running",
 	},
 	addsFlows: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`,

@@ -50,6 +50,8 @@ func Ended(id string, opts ...EndedOptions) Job {
 // EndedKey is [Ended] for the run that holds a unique key, or else the newest one that had it,
 // as in [Client.Find]. The key is looked up once, when the wait is reached. The wait then stays
 // with that run, also after a retry.
+//
+// The key is used as it is. If a codec hashes the keys of UniqueByArgs, find such a run with Find, and wait for its id.
 func EndedKey(key string, opts ...EndedOptions) Job {
 	err := checkText("unique key", key)
 	if key == "" {

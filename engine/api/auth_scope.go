@@ -44,10 +44,11 @@ func (c scopedCaller) confineJob(job *heddlev1.JobSpec) error {
 }
 
 func (c scopedCaller) confineGraph(graph *heddlev1.Graph) error {
-	if c.Scope.IsZero() {
+	if !access.Caller(c).IsRestricted() {
 		return nil
 	}
 	for _, node := range graph.GetNodes() {
+		c.confineTarget(node.GetWait().GetEnded())
 		if err := c.confineJob(flow.Spec(node)); err != nil {
 			return err
 		}
@@ -78,7 +79,7 @@ func (c scopedCaller) confineRound(round *heddlev1.Round) error {
 }
 
 func (c scopedCaller) confineReport(report *heddlev1.AttemptReport) error {
-	if c.Scope.IsZero() {
+	if !access.Caller(c).IsRestricted() {
 		return nil
 	}
 	return cmp.Or(c.confineGraph(report.GetThen()), c.confineRound(report.GetRound()))

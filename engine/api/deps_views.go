@@ -19,6 +19,8 @@ type Views interface {
 	CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error)
 	TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.TimelineRequest) (*heddlev1.TimelineResponse, error)
 	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
+	// Waiters returns open waits for a run and its nodes, and whether there are more.
+	Waiters(ctx context.Context, id uid.Workflow) (waiters []*heddlev1.Waiter, more bool, err error)
 
 	IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error)
 	JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsRequest) (*heddlev1.JobServiceGroupsResponse, error)

@@ -102,7 +102,11 @@ func (s *jobService) RunNow(ctx context.Context, req *connect.Request[heddlev1.J
 		return nil, err
 	}
 	// A wait is due when its time limit is over, so making it due would end it without its signal.
-	if job, err := s.reader.Job(ctx, id); err == nil && waitsForSignalOrDecision(job) {
+	job, err := s.reader.Job(ctx, id)
+	if err == nil && job.GetTarget() != nil && !hasEnded(job.GetState()) {
+		return nil, fmt.Errorf("%w: the node is not waiting for a time, but for another run; to go on without that, cancel the node and dismiss it", model.ErrRefused)
+	}
+	if err == nil && waitsForSignalOrDecision(job) {
 		return nil, fmt.Errorf("%w: the node is not waiting for a time, but for somebody to end it; send its signal, approve it or reject it", model.ErrRefused)
 	}
 	return respond(&heddlev1.JobServiceRunNowResponse{}, s.commander.RunNow(ctx, id))

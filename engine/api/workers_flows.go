@@ -24,6 +24,8 @@ type Flows interface {
 	KeepsNotes() bool
 	// WorkTogether reports whether every engine that may lead knows what needs FlowState.together.
 	WorkTogether() bool
+	// RequireRunWaits returns an error unless every future leader will end the waits for other runs.
+	RequireRunWaits(ctx context.Context) error
 	// Path returns the path of the leased flow in its workflow. It returns nil if the flow or a
 	// batch around it has no name.
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
@@ -122,6 +124,9 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 		return model.Report{}, wire.Invalid("round", "is not set")
 	}
 	if err := scopedCaller(access.From(ctx)).confineRound(m.GetRound()); err != nil {
+		return model.Report{}, auditRefusal(ctx, err)
+	}
+	if err := checkTargetsOfRound(ctx, s.flows, lease.Job.Workflow[:], m.GetRound()); err != nil {
 		return model.Report{}, auditRefusal(ctx, err)
 	}
 	round, err := s.limits.Round(m.GetRound())

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +68,10 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 	caller := scopedCaller(access.From(ctx))
 	for i, message := range reports {
 		var report model.Report
-		fault := auditRefusal(ctx, caller.confineReport(message))
+		fault := auditRefusal(ctx, cmp.Or(caller.confineReport(message), checkTargetsOfReport(ctx, s.flows, message)))
+		if errors.Is(fault, ErrUnavailable) {
+			return nil, nil, fault
+		}
 		if fault == nil {
 			report, fault = s.limits.ReportWithPaths(message, resolve)
 			report.KeepsResourceOpen = !caller.mayClose(report.ThrottledBy)

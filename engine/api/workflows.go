@@ -43,7 +43,11 @@ func (s *workflowService) Get(ctx context.Context, req *connect.Request[heddlev1
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.GetResponse{Workflow: workflow}), nil
+	res := &heddlev1.GetResponse{Workflow: workflow}
+	if req.Msg.GetWithWaiters() {
+		err = s.addWaiters(ctx, id, res)
+	}
+	return respond(res, err)
 }
 
 // List returns a page of workflows.

@@ -34,6 +34,9 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err := s.checkMayAppend(ctx, id, lease); err != nil {
 		return nil, err
 	}
+	if err := checkAddedTargets(ctx, s.flows, id[:], m.GetGraph()); err != nil {
+		return nil, err
+	}
 	if lease != nil && m.GetKey() == "" {
 		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, or its next attempt would add them again")
 	}

@@ -24,6 +24,7 @@ type Rows struct {
 	batches []db.InsertBatchesParams // one element for each statement
 	edges   []newEdgeRow
 	Tags    Tags
+	waits   RunWaits
 }
 
 type newJobRow struct {
@@ -40,6 +41,7 @@ type newEdgeRow struct {
 func (r *Rows) AddJob(id uid.Workflow, j *JobRow) {
 	r.jobs = append(r.jobs, newJobRow{id, j})
 	r.Tags.AddJob(id, j)
+	r.waits.AddJob(id, j)
 }
 
 // AddEdge adds an edge.
@@ -77,7 +79,7 @@ func RowsOf(submissions ...[]*Plan) *Rows {
 
 // Queue inserts all rows without COPY. With queries on a Pipe, it only queues the statements.
 func (r *Rows) Queue(ctx context.Context, q *db.Queries) error {
-	errs := []error{r.QueueBatches(ctx, q), r.queueJobs(ctx, q), r.queueEdges(ctx, q), r.Tags.Insert(ctx, q)}
+	errs := []error{r.QueueBatches(ctx, q), r.queueJobs(ctx, q), r.queueEdges(ctx, q), r.Tags.Insert(ctx, q), r.waits.Insert(ctx, q)}
 	var payloads db.InsertPayloadsParams
 	for _, j := range r.jobs {
 		appendPayloadParams(&payloads, j.id, j.JobRow)
@@ -129,7 +131,7 @@ func (r *Rows) queueEdges(ctx context.Context, q *db.Queries) error {
 func (r *Rows) Write(ctx context.Context, tx pgx.Tx, queueMore func(q *db.Queries) error) error {
 	pipe := &Pipe{}
 	q := db.New(pipe)
-	errs := []error{r.QueueBatches(ctx, q)}
+	errs := []error{r.QueueBatches(ctx, q), r.waits.Insert(ctx, q)}
 	if len(r.jobs) < MinRowsForCopy {
 		errs = append(errs, r.queueJobs(ctx, q), r.Tags.Insert(ctx, q))
 	}

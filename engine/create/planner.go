@@ -52,7 +52,7 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 	row := JobRow{
 		node: number, Route: route, batch: batch, State: tables.StateBlocked,
 		priority: FirstPriority(j.Priority, inheritedPriority, tables.DefaultPriority), maxAttempts: j.MaxAttempts,
-		key: j.Key, name: n.Name, Args: j.Args, opts: j.Opts,
+		key: j.Key, name: n.Name, Args: j.Args, opts: j.Opts, target: j.Target,
 	}
 	if row.maxAttempts == 0 {
 		row.maxAttempts = retry.DefaultAttempts

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -32,6 +33,8 @@ type JobRow struct {
 	Args      []byte // nil if Payload has them
 	opts      []byte // encoded JobOptions
 	Payload   []byte // the arguments if they are larger than tables.PayloadThreshold
+
+	target *model.Target // set for a wait for another run
 }
 
 // BatchRow is a row to insert into the table batches or, for a root, into workflows.

@@ -71,6 +71,8 @@ type Config struct {
 	// ExplainFullResources returns a text that names the full resources which keep the jobs of a stream from starting, or "" if
 	// there are none.
 	ExplainFullResources func(dispatch.LanePriority) string
+	// ExamineRunWaits ends those of some waits for other runs whose targets have ended.
+	ExamineRunWaits func(ctx context.Context, waits []uid.Job) error
 	// FindDoneInTx returns the results of those jobs that a handler has finished in a transaction
 	// of its own.
 	FindDoneInTx func(context.Context, []uid.Job) (map[uid.Job][]byte, error)

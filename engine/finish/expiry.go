@@ -9,6 +9,8 @@ import (
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -35,6 +37,9 @@ func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
 		if err != nil {
 			return time.Time{}, err
 		}
+		if err := c.examineRunWaits(ctx, expired); err != nil {
+			return time.Time{}, err
+		}
 		rest, err := c.expireFlows(ctx, expired)
 		if err != nil {
 			return time.Time{}, err
@@ -57,6 +62,21 @@ func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
 		stillExpired = len(leased) + refused
 		pace.Progress(ctx)
 	}
+}
+
+// examineRunWaits lets expired waits for other runs end with their targets, if those have ended. Otherwise a wait could
+// fail only because its delivery was late. The expiry of such a wait then finds no open job, and changes nothing.
+func (c *Completer) examineRunWaits(ctx context.Context, expired []takeover.ExpiredJob) error {
+	var waits []uid.Job
+	for _, job := range expired {
+		if job.Lane.Route == model.RouteEnded {
+			waits = append(waits, job.Job)
+		}
+	}
+	if len(waits) == 0 {
+		return nil
+	}
+	return c.cfg.ExamineRunWaits(ctx, waits)
 }
 
 // holdExpired keeps the dispatcher from granting the expired jobs that have no lease, until release is called, and
@@ -90,6 +110,8 @@ func (c *Completer) holdExpired(ctx context.Context, expired []takeover.ExpiredJ
 			f.Ending, f.Error = model.EndSucceeded, ""
 		case model.RouteSignal:
 			f.Error = "no signal came in time"
+		case model.RouteEnded:
+			f.Error = target.TimeIsOver
 		case model.RouteApproval:
 			f.Error = "nobody decided in time"
 		default:

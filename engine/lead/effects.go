@@ -34,6 +34,7 @@ func (l *Leader) ApplyEffects(eff *model.Effects) {
 		l.cfg.Watchers.Notify(eff.Touched, eff.Ended)
 	}
 	l.ends.Note(eff)
+	l.targets.NoteEffects(eff)
 	l.awaitedRuns.noteEnded(eff.Ended)
 	if eff.Deliveries {
 		pace.Wake(l.wakes.outbox)

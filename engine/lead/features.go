@@ -37,6 +37,8 @@ type features struct {
 	unique, schedules, limits, steps, waits feature
 	// flowsInUse is true once requireFlows has succeeded.
 	flowsInUse atomic.Bool
+	// runWaitsInUse is true once RequireRunWaits has succeeded.
+	runWaitsInUse atomic.Bool
 }
 
 func (f *features) init() {
@@ -93,6 +95,11 @@ func (l *Leader) requireFeaturesOfNodes(ctx context.Context, nodes []model.NewNo
 			return err
 		}
 	}
+	if slices.ContainsFunc(nodes, isRunWait) {
+		if err := l.RequireRunWaits(ctx); err != nil {
+			return err
+		}
+	}
 	if slices.ContainsFunc(nodes, isWait) {
 		return l.requireFeature(ctx, &l.features.waits)
 	}
@@ -108,6 +115,7 @@ func (l *Leader) RequireSteps(ctx context.Context) error {
 func (f *features) nodesNeedCheck(nodes []model.NewNode) bool {
 	return !f.limits.inUse.Load() && slices.ContainsFunc(nodes, usesLimits) ||
 		!f.waits.inUse.Load() && slices.ContainsFunc(nodes, isWait) ||
+		!f.runWaitsInUse.Load() && slices.ContainsFunc(nodes, isRunWait) ||
 		!f.flowsInUse.Load() && slices.ContainsFunc(nodes, isFlow)
 }
 
@@ -232,6 +240,11 @@ func (l *Leader) requireFeaturesOfSchedules(ctx context.Context, all ...*heddlev
 		}
 		if needsLimits(s.GetWork().GetJob()) || slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return needsLimits(n.GetJob()) }) {
 			if err := l.requireFeature(ctx, &l.features.limits); err != nil {
+				return err
+			}
+		}
+		if slices.ContainsFunc(nodes, func(n *heddlev1.NodeSpec) bool { return n.GetWait().GetEnded() != nil }) {
+			if err := l.RequireRunWaits(ctx); err != nil {
 				return err
 			}
 		}

@@ -24,6 +24,7 @@ func (l *Leader) publishFeatures(ctx context.Context) {
 		{&published.Flows, func() error { return l.requireFlows(ctx) }},
 		{&published.Tags, func() error { return l.requireTags(ctx) }},
 		{&published.JSON, func() error { return l.requireLevel(ctx, fsm.AbilitiesJSON, "submissions from SQL") }},
+		{&published.Together, func() error { return l.RequireRunWaits(ctx) }},
 	} {
 		for f.require() != nil {
 			if !pace.Wait(ctx, nil, featureTimeout) {

@@ -148,6 +148,7 @@ func isRemoteLeader(location *api.LeaderLocation, leader string) bool {
 // Hint wakes the dispatcher and the background work for what another engine has committed.
 func (l *Leader) Hint(hint api.Hint) {
 	l.node.Hint(hint.Lanes)
+	l.targets.NoteSubmitted(nil, hint.Lanes)
 	if hint.Cascades {
 		pace.Wake(l.wakes.cascades)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/finish"
 	"github.com/heddle-io/heddle/engine/internal/problems"
 	"github.com/heddle-io/heddle/engine/internal/retention"
+	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/rules"
@@ -114,6 +115,7 @@ type Leader struct {
 	schedules   *schedule.Keeper
 	awaitedRuns *awaitedRuns
 	newWaits    newWaits
+	targets     *targets.Watcher
 
 	posts         sharedWriter[model.Post, model.Posted]
 	signals       sharedWriter[store.FirstSignal, heddlev1.State]
@@ -154,6 +156,7 @@ func New(cfg Config) *Leader {
 	}
 	l.store.Keys.Replace = l.replaceHolder
 	l.features.init()
+	l.targets = l.store.NewTargetWatcher(runWaitWriter{l})
 	l.hints = &hintSender{leadership: cfg.Leadership, sendHint: cfg.SendHint, applyLocally: l.Hint, log: cfg.Logger, wake: make(chan struct{}, 1)}
 	return l
 }
@@ -191,7 +194,7 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
 		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox, l.deliverOutbox,
-		l.runSchedules, l.deliverEarlySignals, l.saveStartsPeriodically,
+		l.runSchedules, l.deliverEarlySignals, l.watchTargets, l.saveStartsPeriodically,
 		l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches,
 		l.watchUnserved, l.publishFeatures, l.indexTags, l.watchLoops, l.watchProblems,
 		l.backfillStandings, l.watchMailWorkers,

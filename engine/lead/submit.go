@@ -90,6 +90,7 @@ func (l *Leader) afterSubmit(mark raftsched.Mark, results []model.Submitted) {
 		l.hints.add(api.Hint{Lanes: append(lanes, streamsOf(ready)...), Cascades: cascades, Expires: firstExpiry(ready)})
 		return
 	}
+	l.targets.NoteSubmitted(ready, lanes)
 	l.node.Done(raftsched.Done{Ready: tables.MarkNew(ready), Mark: mark})
 	l.wakes.noteExpiryOf(ready)
 	if len(lanes) > 0 {

@@ -22,6 +22,7 @@ type Job struct {
 	Deadline    time.Duration // how long all its attempts may take together (T3); 0 means no limit
 	Delay       time.Duration // the job is not due before this time has passed since its submission
 	Flow        bool          // the job is a flow
+	Target      *Target       // set if the job is a wait for another run
 }
 
 // NewNode describes a node that is to be created. Exactly one of Job and Batch is set.

@@ -4,9 +4,10 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A wait for a signal, a decision or a time is stored as a job that no worker gets. Its route is negative, and the
+// A wait for a signal, a decision, another run or a time is stored as a job that no worker gets. Its route is negative, and the
 // dispatcher does not read those. The job is due when its time is over, and the leader ends it then.
 const (
 	// WaitQueue is the queue of all waits. Lists of queues do not show it.
@@ -17,11 +18,14 @@ const (
 	KindApproval = "heddle.approval"
 	// KindSleep waits for a time.
 	KindSleep = "heddle.sleep"
+	// KindEnded waits for the end of another run. Its arguments name that, as JSON.
+	KindEnded = "heddle.ended"
 
-	// These are the routes of the three kinds.
+	// These are the routes of those kinds.
 	RouteSignal   = -1
 	RouteSleep    = -2
 	RouteApproval = -3
+	RouteEnded    = -4
 
 	// WaitPriority is the priority of all waits. As they all have the same, the index of ready jobs sorts them by
 	// time.
@@ -54,4 +58,12 @@ type Signal struct {
 	Decided bool
 	// Link is the hash of the link through which somebody has decided, or nil.
 	Link []byte
+}
+
+// Target is the run, or the node of a run, for whose end a wait is waiting.
+type Target struct {
+	ID     uid.Job // its node is 0 unless the target is named by its number
+	Unique string  // if not empty, it takes the place of ID
+	Path   string
+	Reach  []byte // the encoded heddle.v1.TargetReach of a restricted caller, or nil
 }

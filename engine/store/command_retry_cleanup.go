@@ -16,6 +16,7 @@ type retryCleanup struct {
 	failedSteps jobList // these forget only their failed steps
 	steps       jobList // these forget all their steps
 	additions   jobList // the nodes that these have added count as replaced
+	waits       jobList // if these wait for other runs, the leader examines them again
 }
 
 // add notes what has to be removed for a job that the rules have reset. If its parents may now give it other results,
@@ -42,6 +43,7 @@ func (cleanup *retryCleanup) queue(tx *pipelinedTx) {
 	cleanup.failedSteps.queue(tx, db.ForgetFailedStepsSQL)
 	cleanup.steps.queue(tx, db.ForgetStepsSQL)
 	cleanup.additions.queue(tx, db.ReplaceAdditionsSQL)
+	cleanup.waits.queue(tx, db.ReopenRunWaitsSQL)
 }
 
 // dropReplacedNodes decides retries with downstream a second time, now with an event that drops the nodes which the

@@ -297,6 +297,9 @@ func (w *decisionWriter) addJobRevival(id uid.Workflow, job *dag.Node, flags int
 	p.Delays = append(p.Delays, durationMicros(options.GetDelay()))
 	p.Waits = append(p.Waits, waitTimeoutMicros(job, options))
 	p.Deadlines = append(p.Deadlines, durationMicros(options.GetDeadline()))
+	if job.Wait {
+		w.retryCleanup.waits.add(id, job.ID)
+	}
 	if job.Flow && job.Begun {
 		w.flows.marks.revived.add(id, job.ID)
 	}

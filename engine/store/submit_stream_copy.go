@@ -34,10 +34,13 @@ func (st *streamedSubmission) sendBuffers(ctx context.Context, thresholdBytes in
 	if err := st.sendEdges(ctx, thresholdBytes); err != nil {
 		return err
 	}
-	if thresholdBytes != sendEverything && st.tags.Len() < create.TagsPerStatement {
+	if thresholdBytes != sendEverything && st.tags.Len()+st.waits.Len() < create.TagsPerStatement {
 		return nil
 	}
 	if err := st.awaitJobsCopy(); err != nil {
+		return err
+	}
+	if err := st.waits.Insert(ctx, db.New(st.tx)); err != nil {
 		return err
 	}
 	return st.tags.Insert(ctx, db.New(st.tx))

@@ -120,6 +120,10 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 // addToBacklog adds the jobs of a route to a backlog, or sets the reason why no forecast is possible.
 // last is when the last of the route's released jobs is due.
 func (v *Views) addToBacklog(ctx context.Context, b *forecast.Backlog, id int32, jobs forecast.Jobs, last, now time.Time) error {
+	if id == model.RouteEnded {
+		b.Unknown = cmp.Or(b.Unknown, "it waits for another run")
+		return nil
+	}
 	if model.AwaitsSignal(id) {
 		b.Unknown = cmp.Or(b.Unknown, "it waits for a signal or a decision")
 		return nil

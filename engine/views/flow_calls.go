@@ -75,12 +75,17 @@ func (v *Views) showChildren(ctx context.Context, id uid.Job, nodes []int32, byN
 	if err := errors.Join(summariesErr, err); err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
+	targets := targetFields{}
 	for node, summary := range summaries {
+		targets.add(node, summary.kind, &byNode[node].Target)
 		byNode[node].State = summary.state
 		byNode[node].FinishedAt = tables.ProtoTimeOfColumn(summary.FinishedAt)
-		if summary.kind == model.KindApproval && summary.outcome() == 0 {
-			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people, not for its time
+		if (summary.kind == model.KindApproval || summary.kind == model.KindEnded) && summary.outcome() == 0 {
+			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people or another run, not for its time
 		}
+	}
+	if err := targets.fill(ctx, v.readDB, id.Workflow); err != nil {
+		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
 	for i := range batches {
 		byNode[batches[i].Node].Members = batchFromRow(&batches[i]).Members

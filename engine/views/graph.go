@@ -63,6 +63,9 @@ func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int
 	if err := v.showBatchesOnCards(ctx, id, resp, cs, w); err != nil {
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
 	}
+	if err := v.showTargetsOnCards(ctx, id, resp.GetCards()); err != nil {
+		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
+	}
 	return w, resp, nil
 }
 

@@ -53,7 +53,9 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	}
 	keys := uniqueKeyFields{}
 	keys.add(id.Workflow, row.Flags, &job.Unique)
-	if err := errors.Join(keys.fill(ctx, v.readDB), v.showLiveRuns(ctx, []jobRow{*row}, []*heddlev1.Job{job})); err != nil {
+	targets := targetFields{}
+	targets.add(id.Node, job.GetKind(), &job.Target)
+	if err := errors.Join(keys.fill(ctx, v.readDB), targets.fill(ctx, v.readDB, id.Workflow), v.showLiveRuns(ctx, []jobRow{*row}, []*heddlev1.Job{job})); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	job.Args, job.Result, err = v.readArgsAndResult(ctx, id, row.Flags)

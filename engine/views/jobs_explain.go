@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -65,6 +66,8 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		}
 	case row.State == tables.StateBlocked:
 		resp.Reasons, err = v.explainBlocked(ctx, row)
+	case row.Route == model.RouteEnded:
+		resp.Reasons, err = v.explainRunWait(ctx, row)
 	case row.Route < 0:
 		var reason *heddlev1.Reason
 		reason, err = v.explainWait(ctx, row, now)
@@ -198,6 +201,11 @@ func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32,
 			return nil, err
 		}
 		reasons = append(reasons, &heddlev1.Reason{Code: "parents", Text: fmt.Sprintf("%s is waiting for %s", subject, names), Nodes: open})
+		otherRuns, err := v.explainTargetsOfParents(ctx, id, open)
+		if err != nil {
+			return nil, err
+		}
+		reasons = append(reasons, otherRuns...)
 	}
 	held, err := v.mainDB.HeldParents(ctx, db.HeldParentsParams{WorkflowID: id, Node: node, MaxRows: maxNodesInReason})
 	if err != nil {

@@ -118,8 +118,11 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	out := stateOfBatch(w.State, w.Outcome)
-	if !out.Ended || !wasLone(&w) {
+	if !out.Ended {
 		return out, nil
+	}
+	if isJob, err := v.hasResultOfJob(ctx, &w); err != nil || !isJob {
+		return out, err
 	}
 	job, err := v.NodeState(ctx, id, 1)
 	switch {
@@ -129,6 +132,13 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 		return stateOfBatch(tables.StateReleased, 0), nil
 	case job.State == heddlev1.State_STATE_SUCCEEDED && out.State != job.State:
 		job.Error = "the job itself succeeded, but the nodes that were added to it did not"
+	case job.State == heddlev1.State_STATE_SKIPPED && !wasLone(&w): // the wait before it says why
+		wait, err := v.NodeState(ctx, id, 2)
+		if err != nil {
+			return nil, err
+		}
+		job.Error = wait.GetError()
+		job.ErrorCodes = wait.GetErrorCodes()
 	}
 	out.Result = job.Result
 	out.Error = job.Error

@@ -113,8 +113,12 @@ func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.
 func (v *Views) nodeOfRun(ctx context.Context, id uid.Workflow, asSubmitted bool) (node dag.ID, isBatch bool, err error) {
 	w, err := v.mainDB.GetWorkflow(ctx, id)
 	switch {
-	case err == nil && asSubmitted && wasLone(&w):
-		return 1, false, nil
+	case err == nil && asSubmitted:
+		isJob, err := v.hasResultOfJob(ctx, &w)
+		if isJob {
+			return 1, false, nil
+		}
+		return dag.Root, true, err
 	case err == nil:
 		return dag.Root, true, nil
 	case !errors.Is(err, pgx.ErrNoRows):

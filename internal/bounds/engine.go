@@ -27,6 +27,8 @@ type Engine struct {
 	Tags bool
 	// JSON: submissions may be written as JSON, as the function heddle_submit of the schema does.
 	JSON bool
+	// Together: all that needs fsm.AbilitiesTogether may be used, such as waits for other runs.
+	Together bool
 	// LooksAgain: after a notification, the leader looks for submissions that were committed
 	// without one. Only the leader needs to do so.
 	LooksAgain bool
@@ -51,6 +53,7 @@ const (
 	withFlows  = " and runs flows"
 	withTags   = " and tags workflows"
 	withJSON   = " and reads JSON"
+	withLinks  = " and links runs"
 	withKeys   = " and takes unique keys"
 )
 
@@ -78,6 +81,9 @@ func (e Engine) String() string {
 	if e.JSON {
 		text += withJSON
 	}
+	if e.Together {
+		text += withLinks
+	}
 	if e.Unique {
 		text += withKeys
 	}
@@ -94,6 +100,7 @@ func ReadEngine(text string) Engine {
 	e.Unique, e.Limits, e.Waits = strings.HasSuffix(text, withKeys), strings.Contains(text, withLimits), strings.Contains(text, withWaits)
 	e.LooksAgain, e.Frees, e.Flows = strings.Contains(text, withLooks), strings.Contains(text, withFrees), strings.Contains(text, withFlows)
 	e.Tags, e.JSON = strings.Contains(text, withTags), strings.Contains(text, withJSON)
+	e.Together = strings.Contains(text, withLinks)
 	return e
 }
 
@@ -102,5 +109,6 @@ func (e Engine) With(other Engine) Engine {
 	e.Unique, e.Limits, e.Waits = e.Unique || other.Unique, e.Limits || other.Limits, e.Waits || other.Waits
 	e.LooksAgain, e.Frees, e.Flows = e.LooksAgain || other.LooksAgain, e.Frees || other.Frees, e.Flows || other.Flows
 	e.Tags, e.JSON = e.Tags || other.Tags, e.JSON || other.JSON
+	e.Together = e.Together || other.Together
 	return e
 }

@@ -120,8 +120,11 @@ func (w *warner) pauses(work *heddlev1.Submission) {
 	for i, n := range work.GetGraph().GetNodes() {
 		longest = max(longest, flow.Spec(n).GetOptions().GetDelay().AsDuration())
 		wait := n.GetWait()
-		if wait.GetSignal() == "" && wait.GetQuestion() == nil {
+		if wait.GetSignal() == "" && wait.GetQuestion() == nil && wait.GetEnded() == nil {
 			longest = max(longest, wait.GetFor().AsDuration())
+		}
+		if id := wait.GetEnded().GetId(); id != "" {
+			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.ended.id", i), "every run waits for the same run, %s, and fails once retention has removed that; wait for a unique key instead", id)
 		}
 		if until := wait.GetUntil(); until != nil {
 			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.until", i), "%s is the same for every run; wait for a duration instead", until.AsTime().In(w.Zone).Format(time.RFC3339))

@@ -15,7 +15,7 @@ import (
 // immediateDeadline is the shortest possible deadline. It makes a wait expire as soon as it is due.
 const immediateDeadline = time.Microsecond
 
-// convertWait checks a node that waits for a signal, a decision or a time, and writes it to out.
+// convertWait checks a node that waits for a signal, a decision, another run or a time, and writes it to out.
 //
 // A wait is stored as a job in a queue that no worker polls. The job becomes due when the time of
 // the wait is over, and then its deadline ends it at once. A wait without a time never becomes due.
@@ -34,18 +34,25 @@ func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job)
 	if err != nil {
 		return err
 	}
-	awaitsEvent := spec.GetSignal() != "" || spec.GetQuestion() != nil
+	target, err := convertTarget(spec.GetEnded())
+	if err != nil {
+		return Within("ended", err)
+	}
+	awaitsSignal := spec.GetSignal() != "" || spec.GetQuestion() != nil
+	awaitsEvent := awaitsSignal || target != nil
 	hasTime := length != 0 || !until.IsZero()
 	switch {
 	case spec.GetSignal() != "" && spec.GetQuestion() != nil:
 		return Invalid("question", "is set, but so is signal, %q; set only one of them", spec.GetSignal())
+	case awaitsSignal && target != nil:
+		return Invalid("ended", "is set, but so is signal or question; set only one of them")
 	case !awaitsEvent && !hasTime:
-		return Invalid("", "waits for nothing; set signal, question, for or until")
+		return Invalid("", "waits for nothing; set signal, question, ended, for or until")
 	case awaitsEvent && spec.GetFor() != nil && length == 0:
 		return Invalid("for", "0s leaves no time for it; leave it out to wait without a limit")
 	}
 
-	*out = model.Job{Queue: model.WaitQueue, Priority: model.WaitPriority, RunAt: until, MaxAttempts: 1}
+	*out = model.Job{Queue: model.WaitQueue, Priority: model.WaitPriority, RunAt: until, MaxAttempts: 1, Target: target}
 	out.Kind, out.Args, err = waitKindAndArgs(spec)
 	if err != nil {
 		return err
@@ -72,7 +79,7 @@ func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job)
 }
 
 // waitKindAndArgs returns the kind of the job that stands for a wait. Its arguments are the name of
-// the signal, or the question of the approval.
+// the signal, the question of the approval, or the target.
 func waitKindAndArgs(spec *heddlev1.WaitSpec) (kind string, args []byte, err error) {
 	switch {
 	case spec.GetSignal() != "":
@@ -81,6 +88,9 @@ func waitKindAndArgs(spec *heddlev1.WaitSpec) (kind string, args []byte, err err
 	case spec.GetQuestion() != nil:
 		args, err = encodeQuestion(spec.GetQuestion())
 		return model.KindApproval, args, err
+	case spec.GetEnded() != nil:
+		args, err = encodeTarget(spec.GetEnded())
+		return model.KindEnded, args, Within("ended", err)
 	}
 	return model.KindSleep, nil, nil
 }

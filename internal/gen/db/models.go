@@ -511,6 +511,21 @@ type RunOwner struct {
 	Owner      string
 }
 
+type RunWait struct {
+	WorkflowID  uid.Workflow
+	Target      *uid.Workflow
+	DueAt       pgtype.Timestamptz
+	SoughtSince pgtype.Timestamptz
+	Node        int32
+	TargetNode  int32
+	Life        int32
+	Open        bool
+	Found       bool
+	UniqueKey   string
+	Path        string
+	Reach       []byte
+}
+
 type Schedule struct {
 	ID        int64
 	CreatedAt pgtype.Timestamptz

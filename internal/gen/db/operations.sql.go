@@ -585,7 +585,7 @@ UPDATE jobs j
        expires_at = least(CASE WHEN r.wait > 0 THEN now() + r.wait * interval '1 microsecond' END,
                           CASE WHEN r.deadline > 0 THEN least(j.deadline_at, now() + r.deadline * interval '1 microsecond') ELSE j.deadline_at END)
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS wait, unnest($4::int8[]) AS deadline) r
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3)
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4)
 RETURNING 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
           j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
 `

@@ -227,7 +227,7 @@ const jobsNotYetDue = `-- name: JobsNotYetDue :many
 SELECT j.workflow_id, j.node
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
- WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3)
+ WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4)
 `
 
 type JobsNotYetDueParams struct {

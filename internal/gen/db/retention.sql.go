@@ -49,7 +49,8 @@ SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id >= $1::uuid AND j.workflo
      OR EXISTS (SELECT FROM (SELECT heddle_runs_with_last_results() AS id) l WHERE l.id >= $1::uuid AND l.id < $2::uuid)
      OR EXISTS (SELECT FROM flows x WHERE x.workflow_id >= $1::uuid AND x.workflow_id < $2::uuid AND x.mark_open)
      OR EXISTS (SELECT FROM workflows w WHERE w.id >= $1::uuid AND w.id < $2::uuid AND (w.state <> 2 OR w.finished_at >= $3))
-     OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid AND f.batch IS NULL AND f.finished_at >= $3))::bool AS pinned
+     OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid AND f.batch IS NULL AND f.finished_at >= $3)
+     OR heddle_any_awaited($1::uuid, $2::uuid))::bool AS pinned
 `
 
 type DayPinnedParams struct {
@@ -58,7 +59,7 @@ type DayPinnedParams struct {
 	Cutoff pgtype.Timestamptz
 }
 
-// Whether something of these ids must stay: an open job, the last result of a schedule, a workflow or lone
+// Whether something of these ids must stay: an open job, the target of an open wait, the last result of a schedule, a workflow or lone
 // job that has not ended before the cutoff, or a flow whose mark nobody has dismissed.
 func (q *Queries) DayPinned(ctx context.Context, arg DayPinnedParams) (bool, error) {
 	row := q.db.QueryRow(ctx, dayPinned, arg.First, arg.Last, arg.Cutoff)
@@ -351,6 +352,7 @@ SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id >= $1::uuid AND f.workflow_id < $2::uuid AND f.batch IS NULL AND f.finished_at < $3
    AND f.workflow_id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(f.workflow_id))
  ORDER BY f.workflow_id LIMIT $4 FOR UPDATE SKIP LOCKED
 `
 
@@ -390,6 +392,7 @@ const takeEndedWorkflows = `-- name: TakeEndedWorkflows :many
 SELECT w.id, w.next_node FROM workflows w WHERE w.id >= $1::uuid AND w.id < $2::uuid AND w.state = 2 AND w.finished_at < $3
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))
  ORDER BY w.id LIMIT $4 FOR UPDATE SKIP LOCKED
 `
 

@@ -159,6 +159,7 @@ SELECT f.workflow_id FROM finished_jobs f
  WHERE f.workflow_id = ANY($1::uuid[]) AND f.workflow_id BETWEEN $2::uuid AND $3::uuid AND f.batch IS NULL AND f.finished_at < $4
    AND f.workflow_id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(f.workflow_id))
  ORDER BY f.workflow_id FOR UPDATE SKIP LOCKED
 `
 
@@ -198,6 +199,7 @@ const takeEndedWorkflowsAmong = `-- name: TakeEndedWorkflowsAmong :many
 SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.state = 2 AND w.finished_at < $2
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
+   AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))
  ORDER BY w.id FOR UPDATE SKIP LOCKED
 `
 

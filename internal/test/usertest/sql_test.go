@@ -260,7 +260,7 @@ func TestFiltersBehindACommit(t *testing.T) {
 func TestSQLRefuses(t *testing.T) {
 	t.Parallel()
 	conn := connectTo(t, enginetest.Database(t))
-	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, LooksAgain: true})
+	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, Together: true, LooksAgain: true})
 	var said string
 	if err := conn.QueryRow(t.Context(), "SELECT obj_description('heddle.submissions'::regclass, 'pg_class')").Scan(&said); err != nil || said != all.String() {
 		t.Errorf("new tables say %q, want %q: %v", said, all, err)
@@ -311,6 +311,9 @@ func TestSQLRefuses(t *testing.T) {
 	} {
 		refused(args, "22023", says)
 	}
+	all.Together = false
+	runSQL(t, conn, "COMMENT ON TABLE heddle.submissions IS '"+all.String()+"'")
+	refused(`'{"graph": {"nodes": [{"wait": {"ended": {"unique": "u"}}}]}}'`, "55000", "do not support waits for other runs yet")
 	all.JSON = false
 	runSQL(t, conn, "COMMENT ON TABLE heddle.submissions IS '"+all.String()+"'")
 	refused(`'k', '1'`, "55000", "upgrade all of them")
@@ -336,7 +339,7 @@ func TestSQLKnowsTheFieldsOfTheAPI(t *testing.T) {
 		ask(m.Name(), &known)
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
-			if f.Name() == "key_stamp" { // only the engine sets it
+			if f.Name() == "key_stamp" || f.Name() == "reach" { // only the engine sets these
 				continue
 			}
 			shape, list := strings.CutPrefix(known[f.JSONName()], "[]")

@@ -68,7 +68,7 @@ func (b *engineBounds) check(w *encodedWork) error {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
 			w.id, w.idTime.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
-	hasAllFeatures := b.Unique && b.Limits && b.Waits && b.Frees && b.Flows && b.Tags
+	hasAllFeatures := b.Unique && b.Limits && b.Waits && b.Frees && b.Flows && b.Tags && b.Together
 	if hasAllFeatures && len(w.body) <= min(b.MaxBody, b.MaxNodes) {
 		return nil // so few bytes cannot exceed a limit, which saves decoding them
 	}
@@ -99,6 +99,9 @@ func (b *engineBounds) check(w *encodedWork) error {
 		where := fmt.Sprintf("node %d", i+1)
 		if n.GetName() != "" {
 			where = fmt.Sprintf("node %q", n.GetName())
+		}
+		if n.GetWait().GetEnded() != nil && !b.Together {
+			return fmt.Errorf("submit in a transaction: %w: %s waits for another run, but the engines of this database do not support that yet; upgrade all of them", heddle.ErrRefused, where)
 		}
 		if n.GetWait() != nil && !b.Waits {
 			return fmt.Errorf("submit in a transaction: %w: %s waits for a signal or a time, but the engines of this database do not support waits yet; upgrade all of them", heddle.ErrRefused, where)

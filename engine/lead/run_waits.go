@@ -1,0 +1,94 @@
+package lead
+
+import (
+	"context"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/internal/targets"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/group"
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// watchTargets ends the waits for other runs, until ctx ends.
+func (l *Leader) watchTargets(ctx context.Context) {
+	loop := l.newStaggeredLoop(ctx, "delivery to waits for other runs")
+	l.targets.Reset()
+	defer l.targets.Reset() // this frees its memory
+	for {
+		var pause time.Duration
+		failed, stop := loop.try(ctx, func() (err error) {
+			pause, err = l.targets.Step(ctx)
+			return err
+		})
+		if stop || !failed && !pace.Wait(ctx, l.targets.Woken(), pause) {
+			return
+		}
+	}
+}
+
+// ExamineRunWaits ends those of some waits for other runs whose targets have ended.
+func (l *Leader) ExamineRunWaits(ctx context.Context, waits []uid.Job) error {
+	return l.targets.Examine(ctx, waits)
+}
+
+func isRunWait(n model.NewNode) bool { return n.Job != nil && n.Job.Target != nil }
+
+// RequireRunWaits returns an error unless every future leader will end the waits for other runs.
+func (l *Leader) RequireRunWaits(ctx context.Context) error {
+	if err := l.requireLevel(ctx, fsm.AbilitiesTogether, "waits for other runs"); err != nil {
+		return err
+	}
+	l.features.runWaitsInUse.Store(true)
+	return nil
+}
+
+// runWaitWriter implements targets.Writer.
+type runWaitWriter struct{ leader *Leader }
+
+// ImportInbox implements targets.Writer.
+func (w runWaitWriter) ImportInbox(ctx context.Context) { w.leader.drainInbox(ctx) }
+
+// Update implements targets.Writer.
+func (w runWaitWriter) Update(ctx context.Context, decisions []targets.Decision) error {
+	reign, leading := w.leader.cfg.Reign()
+	if !leading {
+		return api.ErrNotLeader
+	}
+	return w.leader.store.UpdateRunWaits(ctx, reign, decisions)
+}
+
+// Deliver implements targets.Writer. A wait whose end cannot be written does not hold up the others.
+func (w runWaitWriter) Deliver(ctx context.Context, expected []targets.Decision) (written []targets.Decision, err error) {
+	deliver := func(part []targets.Decision) error {
+		decisions, err := w.deliverTogether(ctx, part)
+		written = append(written, decisions...)
+		return err
+	}
+	isFaultOfWait := func(err error) bool { return ctx.Err() == nil && !isTemporary(err) }
+	err = group.Bisect(expected, deliver, isFaultOfWait, func(d targets.Decision, err error) error {
+		w.leader.log.Error("cannot end a wait for another run", "job", d.Job().String(), "error", err)
+		d.Postpone()
+		return w.Update(ctx, []targets.Decision{d})
+	})
+	return written, err
+}
+
+func (w runWaitWriter) deliverTogether(ctx context.Context, expected []targets.Decision) ([]targets.Decision, error) {
+	l := w.leader
+	reign, leading := l.cfg.Reign()
+	if !leading {
+		return nil, api.ErrNotLeader
+	}
+	jobs := make([]uid.Job, len(expected))
+	for i := range expected {
+		jobs[i] = expected[i].Job()
+	}
+	mark := l.node.Begin()
+	decisions, eff, err := l.store.DeliverEnds(ctx, reign, jobs)
+	l.afterTx(mark, &eff, err)
+	return decisions, l.commandError(reign, err)
+}

@@ -1,0 +1,140 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/internal/targets"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+const (
+	// maxWaiters bounds the list of the waits for one run.
+	maxWaiters = 100
+	// maxTargetsExplained bounds the waits for other runs that the explanation of their continuation names.
+	maxTargetsExplained = 5
+)
+
+// Waiters returns open waits for a run and its nodes, and whether there are more.
+func (v *Views) Waiters(ctx context.Context, id uid.Workflow) (waiters []*heddlev1.Waiter, more bool, err error) {
+	rows, err := v.readDB.WaitersOf(ctx, db.WaitersOfParams{ID: id, MaxRows: maxWaiters + 1})
+	if err != nil {
+		return nil, false, fmt.Errorf("waits for workflow %s: %w", id, err)
+	}
+	for _, r := range rows[:min(len(rows), maxWaiters)] {
+		waiters = append(waiters, &heddlev1.Waiter{
+			WorkflowId: r.WorkflowID.String(),
+			Workflow:   r.Workflow,
+			Node:       r.Node,
+			Name:       r.Name,
+			Blocked:    r.State == tables.StateBlocked,
+			Target:     &heddlev1.Target{Id: targets.FormatID(id, r.TargetNode), Unique: r.UniqueKey, Path: r.Path},
+		})
+	}
+	return waiters, len(rows) > maxWaiters, nil
+}
+
+// targetFields fills in the targets of the waits of one workflow. It maps each node to the field that is to get its target.
+type targetFields map[int32]**heddlev1.Target
+
+// add registers a field, if the node is a wait for another run.
+func (f targetFields) add(node int32, kind string, to **heddlev1.Target) {
+	if kind == model.KindEnded {
+		f[node] = to
+	}
+}
+
+func (f targetFields) fill(ctx context.Context, q *db.Queries, id uid.Workflow) error {
+	var jobs []uid.Job
+	for node := range f {
+		jobs = append(jobs, uid.Job{Workflow: id, Node: node})
+	}
+	waits, err := targets.Read(ctx, q, jobs)
+	for i := range waits {
+		*f[waits[i].Node] = waits[i].Describe()
+	}
+	return err
+}
+
+func (v *Views) showTargetsOnCards(ctx context.Context, id uid.Workflow, cards []*heddlev1.Card) error {
+	fields := targetFields{}
+	for _, card := range cards {
+		if card.GetSize() == 1 {
+			fields.add(card.GetNode(), card.GetKind(), &card.Target)
+		}
+	}
+	return fields.fill(ctx, v.readDB, id)
+}
+
+// hasResultOfJob reports whether a workflow stands for its node 1. That is so if the job was submitted alone, or with SubmitAfter.
+func (v *Views) hasResultOfJob(ctx context.Context, w *db.Workflow) (bool, error) {
+	if wasLone(w) {
+		return true, nil
+	}
+	return v.mainDB.IsJobAfterRun(ctx, w.ID)
+}
+
+// explainRunWait explains a released wait for another run.
+func (v *Views) explainRunWait(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {
+	waits, err := targets.Read(ctx, v.readDB, []uid.Job{{Workflow: row.WorkflowID, Node: row.Node}})
+	if err != nil || len(waits) == 0 {
+		return nil, err
+	}
+	text := "it is waiting for " + describeTarget(&waits[0])
+	if at := row.RunAt.Time; at.Before(model.Never) {
+		text += fmt.Sprintf(", until %s at the latest", at.Format(time.RFC3339))
+	}
+	circle, err := v.explainCircle(ctx, waits)
+	return append([]*heddlev1.Reason{{Code: "run", Text: text}}, circle...), err
+}
+
+// explainTargetsOfParents explains those of a node's parents that are released waits for other runs.
+func (v *Views) explainTargetsOfParents(ctx context.Context, id uid.Workflow, parents []int32) ([]*heddlev1.Reason, error) {
+	waits, err := targets.Read(ctx, v.readDB, jobsOfNodes(id, parents))
+	if err != nil {
+		return nil, err
+	}
+	var reasons []*heddlev1.Reason
+	for i := range waits {
+		if waits[i].State != tables.StateReleased || len(reasons) == maxTargetsExplained {
+			continue
+		}
+		name, err := v.describeNodes(ctx, id, []int32{waits[i].Node})
+		if err != nil {
+			return nil, err
+		}
+		reasons = append(reasons, &heddlev1.Reason{Code: "run", Text: name + " is waiting for " + describeTarget(&waits[i])})
+	}
+	circle, err := v.explainCircle(ctx, waits)
+	return append(reasons, circle...), err
+}
+
+func jobsOfNodes(id uid.Workflow, nodes []int32) []uid.Job {
+	jobs := make([]uid.Job, len(nodes))
+	for i, node := range nodes {
+		jobs[i] = uid.Job{Workflow: id, Node: node}
+	}
+	return jobs
+}
+
+var phaseWords = map[targets.Phase]string{
+	targets.Missing: ", which does not exist; the wait fails if that lasts for a minute",
+	targets.Coming:  ", which has been submitted, but is still in the inbox or waiting for its unique key",
+	targets.NotYet:  ", which that run does not have so far; the wait fails if the run ends without it",
+	targets.NoNode:  ", which does not exist",
+	targets.Ended:   ", which has just ended",
+}
+
+func describeTarget(w *targets.Wait) string {
+	text := "the end of " + target.Describe(w.Describe())
+	if w.MayShowTarget() || w.Other.Phase == targets.Missing {
+		text += phaseWords[w.Other.Phase]
+	}
+	return text
+}

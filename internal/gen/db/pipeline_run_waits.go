@@ -1,0 +1,8 @@
+package db
+
+// The statements about waits for other runs that are queued in pipelines.
+const (
+	ReopenRunWaitsSQL    = reopenRunWaits
+	UpdateRunWaitsSQL    = updateRunWaits
+	SetErrorWithCodesSQL = setErrorWithCodes
+)

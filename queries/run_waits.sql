@@ -1,0 +1,116 @@
+-- Waits for other runs. Their jobs have the route -4, and the table run_waits has their targets.
+
+-- name: InsertRunWaits :exec
+INSERT INTO run_waits (workflow_id, node, target, target_node, unique_key, path, reach)
+SELECT r.id, r.node, CASE WHEN r.unique_key = '' THEN r.target END, r.target_node, r.unique_key, r.path, r.reach
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@targets::uuid[]) AS target, unnest(@target_nodes::int4[]) AS target_node,
+               unnest(@unique_keys::text[]) AS unique_key, unnest(@paths::text[]) AS path, unnest(@reaches::bytea[]) AS reach) r;
+
+-- name: ReopenRunWaits :exec
+UPDATE run_waits w SET open = true, life = w.life + 1, due_at = now(), sought_since = NULL
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE w.workflow_id = ANY(ARRAY[r.id]) AND w.node = r.node;
+
+-- name: RemoveRunWaits :exec
+DELETE FROM run_waits WHERE workflow_id = ANY(@ids::uuid[]);
+
+-- name: ReadRunWaits :many
+-- state is that of the wait's job, or 2 if it has ended.
+SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
+       w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
+       coalesce((SELECT j.state FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node), 2)::int2 AS state
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.open, i.found, i.target, i.target_node, i.unique_key, i.path, i.reach, i.due_at, i.sought_since
+                       FROM run_waits i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) w;
+
+-- name: UpdateRunWaits :exec
+-- It passes over rows that a retry or a delete has changed since they were read, or is changing. A retry makes them due.
+WITH locked AS (
+    SELECT r.id, r.node, r.open, r.found, r.target, r.due_at, r.sought_since
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@lives::int4[]) AS life, unnest(@opens::bool[]) AS open,
+                   unnest(@founds::bool[]) AS found, unnest(@targets::uuid[]) AS target, unnest(@due_ats::timestamptz[]) AS due_at,
+                   unnest(@sought_sinces::timestamptz[]) AS sought_since) r
+     CROSS JOIN LATERAL (SELECT 1 FROM run_waits i WHERE i.workflow_id = r.id AND i.node = r.node AND i.life = r.life FOR UPDATE SKIP LOCKED) unchanged
+)
+UPDATE run_waits w
+   SET open = l.open, found = l.found, target = nullif(l.target, '00000000-0000-0000-0000-000000000000'), due_at = l.due_at, sought_since = l.sought_since
+  FROM locked l WHERE w.workflow_id = ANY(ARRAY[l.id]) AND w.node = l.node;
+
+-- name: SetErrorWithCodes :exec
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error::text, error_codes = nullif(@error_codes::text, '')
+ WHERE f.workflow_id = @id AND f.node = @node;
+
+-- name: NextDueRunWaits :many
+SELECT workflow_id, node, (extract(epoch FROM due_at - now()) * 1000000)::int8 AS micros_left
+  FROM run_waits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT @max_rows;
+
+-- name: OpenRunWaits :many
+SELECT workflow_id, node FROM run_waits
+ WHERE open AND (workflow_id, node) > (@after_id::uuid, @after_node::int4) AND workflow_id <= @last_id::uuid
+ ORDER BY workflow_id, node LIMIT @max_rows;
+
+-- name: RunWaitsFor :many
+-- Only the index run_waits_target has the order of uuid_send, so the planner cannot choose to walk through all open waits.
+SELECT workflow_id, node FROM run_waits
+ WHERE open AND target = @target::uuid AND target_node = @target_node AND right(path, 100) = right(@path::text, 100)
+   AND (uuid_send(workflow_id), node) > (uuid_send(@after_id::uuid), @after_node::int4)
+ ORDER BY uuid_send(workflow_id), node LIMIT @max_rows;
+
+-- name: ReadTargets :many
+-- How some targets stand, in their order. One statement reads all, so a job that ends or is retried meanwhile is seen once.
+-- anchor is the id under which waits for the target are stored, and live is the run that decides. node is -1 if the path leads nowhere.
+-- The flag 512 marks a refusal, which a submission in the inbox replaces, and 128 a result in the table payloads.
+SELECT c.anchor, c.live, n.node,
+       (w.state IS NOT NULL OR lone.state IS NOT NULL)::bool AS is_stored,
+       (CASE WHEN w.state IS NULL AND coalesce(lone.flags, 512) & 512 <> 0
+             THEN EXISTS (SELECT FROM submissions s WHERE s.workflow_id = c.live OFFSET 0) OR EXISTS (SELECT FROM unique_keys k WHERE k.next_id = c.live OFFSET 0)
+             ELSE false END)::bool AS is_coming,
+       coalesce(w.state = 2, lone.state = 2, false)::bool AS run_has_ended,
+       (n.node = 0 OR b.outcome IS NOT NULL OR f.outcome IS NOT NULL
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = c.live AND j.node = n.node OFFSET 0))::bool AS has_node,
+       coalesce(CASE WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
+       coalesce(f.outcome, 0)::int2 AS job_outcome,
+       coalesce(f.error, '')::text AS error, coalesce(f.error_codes, '')::text AS error_codes,
+       coalesce(octet_length(p.body), octet_length(f.result), 0)::int4 AS result_size,
+       (CASE WHEN @with_results::bool THEN coalesce(p.body, f.result) END)::bytea AS result
+  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@unique_keys::text[]) AS unique_key,
+               unnest(@nodes::int4[]) AS node, unnest(@paths::text[]) AS path) r
+ CROSS JOIN LATERAL (SELECT coalesce(heddle_named_run(r.id, r.unique_key), r.id)::uuid AS run, (r.path = '' AND r.node <= 1)::bool AS follows OFFSET 0) named
+ CROSS JOIN LATERAL (SELECT (CASE WHEN named.follows THEN heddle_first_run(named.run) ELSE named.run END)::uuid AS anchor,
+                            (CASE WHEN named.follows THEN heddle_last_run(named.run) ELSE named.run END)::uuid AS live OFFSET 0) c
+ CROSS JOIN LATERAL (SELECT (CASE WHEN r.path = '' THEN r.node ELSE coalesce(heddle_node_at(c.live, r.path), -1) END)::int4 AS node OFFSET 0) n
+  LEFT JOIN LATERAL (SELECT i.state, CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome, i.digest FROM workflows i WHERE i.id = c.live OFFSET 0) w ON true
+  LEFT JOIN LATERAL (SELECT j.state, coalesce(j.flags, 0) AS flags FROM jobs j WHERE w.state IS NULL AND j.workflow_id = c.live AND j.node = 1
+                     UNION ALL
+                     SELECT 2::int2, coalesce(e.flags, 0) FROM finished_jobs e WHERE w.state IS NULL AND e.workflow_id = c.live AND e.node = 1 AND e.batch IS NULL
+                     LIMIT 1) lone ON true
+  LEFT JOIN LATERAL (SELECT CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
+ CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
+                                  WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
+                                  THEN (SELECT CASE WHEN e.outcome = 8 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1)
+                             END)::int4 AS node OFFSET 0) job
+  LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node OFFSET 0) f ON true
+  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1 OFFSET 0) p ON true
+ ORDER BY r.ord;
+
+-- name: IsJobAfterRun :one
+SELECT heddle_is_job_after_run(@id::uuid)::bool;
+
+-- name: WaitersOf :many
+-- The open waits for a run, for its nodes, and for the flow that it is a run of.
+SELECT w.workflow_id, w.node, w.target_node, w.unique_key, w.path, j.state, coalesce(j.name, '')::text AS name,
+       coalesce((SELECT o.name FROM workflows o WHERE o.id = w.workflow_id), '')::text AS workflow
+  FROM run_waits w CROSS JOIN LATERAL (SELECT i.state, i.name FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
+ WHERE w.open AND w.target = ANY(ARRAY[@id::uuid, (SELECT heddle_first_run(@id::uuid))])
+   AND (w.target = @id::uuid OR w.path = '' AND w.target_node <= 1) AND (w.found OR w.reach IS NULL)
+ LIMIT @max_rows;
+
+-- name: ReleasedRunWaitsIn :many
+SELECT w.node FROM run_waits w
+ WHERE w.open AND w.workflow_id = @id AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = w.workflow_id AND j.node = w.node AND j.state + 0 = 1 OFFSET 0)
+ ORDER BY w.node LIMIT @max_rows;
+
+-- name: IsBlocked :one
+-- A parked flow (8192) is blocked too, but has begun.
+SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = 0 AND coalesce(j.flags, 0) & 8192 = 0)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id AND b.node = @node AND b.state = 0))::bool;
