@@ -378,7 +378,7 @@ SELECT coalesce(b.name, ''), b.parent, false FROM batches b WHERE b.workflow_id 
 
 -- name: PublishedState :many
 -- Of a flow that is open or has ended.
-SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0))::bool AS single, x.published
+SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0) OR heddle_is_job_after_run(@id::uuid))::bool AS single, x.published
   FROM (SELECT coalesce(j.flags, 0)::int4 AS flags, (j.batch IS NULL)::bool AS lone FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
         UNION ALL
         SELECT coalesce(f.flags, 0), f.batch IS NULL FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node) n

@@ -201,8 +201,9 @@ var contents = map[string]string{
 	"batches": "", "payloads": "", "attempts": "", "edges": "", "cascades": "", "append_keys": "", "keyed": "",
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
-	"run_waits": "", "seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
+	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
 	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "",
+	"run_waits":  "targets of waits for other runs, without which those cannot be retried",
 	"audit.args": "former arguments of jobs", "schedules.paused_by": "", "schedules.pause_note": "",
 }
 

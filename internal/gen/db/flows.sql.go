@@ -839,7 +839,7 @@ func (q *Queries) Publish(ctx context.Context, arg PublishParams) error {
 }
 
 const publishedState = `-- name: PublishedState :many
-SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = $1 AND w.flags & 4096 <> 0))::bool AS single, x.published
+SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = $1 AND w.flags & 4096 <> 0) OR heddle_is_job_after_run($1::uuid))::bool AS single, x.published
   FROM (SELECT coalesce(j.flags, 0)::int4 AS flags, (j.batch IS NULL)::bool AS lone FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
         UNION ALL
         SELECT coalesce(f.flags, 0), f.batch IS NULL FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2) n

@@ -243,6 +243,11 @@ SELECT c.anchor, c.live, n.node,
  CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
                                   WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
                                   THEN (SELECT CASE WHEN e.outcome = 8 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1)
+                                  WHEN w.outcome = 2 AND $1::bool -- the first failure that no flow has handled and no batch has tolerated
+                                  THEN (SELECT e.node FROM finished_jobs e
+                                         WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = 2
+                                           AND (e.batch = 0 OR (SELECT i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = e.batch) = 2)
+                                         ORDER BY e.node LIMIT 1)
                              END)::int4 AS node OFFSET 0) job
   LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node OFFSET 0) f ON true
   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1 OFFSET 0) p ON true

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -192,12 +194,12 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 			byJoiner := s.submitWait(heddle.Ended(joiner, asOther))
 			first := s.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: s.name}))
 			s.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: s.name, ID: joiner}))
-			s.ok(first.Reject(s.ctx, "gate", "no"))
-			s.waitEnds(byJoiner, heddle.Failed, first.ID())
-			s.waitEnds(byKey, heddle.Failed, first.ID())
+			s.ok(first.Reject(s.ctx, "gate", "the first run says no"))
+			s.waitEnds(byJoiner, heddle.Failed, "the first run says no")
+			s.waitEnds(byKey, heddle.Failed, "the first run says no")
 			s.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: s.name}))
 			s.retry(byKey, heddle.RetryOptions{})
-			s.waitEnds(byKey, heddle.Failed, first.ID())
+			s.waitEnds(byKey, heddle.Failed, "the first run says no")
 		},
 		"Again is followed": func(s *scene) {
 			s.serve(func(f *heddle.Flow, n int) (int, error) {
@@ -256,6 +258,26 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 				s.refuses(heddle.ErrTimeout, errorOf(s.job.Await(f, never.ID(), heddle.EndedOptions{Within: time.Millisecond}).Get()))
 				return nil
 			}), heddle.Succeeded)
+		},
+		"a flow that continues a run takes messages": func(s *scene) {
+			s.serve(func(f *heddle.Flow, n int) (int, error) {
+				n += len(item.Receive(f))
+				f.Publish(n)
+				if n < 3 {
+					return 0, s.flow.Again(n)
+				}
+				return n, nil
+			})
+			target := s.submitGated()
+			run := must(s.c.SubmitAfter(s.ctx, s.flow.Job(0), target.ID()))
+			s.ok(item.Post(s.ctx, run, "a"))
+			s.openGate(target)
+			s.ok(item.Post(s.ctx, run, "bc"))
+			s.waitEnds(s.submitWait(heddle.Ended(run.ID(), asOther)), heddle.Succeeded, "3")
+			var published int
+			if err := run.Published(s.ctx, "", &published); err != nil || published != 3 {
+				s.t.Errorf("the published state is %d, %v", published, err)
+			}
 		},
 		"two ended runs race": func(s *scene) {
 			done, never := s.submit(workflowOfJobs(heddle.WorkflowOptions{})), s.submitGated()
@@ -370,4 +392,28 @@ func TestRunWaitsFromJSONAndSQL(t *testing.T) {
 		_, _, err := heddle.Encode(p.ctx, nil, workflowOfJobs(heddle.WorkflowOptions{}, wait))
 		p.refuses(heddle.ErrInvalid, err)
 	}
+}
+
+func TestRunWaitsOutliveTheirLeader(t *testing.T) {
+	t.Parallel()
+	cfg := engine.DefaultConfig()
+	cfg.Postgres = enginetest.Database(t)
+	cfg.Discover = true
+	cfg.Listen, cfg.DiscoverListen = "127.0.0.1:0", "127.0.0.1:0"
+	cfg.Logger = new(lines).logger()
+	leader := must(engine.New(cfg))
+	if err := leader.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	stopLeader := sync.OnceValue(func() error { return leader.Stop(context.Background()) })
+	defer stopLeader()
+	p := openWith(t, func(c *engine.Config) { *c = cfg })
+	before, after := p.submitGated(), p.submitGated()
+	late := p.submitWait(heddle.Ended(after.ID(), asOther))
+	early := p.submitWait(heddle.Ended(before.ID(), asOther))
+	p.openGate(before)
+	p.waitEnds(early, heddle.Succeeded, "")
+	p.ok(stopLeader())
+	p.openGate(after)
+	p.waitEnds(late, heddle.Succeeded, "")
 }
