@@ -30,6 +30,7 @@ var imports = map[string]string{
 	"engine": "github.com/heddle-io/heddle/engine",
 	"heddle": "github.com/heddle-io/heddle/sdk",
 	"bytes":  "bytes", "gzip": "compress/gzip", "io": "io",
+	"sdklock":  "github.com/heddle-io/heddle/sdk/sdklock",
 	"sdkcodec": "github.com/heddle-io/heddle/sdk/sdkcodec",
 	"sdkotel":  "github.com/heddle-io/heddle/sdk/sdkotel",
 	"sdkpgx":   "github.com/heddle-io/heddle/sdk/sdkpgx",

@@ -213,6 +213,8 @@ type Flow struct {
 	log   *slog.Logger
 }
 
+func init() { round.Of = func(f any) *round.Round { return f.(*Flow).round } }
+
 // Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
 // one returns an error. All children have ended by then, so Get tells it what they have done.
 // Register it before the next call that waits, because a cancel stops the function there.

@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdklock"
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
@@ -42,6 +43,32 @@ func checked(t *testing.T) *sdktest.Engine {
 	e := sdktest.New(t)
 	e.CheckFlows()
 	return e
+}
+
+func TestTenOnboardingsForEachCustomer(t *testing.T) {
+	e := checked(t)
+	sdklock.Register(e)
+	Onboard.Do(e, onboard)
+	invited := map[string]int{}
+	Invite.Do(e, func(_ context.Context, n Newcomer) error {
+		invited[n.Customer]++
+		return nil
+	})
+	first := e.Submit(Onboard.Job(Newcomer{Customer: "large"}))
+	e.Drain()
+	for range 24 {
+		e.Submit(Onboard.Job(Newcomer{Customer: "large"}))
+	}
+	e.Submit(Onboard.Job(Newcomer{Customer: "small"}))
+	e.Drain()
+	want(t, "at first", invited, "map[large:10 small:1]")
+	first.Cancel()
+	e.Drain()
+	want(t, "after a cancel", invited, "map[large:11 small:1]")
+	e.Advance(7 * day)
+	want(t, "after a week", invited, "map[large:21 small:1]")
+	e.Advance(7 * day)
+	want(t, "after two weeks", invited, "map[large:25 small:1]")
 }
 
 func TestSaga(t *testing.T) {

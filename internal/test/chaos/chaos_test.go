@@ -140,12 +140,15 @@ func hurt(t *testing.T, lasting time.Duration, discover bool) {
 	w := newWorld(t, func(s *Setup) { s.Standby, s.Discover = true, discover })
 	t.Logf("seed %d, %v", *seed, lasting)
 	shop := w.openShop(t, 1)
+	stopCrews := w.startCrews(t, 1)
 	if err := w.Run(t.Context(), testWriter{t}, lasting); err != nil {
 		t.Fatal(err)
 	}
 	shop.close()
+	stopCrews()
 	v := w.judge(t, 2*time.Minute)
 	shop.audit(t)
+	w.auditCrews(t)
 	if v.Jobs == 0 || v.Runs == 0 {
 		t.Error("nothing has run")
 	}

@@ -18,10 +18,12 @@ import (
 )
 
 // Flows with children, steps, messages, a race and Undo go through leaders and workers that are killed (-9).
+// So do flows that detach, tell and await others, and take turns at locks.
 func TestFlowsWhileLeadersAndWorkersDie(t *testing.T) {
 	rounds.Long(t)
 	w := newWorld(t, func(s *Setup) { s.Pause = time.Second })
 	shop := w.openShop(t, 6)
+	stopCrews := w.startCrews(t, 6)
 	r := rand.New(rand.NewPCG(*seed, 30))
 	for end := time.Now().Add(max(12*time.Second, time.Duration(*minutes*float64(time.Minute)))); time.Now().Before(end); {
 		w.killWorker(w.worker(r))
@@ -31,8 +33,9 @@ func TestFlowsWhileLeadersAndWorkersDie(t *testing.T) {
 		w.killLeaders(t, time.Second)
 	}
 	shop.close()
+	stopCrews()
 	w.judge(t, 2*time.Minute)
-	if shop.audit(t) == 0 {
+	if shop.audit(t) == 0 || w.auditCrews(t) == 0 {
 		t.Error("no flow has run")
 	}
 }

@@ -102,6 +102,7 @@ func playWorker(config func(any) error) error {
 		return k.run(ctx, journal, released)
 	})
 	handleSale(w, witness)
+	handleCrew(w)
 	OddKind.Do(w, func(context.Context, heddle.None) error { return nil })
 	return w.Run(ctx)
 }

@@ -204,8 +204,11 @@ func (r *Round) addCall(name string, callType heddlev1.CallType) *Call {
 		r.byName[name] = c
 	}
 	c.edit()
-	r.editNotes(c, func(n *heddlev1.CallNotes) { n.Late = !r.undoing && r.position.isBehind() })
-	if c.isLate() && r.preview != nil {
+	r.editNotes(c, func(n *heddlev1.CallNotes) { n.Late = !r.undoing && (r.position.isBehind() || r.locks.isRenewing) })
+	if r.runsUnderLock(callType) {
+		c.markUsed()
+	}
+	if c.isLate() && r.preview != nil && !r.locks.isRenewing {
 		r.preview.addLateCall(c)
 	}
 	r.position.reach(c)
@@ -251,6 +254,7 @@ func (r *Round) noteAnswerRead(c *Call) {
 		return
 	}
 	c.answerRead = true
+	r.noteFailureUnderLock(c)
 	r.answersRead = append(r.answersRead, c.GetPlace())
 	r.countBytes(c.GetResult())
 	r.bytesSeen += len(c.GetError())

@@ -1,6 +1,7 @@
 package round
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -65,7 +66,7 @@ func (r *Round) checkSuccess(end *exit, againErr *AgainError) *exit {
 	}
 	err := r.checkMayProceed("returns")
 	if err == nil && againErr != nil {
-		err = againErr.check(r.attempt.Lease.GetKind(), r.StoredBytes(againErr.Args), r.MaxBodyBytes())
+		err = cmp.Or(againErr.check(r.attempt.Lease.GetKind(), r.StoredBytes(againErr.Args), r.MaxBodyBytes()), r.locks.checkNoneHeld())
 	}
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
@@ -111,6 +112,7 @@ func (r *Round) endWithoutSuccess(functionEnd *exit) *exit {
 		return &exit{kind: exitParked}
 	}
 	r.undoing = true
+	r.locks.isRenewing = false
 	why := r.endError(functionEnd)
 	// Once the undoing has begun, only its own calls are open, and the undo functions say what to wait for.
 	if !r.hasUndoMarker || plan.GetFunctions() == 0 {
@@ -157,6 +159,8 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 		why.Err = errors.New("the flow has undone its work; to run all of it again, retry it with fresh")
 	case control != nil && control.Ending == heddlev1.Ending_ENDING_CANCELLED:
 		why.Ending = control.Ending
+	default:
+		why.Err = r.locks.withRetryAdvice(why.Err)
 	}
 	return why
 }

@@ -126,6 +126,8 @@ func (r *Round) isStrict() bool {
 // what the flow has stored. what names the action for the error, such as "returns".
 func (r *Round) checkMayProceed(what string) error {
 	switch {
+	case r.locks.isRenewing:
+		return nil
 	case r.undoing && r.undoHasSince && r.unreachedUndoCalls > 0:
 		return fmt.Errorf("an undo function has taken the new branch of f.Since, but its code now %s before it gets back to its stored calls; restore the code that it began with", what)
 	case r.undoing:
@@ -147,6 +149,7 @@ func (r *Round) exitIfCallRefused(name string) {
 		r.stopAt(name)
 	}
 	r.exitIfPanicking()
+	r.exitIfPlaceIsGone(name)
 	if r.owedRejection == nil && r.rejectionOwedToTake() == nil && !r.position.isBehind() && !r.undoHasSince {
 		return // checkMayProceed would find nothing, so its text need not be formatted
 	}

@@ -50,6 +50,8 @@ type Round struct {
 	// failuresRead are the failed calls that the function has read and that are not yet marked as used.
 	failuresRead []*Call
 
+	locks lockState
+
 	position   position
 	strictKind bool // the function was registered with FlowKind.Strict
 	hasSince   bool // the flow has taken the new branch of a Since

@@ -109,7 +109,7 @@ func (r *Round) tagsChanged() bool { return slices.ContainsFunc(r.tags, r.mustSt
 
 // addTags adds all tags of the flow to a request, if one of them has changed.
 func (r *Round) addTags(out *heddlev1.Round) {
-	if !r.tagsChanged() {
+	if !r.tagsChanged() || r.locks.isRenewing {
 		return
 	}
 	tags := slices.Clone(r.storedTags.GetTags())

@@ -91,7 +91,7 @@ func (r *Round) takePending() (*heddlev1.Round, error) {
 
 // addPublishedState adds the published state to a request, if it differs from the stored one.
 func (r *Round) addPublishedState(out *heddlev1.Round) error {
-	if r.pending.published == nil {
+	if r.pending.published == nil || r.locks.isRenewing {
 		return nil
 	}
 	state, err := r.publishedState()
@@ -252,6 +252,9 @@ func (r *Round) attachPending(end *exit) *exit {
 	end.round, err = r.takePending()
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
+	}
+	if r.locks.isRenewing {
+		return end
 	}
 	var places []int32
 	var names []string

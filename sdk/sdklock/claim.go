@@ -1,0 +1,78 @@
+package sdklock
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// A flow asks the keeper through a child, its claim. So a lock puts nothing into its mailbox, and does not
+// come between a Receive and its Reply. Open flows have stored the calls and values of this file and of keeper.go,
+// so a change has to follow docs/changing-flows.md.
+
+var (
+	claimKind = heddle.NewFlowKind[claim, claimAnswer](strings.TrimPrefix(round.ClaimKind, flow.Prefix))
+	granted   = heddle.NewSignal[heddle.None]("granted")
+)
+
+// claim is the arguments of the child that asks for a place.
+type claim struct {
+	KeeperKey string
+	Queue     string
+	Places    int
+	Limit     time.Duration // 0: none
+	Holder    string        // the address of the flow that wants the place
+	// MayHold is true if the keeper may still count the holder, which must then not wait behind itself.
+	MayHold bool
+}
+
+// claimAnswer is the result of that child. Its zero value, which a preview guesses, counts as a place.
+type claimAnswer struct {
+	KeeperKey string
+	Busy      bool
+	Ticket    string
+}
+
+// claimPlace asks the keeper for a place, and waits for it. If the keeper ends first, it asks the next one.
+func claimPlace(f *heddle.Flow, c claim) (claimAnswer, error) {
+	asked := request{Ticket: f.Address(), Holder: c.Holder, Places: c.Places, MayGiveUp: c.Limit > 0}
+	if c.MayHold {
+		_, err := changed.Tell(f, c.KeeperKey, change{TakeOver: &asked}).Get()
+		if err != nil && !errors.Is(err, heddle.ErrNotFound) {
+			return claimAnswer{}, err
+		}
+	}
+	newKeeper := keeperKind.Job(keeperState{}, heddle.JobOptions{Unique: c.KeeperKey, Queue: c.Queue})
+	var timeIsUp []heddle.Event
+	if asked.MayGiveUp {
+		timeIsUp = append(timeIsUp, heddle.Until(f.Now().Add(c.Limit)))
+	}
+	busy := claimAnswer{KeeperKey: c.KeeperKey, Busy: true}
+	for {
+		told := requested.TellOrStart(f, newKeeper, asked)
+		if asked.MayGiveUp && f.First("in line", told, timeIsUp[0]) != told {
+			told.Cancel()
+			return busy, nil
+		}
+		keeperAddress, err := told.Get()
+		if err != nil {
+			return claimAnswer{}, err
+		}
+		keeperEnded := heddle.Await[heddle.None](f, heddle.Ended(keeperAddress))
+		switch f.First("place", append([]heddle.Event{granted, keeperEnded}, timeIsUp...)...) {
+		case granted:
+			granted.Receive(f)
+			return claimAnswer{KeeperKey: c.KeeperKey, Ticket: asked.Ticket}, nil
+		case keeperEnded:
+			if _, err := keeperEnded.Get(); errors.Is(err, heddle.ErrDenied) {
+				return claimAnswer{}, err
+			}
+		default:
+			return busy, nil
+		}
+	}
+}
