@@ -115,8 +115,13 @@ END $$;
 -- Posts a message to a flow, if the transaction commits. The text of the lane is that of flow.Lane.
 CREATE FUNCTION heddle_post(message jsonb) RETURNS void LANGUAGE plpgsql SET standard_conforming_strings = on AS $$
 DECLARE
-    m jsonb := heddle_checked_message(message, substring(obj_description('submissions'::regclass, 'pg_class') FROM '--max-body ([0-9]+)')::int8);
+    said text := coalesce(obj_description('submissions'::regclass, 'pg_class'), ''); -- see internal/bounds
+    m    jsonb := heddle_checked_message(message, substring(said FROM '--max-body ([0-9]+)')::int8);
 BEGIN
+    IF strpos(said, ' and links runs') = 0 THEN
+        RAISE EXCEPTION 'heddle_post: the engines of this database do not take messages from SQL yet; upgrade all of them, and start one'
+            USING ERRCODE = 'object_not_in_prerequisite_state';
+    END IF;
     INSERT INTO outbox (lane, body)
     VALUES (hashtextextended(concat(m ->> 'signal', ' to ', coalesce('key ' || coalesce(m ->> 'unique', m #>> '{start,unique}'),
                                                                      lower(m ->> 'workflowId') || '/' || coalesce(m ->> 'path', '1'))), 0),

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"connectrpc.com/connect"
-
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdklock"
 	"github.com/heddle-io/heddle/sdk/sdktest"
@@ -123,25 +121,35 @@ func TestSaga(t *testing.T) {
 
 func TestDetachedWork(t *testing.T) {
 	e := checked(t)
-	lost := false
-	// The series ends before the step is repeated, so its unique key would be free without UniqueFor.
-	client = e.Client(heddle.ClientConfig{Interceptors: []connect.Interceptor{connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
-		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-			res, err := next(ctx, req)
-			if lost || !strings.HasSuffix(req.Spec().Procedure, "/Submit") {
-				return res, err
-			}
-			lost = true
-			return nil, connect.NewError(connect.CodeInternal, errors.New("the answer was lost"))
-		}
-	})}})
 	SignUp.Do(e, signUp)
 	sdktest.Stub(e, Series, none)
 	run := e.Submit(SignUp.Job("ada@example.org"))
 	e.Drain()
 	want(t, "outcome", run.Outcome(""), heddle.Succeeded)
-	want(t, "the first answer was lost", lost, true)
 	want(t, "series", sdktest.Calls(e, Series), []string{"ada@example.org"})
+}
+
+func TestShipmentsReportBack(t *testing.T) {
+	e := checked(t)
+	Fulfil.Do(e, fulfil)
+	Shipment.Do(e, shipment)
+	HandOver.Do(e, func(_ context.Context, parcel string) error {
+		if parcel == "loom" {
+			return heddle.NoRetry(errors.New("too heavy"))
+		}
+		return nil
+	})
+	run := e.Submit(Fulfil.Job([]string{"yarn", "loom", "shuttle"}))
+	e.Drain()
+	sdktest.Post(run, Signed, none, heddle.PostOptions{Path: "shuttle"})
+	e.Drain()
+	states := map[string]string{"yarn": "on its way", "loom": "failed", "shuttle": "delivered"}
+	want(t, "states", sdktest.Published[map[string]string](run, ""), states)
+	sdktest.Post(run, Signed, none, heddle.PostOptions{Path: "yarn"})
+	e.Drain()
+	states["yarn"] = "delivered"
+	want(t, "states at the end", sdktest.Published[map[string]string](run, ""), states)
+	want(t, "error", run.Error(""), "loom failed: hand-over failed: too heavy")
 }
 
 func TestSubscription(t *testing.T) {

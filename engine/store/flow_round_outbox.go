@@ -46,6 +46,8 @@ func (c *conflictingCalls) keepAnswers(round *model.Round) (err error) {
 			continue
 		}
 		flow.KeepAnswer(stored, call.Call)
+		call.Recipient = stored.GetRecipient() // a worker with an older SDK erases these two
+		call.Args = stored.GetArgs()
 		round.Calls[i], err = model.NewCall(call.Call)
 		if err != nil {
 			return err

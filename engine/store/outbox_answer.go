@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -37,18 +38,25 @@ func (s *Store) AnswerOutbox(ctx context.Context, reign model.Reign, rows []*Out
 		return false, effects, err
 	}
 	for _, row := range removed {
-		if !row.IsFromFlow() && row.Err != nil {
-			s.reportUndelivered(ctx, row)
+		if !row.IsFromFlow() {
+			s.auditPost(ctx, row)
 		}
 	}
 	return len(removed) < len(rows), effects, nil
 }
 
-// reportUndelivered tells operators of a message whose sender has committed long ago, and cannot get an error.
-func (s *Store) reportUndelivered(ctx context.Context, row *OutboxRow) {
-	s.log.ErrorContext(ctx, "message from a transaction refused", "author", row.Author, "error", row.Err)
+// auditPost records a message from the transaction of a user. If it was refused, only the log and the audit can say so.
+func (s *Store) auditPost(ctx context.Context, row *OutboxRow) {
+	act := audit.Act{Type: audit.Submission, Action: "post", Author: row.Author}
+	var runs []uid.Workflow
+	if to, isDelivered := target.ParseID(row.Address); isDelivered {
+		runs = append(runs, to.Workflow)
+	} else {
+		act.Note = "not delivered: " + refusalCode(row.Err)
+		s.log.ErrorContext(ctx, "message from a transaction refused", "author", row.Author, "error", row.Err)
+	}
 	if s.config.Audit != nil {
-		s.config.Audit.Record(audit.Act{Type: audit.Submission, Action: "post", Author: row.Author, Note: "not delivered: " + refusalCode(row.Err)})
+		s.config.Audit.Record(act, runs...)
 	}
 }
 

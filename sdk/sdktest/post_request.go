@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 var errFlowEnded = fmt.Errorf("%w: the flow has ended, and receives no more messages", heddle.ErrRefused)
@@ -88,7 +89,7 @@ func (e *Engine) recipientOf(req *heddlev1.PostRequest) (r *Run, node dag.ID, er
 		r = cmp.Or(e.targets.earlier[req.GetWorkflowId()], r) // only the whole flow follows Again
 	}
 	if node == 0 {
-		node, err = r.resolve(dag.Root, req.GetPath())
+		node, err = r.resolve(dag.Root, cmp.Or(req.GetPath(), attempt.LoneJobPath))
 	}
 	switch {
 	case err != nil:

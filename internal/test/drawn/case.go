@@ -193,6 +193,7 @@ func (c *Case) handlers() registry {
 			return result, err
 		}
 	}
+	c.registerRecipients(all)
 	c.job().Do(all, func(ctx context.Context, work task) error { return c.perform(ctx, work, nil) })
 	return all
 }

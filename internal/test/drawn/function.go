@@ -48,6 +48,8 @@ type task struct {
 	Effect string
 	Fails  bool
 	Undoes bool
+	// IsSent is true if another run does it, which a cancel does not reach.
+	IsSent bool
 }
 
 // nested is the arguments of a nested flow.
@@ -182,6 +184,8 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	case opChild:
 		r.promiseUndo(s, turn)
 		_, err = r.c.job().Run(r.f, work, heddle.JobOptions{Name: s.name + turn})
+	case opTell, opDetach:
+		err = r.send(s, turn)
 	case opMap:
 		second := task{Effect: work.Effect + " again"}
 		_, err = r.c.job().Map(r.f, []task{work, second}, heddle.JobOptions{Name: s.name + turn})

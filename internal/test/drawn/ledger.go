@@ -54,6 +54,8 @@ type ledger struct {
 	// tagSet has the last value that each flow has given its tag, and tagShown what it last showed at rest. Both go by path.
 	tagSet, tagShown map[string]progress
 
+	sendings sendings
+
 	// lap is the instance of the run's last lap.
 	lap string
 	// cancelled is true from a cancel to the next retry, and roundsSinceCancel counts the rounds of each flow since then.
@@ -75,7 +77,8 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
-		tagSet: map[string]progress{}, tagShown: map[string]progress{},
+		sendings: newSendings(),
+		tagSet:   map[string]progress{}, tagShown: map[string]progress{},
 		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
 		rejected: map[int]bool{}, lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
 	}
@@ -215,7 +218,7 @@ func (c *Case) lost(work task, r *round) {
 // record enters an effect, or returns the error of its service.
 func (c *Case) record(work task, key string, r *round) error {
 	defer c.lock()()
-	if !work.Undoes && (r != nil && r.afterCancel || r == nil && c.cancelled && c.stage.Sequential()) {
+	if !work.Undoes && !work.IsSent && (r != nil && r.afterCancel || r == nil && c.cancelled && c.stage.Sequential()) {
 		c.fault("%q has begun after the cancel", work.Effect)
 	}
 	if work.Fails && !c.repaired {
@@ -243,6 +246,7 @@ func (c *Case) checkAtRest(flows map[string]Flow) {
 	c.checkUndos(flows)
 	c.checkPromises(flows)
 	c.checkKeys()
+	c.checkSendings()
 	c.checkMessages(told, flows[""])
 	c.checkTags(flows)
 	c.checkStuck(flows)
@@ -330,7 +334,7 @@ func (c *Case) inPlaceOf(r, replacement registration) bool {
 // Calls of the same name have to keep their order.
 func (c *Case) mayHaveSwappedRefunds() bool {
 	adds := c.edits[addUndo] || c.edits[addWork] || c.edits[addSince] || c.edits[changeTurns]
-	return c.author.oneRefund && (c.edits[move] || c.removes() && adds)
+	return (c.edits[move] || c.removes() && adds) && (c.author.oneRefund || slices.ContainsFunc(c.releases, (*code).repeatsUndoStep))
 }
 
 func (c *Case) removes() bool { return c.edits[remove] || c.takenBack }

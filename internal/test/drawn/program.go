@@ -21,6 +21,8 @@ const (
 	opReceive op = "receive" // takes a message, rejects it if it is over the limit, and else pays it
 	opRace    op = "race"    // starts a child, and cancels it unless it ends first
 	opStart   op = "start"   // starts a child, and gets its answer at the end of its block
+	opTell    op = "tell"
+	opDetach  op = "detach"
 	opUndo    op = "undo"
 	opBranch  op = "branch" // on the answer of a step
 	opPrice   op = "price"  // one effect, under a name that depends on f.Now
@@ -148,7 +150,7 @@ func (a *author) block(c *code, length, depth int) block {
 }
 
 func (a *author) work() *statement {
-	s := a.statement([]op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart}[a.IntN(8)])
+	s := a.statement([]op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart, opTell, opDetach}[a.IntN(10)])
 	s.fails, s.n = a.oneIn(12), 2
 	return s
 }
@@ -197,6 +199,23 @@ func (c *code) undoAfter(work int) int {
 		}
 	}
 	return 0
+}
+
+// repeatsUndoStep reports whether two undo functions call steps of the same name.
+func (c *code) repeatsUndoStep() bool {
+	isCalled := map[string]bool{}
+	for _, b := range c.blocks() {
+		for _, s := range *b {
+			if s.op != opUndo || s.asChild {
+				continue
+			}
+			if isCalled[s.name] {
+				return true
+			}
+			isCalled[s.name] = true
+		}
+	}
+	return false
 }
 
 func (b block) clone() block {

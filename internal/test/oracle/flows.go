@@ -32,6 +32,7 @@ SELECT j.workflow_id, j.node, format('is parked for node %s, which is not open',
 UNION ALL
 SELECT j.workflow_id, j.node, 'is parked, and nothing can wake it' FROM jobs j
  WHERE j.flags & 8192 <> 0 AND j.members IS NULL AND j.expires_at IS NULL AND coalesce(length(j.listens), 0) = 0
+   AND NOT EXISTS (SELECT FROM outbox o WHERE o.workflow_id = j.workflow_id AND o.node = j.node)
 UNION ALL
 SELECT j.workflow_id, j.node, format('is parked for the signal %s, which is in its mailbox', m.signal)
   FROM jobs j JOIN messages m ON m.workflow_id = heddle_mailbox(j.workflow_id, j.node) AND m.node = j.node AND m.taken_by IS NULL

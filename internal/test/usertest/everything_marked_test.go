@@ -56,6 +56,8 @@ func handleMarkedWork(w *heddle.Worker) {
 		must(heddle.RunStep(f, "step", func(context.Context) (string, error) { return marker + "flow-step", nil }))
 		must(markedJob.Run(f, marker+"child"))
 		must(markedJob.Map(f, []string{marker + "map"}))
+		must(markedJob.Detach(f, marker+"detach"))
+		must(markedUnread.TellAt(f, f.Address(), marker+"tell").Get())
 		for markedMessage.Receive(f) == marker+"message" {
 			f.Reply(marker+"reply", nil)
 		}
@@ -78,6 +80,7 @@ func (f *fair) startMarkedWork() (finish func()) {
 	f.must(f.c.PutSchedule(f.ctx, heddle.Schedule{Name: "marked", Cron: "@yearly", Work: markedJob.Job(marker + "schedule")}))
 	tx := must(connectTo(f.t, f.configs[0].Postgres).Begin(f.ctx))
 	inTransaction := must(sdkpgx.Submit(f.ctx, tx, markedJob.Job(marker+"transaction"), sdkpgx.Options{Client: f.c}))
+	f.must(sdkpgx.Post(f.ctx, tx, markedUnread, staysOpen.ID(), marker+"post-in-transaction", sdkpgx.PostOptions{Client: f.c}))
 	f.must(tx.Commit(f.ctx))
 
 	return func() {

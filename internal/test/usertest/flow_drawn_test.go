@@ -148,7 +148,7 @@ func (s *engineStage) lastRun() *heddle.Run {
 	return s.c.Run(id)
 }
 
-// Settle waits until no job is due, no timer is running, and each stuck flow has had two more rounds.
+// Settle waits until no job is due, no timer is running, all that was sent has arrived, and each stuck flow has had two more rounds.
 func (s *engineStage) Settle() {
 	firstTurn := map[string]int{}
 	tick := time.NewTicker(25 * time.Millisecond)
@@ -159,7 +159,9 @@ func (s *engineStage) Settle() {
 		}
 		<-tick.C
 		rows, _ := s.db.Query(s.ctx, `SELECT workflow_id || '/' || node, turn, stuck_at IS NOT NULL FROM jobs
-			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at IS DISTINCT FROM deadline_at OR expires_at < now())`, s.run.ID())
+			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at IS DISTINCT FROM deadline_at OR expires_at < now())
+			UNION ALL SELECT 'outbox', 0, false FROM outbox WHERE workflow_id = heddle_last_run($1)
+			UNION ALL SELECT 'recipient', 0, false FROM jobs j JOIN routes r ON r.id = j.route WHERE j.state = 1 AND r.kind IN ($2::text, 'flow:' || $2)`, s.run.ID(), s.prefix+"recipient")
 		var job string
 		var turn int
 		var stuck bool

@@ -107,6 +107,35 @@ func TestAFullMailboxDelaysOnlyItsSenders(t *testing.T) {
 	}
 }
 
+func TestALockedFlowDelaysOnlyItsOwnDeliveries(t *testing.T) {
+	s := openScene(t)
+	locked := s.submit(collector.Job(2, heddle.JobOptions{Unique: "locked"}))
+	s.submit(collector.Job(1, heddle.JobOptions{Unique: "free"}))
+	s.serveTeller(reachOut)
+	lock := func(run *heddle.Run) (unlock func()) {
+		s.until("the flow to park", func() bool {
+			return s.count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND state = 0`, run.ID()) == 1
+		})
+		tx := must(s.db.Begin(s.ctx))
+		unlock = func() { _ = tx.Rollback(s.ctx) }
+		t.Cleanup(unlock)
+		s.ok(errorOf(tx.Exec(s.ctx, `SELECT FROM jobs WHERE workflow_id = $1 FOR UPDATE`, run.ID())))
+		return unlock
+	}
+	unlockRecipient := lock(locked)
+	sender := s.submit(teller.Job("tell locked"))
+	unlockSender := lock(sender)
+	s.ends(s.submit(teller.Job("tell free")), heddle.Succeeded)
+	unlockRecipient()
+	s.ends(s.submit(teller.Job("tell locked")), heddle.Succeeded)
+	s.collected(locked, " ")
+	unlockSender()
+	s.ends(sender, heddle.Succeeded)
+	if got, err := teller.ResultOf(s.ctx, sender, ""); got != "ok" {
+		t.Errorf("the locked sender has got %q, %v", got, err)
+	}
+}
+
 // A leader may die before it has marked a row as delivered, or between that and the answer.
 func TestInterruptedDeliveriesHappenOnce(t *testing.T) {
 	s := openScene(t)

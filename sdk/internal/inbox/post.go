@@ -3,10 +3,10 @@ package inbox
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
@@ -55,18 +55,18 @@ func checkMessage(ctx context.Context, tx Tx, schema string, m *heddlev1.PostReq
 	var hasInbox, hasOutbox bool
 	err := tx(ctx, `select coalesce(obj_description(to_regclass($1::text), 'pg_class'), ''), to_regclass($1::text) is not null, to_regclass($2::text) is not null`,
 		[]any{Table(schema, "submissions"), Table(schema, "outbox")}, &comment, &hasInbox, &hasOutbox)
-	maxBody := newBounds(comment, time.Time{}).MaxBody
+	engines := bounds.ReadEngine(comment)
 	size := max(len(m.GetValue()), len(m.GetStart().GetFlow().GetArgs()))
 	switch {
 	case err != nil:
 		return err
 	case !hasInbox:
 		return NoTable(Table(schema, "outbox"))
-	case !hasOutbox:
+	case !hasOutbox, !engines.Together:
 		return fmt.Errorf("%w: the engines of this database do not support that yet; upgrade all of them", heddle.ErrRefused)
-	case size > maxBody:
+	case size > engines.MaxBody:
 		return fmt.Errorf("%w: the value or the flow's arguments have %d bytes, but at most %d are allowed; keep them elsewhere and pass a key, or start the engine with a larger --max-body",
-			heddle.ErrInvalid, size, maxBody)
+			heddle.ErrInvalid, size, engines.MaxBody)
 	}
 	return nil
 }
