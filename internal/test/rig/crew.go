@@ -21,7 +21,7 @@ var (
 	// their runs. The members take turns at a lock with as many places as the argument says.
 	Crew = heddle.NewFlowKind[int, []string]("crew", soonAgain)
 	// Debrief is a job that does nothing.
-	Debrief = heddle.NewKind[heddle.None, heddle.None]("crew.debrief", heddle.JobOptions{Retry: &heddle.Retry{MaxAttempts: 100, Backoff: heddle.Fixed, Initial: 100 * time.Millisecond}})
+	Debrief = heddle.NewKind[heddle.None, heddle.None]("crew.debrief", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 100, Backoff: heddle.Fixed, Initial: 100 * time.Millisecond}})
 
 	crewMember = heddle.NewFlowKind[memberArgs, heddle.None]("crew.member", soonAgain)
 	orders     = heddle.NewSignal[int]("order")
