@@ -44,6 +44,7 @@ func (x *Future[R]) Path() string {
 
 // callError is the error of a call that has not succeeded.
 type callError struct {
+	call     *round.Call
 	name     string
 	end      *OutcomeError
 	sentinel error // ErrRejected or ErrUndecided for an approval, ErrDenied for an Await, or nil
@@ -52,7 +53,7 @@ type callError struct {
 func newCallError(c *round.Call, name string, outcome heddlev1.Outcome, message string) *callError {
 	id := attempt.From(c.Round().Context()).WorkflowID()
 	end := &OutcomeError{WorkflowID: id, Outcome: Outcome(outcome), Message: message, MayHaveRun: mayHaveRun(c), codes: c.VisibleCodes(c.GetErrorCodes())}
-	return &callError{name: name, end: end}
+	return &callError{call: c, name: name, end: end}
 }
 
 // mayHaveRun reports whether a call that has not succeeded may have done work.
@@ -76,8 +77,14 @@ func (e *callError) Error() string {
 	return text
 }
 
-func (e *callError) Unwrap() error        { return e.end }
-func (e *callError) Is(target error) bool { return e.sentinel != nil && target == e.sentinel }
+func (e *callError) Unwrap() error { return e.end }
+
+func (e *callError) Is(target error) bool {
+	if target == ErrTimeout && errors.Is(e.end, ErrTimeout) {
+		e.call.NoteFoundTimeout()
+	}
+	return e.sentinel != nil && target == e.sentinel
+}
 
 // answerOf reads the answer of a call that has ended.
 func answerOf[R any](c *round.Call) (R, error) {

@@ -59,13 +59,16 @@ func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[hedd
 }
 
 // readFlowState reads a page of a flow's state. It refuses a worker whose SDK does not know Since if
-// the flow has passed one. That worker would run the old branch of the code after the new one.
+// the flow has passed one. That worker would run the old branch of the code after the new one. The same goes for ErrTimeout.
 func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
 	state, err := s.flows.Read(ctx, lease, m.GetFrom())
 	if err != nil {
 		return nil, err
 	}
 	for _, call := range state.GetCalls() {
+		if call.GetUsed() && call.GetNotes().GetFoundTimeout() && !m.GetKnowsErrorCodes() {
+			return nil, fmt.Errorf("%w: the flow has found ErrTimeout in the error of %q, which this worker's SDK would not; upgrade the worker", model.ErrRefused, call.GetName())
+		}
 		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
 			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, call.GetName())
 		}

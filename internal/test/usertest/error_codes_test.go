@@ -83,6 +83,12 @@ var waysIntoFlows = map[string]func(f *heddle.Flow, j journey) error{
 			g.AddSeq(func(yield func(heddle.Job, error) bool) { yield(heddle.Job{}, mishaps[j.Mishap].err) })
 		}).Get())
 	},
+	"Await":           func(f *heddle.Flow, j journey) error { return errorOf(mishapJob.Await(f, j.RunID).Get()) },
+	"Await of a node": func(f *heddle.Flow, j journey) error { return errorOf(mishapJob.Await(f, j.RunID+"/1").Get()) },
+	"Await of a detached flow": func(f *heddle.Flow, j journey) error {
+		id, err := passesOn.Detach(f, journey{Way: "a child", Mishap: j.Mishap})
+		return errors.Join(err, errorOf(passesOn.Await(f, id).Get()))
+	},
 	"a result in a step": func(f *heddle.Flow, j journey) error {
 		_, _ = mishapJob.Run(f, j.Mishap) // the step reads the error
 		return heddle.DoStep(f, "read", func(ctx context.Context) error { return errorOf(mishapJob.Result(ctx, "mishap")) })
@@ -118,6 +124,9 @@ var timeLimits = map[string]func(f *heddle.Flow) error{
 	},
 	"Deadline of a flow": func(f *heddle.Flow) error {
 		return errorOf(passesOn.Run(f, journey{Way: "waits"}, heddle.JobOptions{Deadline: time.Second}))
+	},
+	"the limit of an Await": func(f *heddle.Flow) error {
+		return errorOf(heddle.Await[int](f, heddle.EndedKey("never", heddle.EndedOptions{Within: tooShort})).Get())
 	},
 	"the limit of a question": func(f *heddle.Flow) error {
 		return errorOf(heddle.Approval{Title: "Now?"}.Ask(f, "ask", tooShort).Get())
@@ -208,12 +217,14 @@ func TestErrorCodesTravelEveryWay(t *testing.T) {
 		for way := range waysIntoFlows {
 			send(journey{Way: way, Mishap: name, RunID: failed.ID()}, failedInMemory.ID(), mishap.want)
 		}
-		p.ends(failed, heddle.Failed)
+		follower := must(p.c.SubmitAfter(p.ctx, mishapJob.Job(""), failed.ID()))
+		p.ends(follower, heddle.Failed)
 		asked, askedInMemory := p.submit(rejectsAll.Job(0)), memory.Submit(rejectsAll.Job(0))
 		for way, err := range map[string]error{
 			"Call":                        errorOf(mishapJob.Call(p.ctx, p.c, name)),
 			"Call of a lone flow":         errorOf(passesOn.Call(p.ctx, p.c, journey{Way: "a step", Mishap: name})),
 			"Call of a flow with a child": errorOf(passesOn.Call(p.ctx, p.c, journey{Way: "a child", Mishap: name})),
+			"Ended":                       errorOf(mishapJob.ResultOf(p.ctx, follower, "after")),
 			"ResultOf":                    errorOf(mishapJob.ResultOf(p.ctx, failed, "")),
 			"the reply to a Receive":      mishapAsked.Post(p.ctx, asked, name, withReply("1")),
 			"the reply to a Take":         mishapAsked.Post(p.ctx, asked, name, withReply("2")),
@@ -282,6 +293,24 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 			s.deploy(run)
 			s.endsWith(run, heddle.Succeeded, "[][attempt timed out]")
 		},
+		"an older worker gets a flow until that has found ErrTimeout": func(s *scene) {
+			s.intercept = func(next connect.UnaryFunc) connect.UnaryFunc {
+				return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+					if m, reads := req.Any().(*heddlev1.ReadCallsRequest); reads {
+						m.KnowsErrorCodes = s.release.Load() > 0
+					}
+					return next(ctx, req)
+				}
+			}
+			run := s.start(func(f *heddle.Flow) error {
+				late := errorOf(unservedJob.Run(f, 1, heddle.JobOptions{WaitTimeout: tooShort}))
+				return errors.Join(s.do(f, "before"), s.do(f, foundIn(late)))
+			})
+			s.sticks("has found ErrTimeout")
+			s.is(s.t, "before [attempt timed out]")
+			s.release.Add(1)
+			s.ends(run, heddle.Succeeded)
+		},
 		"a retry forgets the code": func(s *scene) {
 			var attempts atomic.Int32
 			s.inJob = func(context.Context, string) error {
@@ -334,4 +363,17 @@ func TestErrorCodesInJSON(t *testing.T) {
 		t.Errorf("Wait: %s", answer)
 	}
 	p.refuses(errCardDeclined, errorOf(mishapJob.ResultOf(p.ctx, run, "")))
+}
+
+func TestNewErrorRefusesBadCodes(t *testing.T) {
+	for _, code := range []string{"", "a\nb", "\xff", strings.Repeat("x", 201), "heddle.timeout"} {
+		func() {
+			defer func() {
+				if why := fmt.Sprint(recover()); !strings.Contains(why, fmt.Sprintf("the code %q", code)) {
+					t.Errorf("%q: %s", code, why)
+				}
+			}()
+			_ = heddle.NewError(code) // it panics
+		}()
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -83,6 +84,10 @@ func TestFlowsAreFoundByTheirTags(t *testing.T) {
 			s.operated(s.c.CancelJobs(s.ctx, heddle.JobFilter{Tag: s.name + "=shipped"}))
 			s.ok(errorOf(run.Wait(s.ctx)))
 			s.isTagged("undone", shape != nested)
+			if shape != nested { // the earlier runs no longer have the tag, but they go with their flow
+				s.deleteWhole(&heddlev1.JobFilter{Tag: new(s.name + "=undone")})
+				s.refuses(heddle.ErrNotFound, errorOf(run.Get(s.ctx)))
+			}
 		}
 	}
 	playScenes(t, map[string]func(*scene){

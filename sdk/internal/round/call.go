@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -19,13 +20,14 @@ type Call struct {
 	*heddlev1.Call
 	round *Round
 
-	isCopy      bool // the embedded message is the round's own; a stored one may be shared with the worker's cache
-	isDirty     bool // the next write stores the call
-	reached     bool // the function has made the call in this round
-	answerRead  bool // the function has read its answer in this round
-	nodePending bool // the next write creates its node
-	isTake      bool // the function has made the call with Take
-	hasReplied  bool // the function has replied to its message in this round
+	isCopy       bool        // the embedded message is the round's own; a stored one may be shared with the worker's cache
+	isDirty      bool        // the next write stores the call
+	reached      bool        // the function has made the call in this round
+	answerRead   bool        // the function has read its answer in this round
+	nodePending  bool        // the next write creates its node
+	foundTimeout atomic.Bool // see NoteFoundTimeout
+	isTake       bool        // the function has made the call with Take
+	hasReplied   bool        // the function has replied to its message in this round
 	// neverStored is true of a call that a halted function has made. It only stands in for a call: waiting for it stops the function.
 	neverStored bool
 	guessed     bool // a preview has made up its answer

@@ -41,3 +41,22 @@ func (r *Round) codesToStore(c *Call, err error) []string {
 	}
 	return nil
 }
+
+// NoteFoundTimeout records that errors.Is has found ErrTimeout in the error of the call. With an older SDK, the same code
+// would not, so the engine then keeps the flow from such workers. Any goroutine may call it.
+func (c *Call) NoteFoundTimeout() {
+	c.foundTimeout.Store(true)
+	c.round.foundTimeout.Store(true)
+}
+
+// noteFoundTimeouts puts what NoteFoundTimeout has recorded into the notes of the calls.
+func (r *Round) noteFoundTimeouts() {
+	if !r.foundTimeout.Swap(false) {
+		return
+	}
+	for _, c := range r.calls {
+		if c.foundTimeout.Load() && !c.GetNotes().GetFoundTimeout() {
+			r.editNotes(c, func(n *heddlev1.CallNotes) { n.FoundTimeout = true })
+		}
+	}
+}

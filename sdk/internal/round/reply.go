@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -94,7 +96,7 @@ func (c *Call) Reply(encode func() ([]byte, error), rejection error) {
 	r.pending.bytes += len(reply.Value)
 	if c.isTake {
 		r.editNotes(c, func(n *heddlev1.CallNotes) { n.CallsAtReply = reply.Calls })
-		r.addPendingBytes(len(c.GetResult()) + len(reply.Error)) // a flow may reply to more messages at once than one write holds
+		r.addPendingBytes(proto.Size(c.Call) + len(reply.Error)) // a flow may reply to more messages at once than one write holds
 	}
 }
 

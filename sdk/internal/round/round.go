@@ -100,6 +100,7 @@ type Round struct {
 
 	inStepOrFill atomic.Bool                      // a step is running, or the function that fills a batch
 	exited       atomic.Pointer[exit]             // nil while the function is running
+	foundTimeout atomic.Bool                      // that of a call was set since the last write
 	misuse       chan error                       // checkCaller sends here when it refuses a call
 	watchdog     atomic.Pointer[attempt.Watchdog] // that of the last step with a heartbeat timeout
 	loadPath     func() (*string, error)          // asks the engine only the first time

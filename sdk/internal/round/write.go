@@ -68,6 +68,7 @@ func (r *Round) Publish(state any) {
 
 // takePending returns the pending changes as a request, and forgets them.
 func (r *Round) takePending() (*heddlev1.Round, error) {
+	r.noteFoundTimeouts()
 	pending := &r.pending
 	out := &heddlev1.Round{Writes: pending.writes, Nodes: pending.nodes, Abandoned: pending.abandoned, Replies: pending.replies, Stopping: r.stopping}
 	out.Deliveries = pending.deliveries

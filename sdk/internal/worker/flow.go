@@ -81,6 +81,7 @@ func (j *job) readCallsPage(ctx context.Context, req *heddlev1.ReadCallsRequest)
 	req.Session = j.session.id
 	req.Lease = j.heldLease()
 	req.KnowsSince = true
+	req.KnowsErrorCodes = true
 	return callWithRetries(ctx, j.session.w, "read the calls of the flow", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadCallsResponse], error) {
 		return rpc.API(e).Workers.ReadCalls(ctx, connect.NewRequest(req))
 	})

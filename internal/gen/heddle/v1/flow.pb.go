@@ -460,8 +460,10 @@ type CallNotes struct {
 	// The step has not succeeded, and one of its attempts was lost or has timed out.
 	CutOff bool `protobuf:"varint,2,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
-	// This and the next three need FlowState.together.
+	// This and the next four need FlowState.together.
 	KnowsErrorCodes bool `protobuf:"varint,55,opt,name=knows_error_codes,json=knowsErrorCodes,proto3" json:"knows_error_codes,omitempty"`
+	// The function has asked whether the error is a timeout, and it is. A worker that knows no codes would take another path.
+	FoundTimeout bool `protobuf:"varint,59,opt,name=found_timeout,json=foundTimeout,proto3" json:"found_timeout,omitempty"`
 	// The flow may still reply to the message of this receive after it has received others.
 	StaysOpen bool `protobuf:"varint,56,opt,name=stays_open,json=staysOpen,proto3" json:"stays_open,omitempty"`
 	// Of such a message: when it was sent, and how many calls the flow had when it replied.
@@ -530,6 +532,13 @@ func (x *CallNotes) GetCutOff() bool {
 func (x *CallNotes) GetKnowsErrorCodes() bool {
 	if x != nil {
 		return x.KnowsErrorCodes
+	}
+	return false
+}
+
+func (x *CallNotes) GetFoundTimeout() bool {
+	if x != nil {
+		return x.FoundTimeout
 	}
 	return false
 }
@@ -1945,11 +1954,12 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\xc3\x04\n" +
+	"mayHaveRun\"\xe8\x04\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
 	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x12*\n" +
-	"\x11knows_error_codes\x187 \x01(\bR\x0fknowsErrorCodes\x12\x1d\n" +
+	"\x11knows_error_codes\x187 \x01(\bR\x0fknowsErrorCodes\x12#\n" +
+	"\rfound_timeout\x18; \x01(\bR\ffoundTimeout\x12\x1d\n" +
 	"\n" +
 	"stays_open\x188 \x01(\bR\tstaysOpen\x12\x17\n" +
 	"\asent_us\x189 \x01(\x03R\x06sentUs\x12$\n" +

@@ -1829,9 +1829,11 @@ type ReadCallsRequest struct {
 	// Return only the path of the flow.
 	Path bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
 	// The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one.
-	KnowsSince    bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KnowsSince bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
+	// The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout.
+	KnowsErrorCodes bool `protobuf:"varint,55,opt,name=knows_error_codes,json=knowsErrorCodes,proto3" json:"knows_error_codes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReadCallsRequest) Reset() {
@@ -1895,6 +1897,13 @@ func (x *ReadCallsRequest) GetPath() bool {
 func (x *ReadCallsRequest) GetKnowsSince() bool {
 	if x != nil {
 		return x.KnowsSince
+	}
+	return false
+}
+
+func (x *ReadCallsRequest) GetKnowsErrorCodes() bool {
+	if x != nil {
+		return x.KnowsErrorCodes
 	}
 	return false
 }
@@ -2991,14 +3000,15 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aearlier\x18\x03 \x03(\v2\x16.heddle.v1.EarlierStepR\aearlier\"9\n" +
 	"\vEarlierStep\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\xa1\x01\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xcd\x01\n" +
 	"\x10ReadCallsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x05R\x04from\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\bR\x04path\x12\x1f\n" +
 	"\vknows_since\x18\x05 \x01(\bR\n" +
-	"knowsSince\"a\n" +
+	"knowsSince\x12*\n" +
+	"\x11knows_error_codes\x187 \x01(\bR\x0fknowsErrorCodes\"a\n" +
 	"\x11ReadCallsResponse\x12*\n" +
 	"\x05state\x18\x01 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\x12\x17\n" +
 	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01B\a\n" +

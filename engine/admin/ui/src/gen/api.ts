@@ -2243,9 +2243,11 @@ export interface CallNotes {
   cutOff?: boolean;
   /**
    * The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
-   * This and the next three need FlowState.together.
+   * This and the next four need FlowState.together.
    */
   knowsErrorCodes?: boolean;
+  /** The function has asked whether the error is a timeout, and it is. A worker that knows no codes would take another path. */
+  foundTimeout?: boolean;
   /** The flow may still reply to the message of this receive after it has received others. */
   staysOpen?: boolean;
   /** Of such a message: when it was sent, and how many calls the flow had when it replied. */
@@ -2969,6 +2971,8 @@ export interface ReadCallsRequest {
   path?: boolean;
   /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
   knowsSince?: boolean;
+  /** The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout. */
+  knowsErrorCodes?: boolean;
 }
 
 export interface ReadCallsResponse {
