@@ -19,17 +19,17 @@ type Message[T any] struct {
 // Take is [Signal.Receive], but the message stays open while the flow receives others. A sender who has asked for
 // a reply waits for [Message.Reply]. If the flow ends or returns Again before that, the sender gets [ErrNoResult].
 func (s Signal[T]) Take(f *Flow) *Message[T] {
-	m, _ := s.take(f, s.event())
+	m, _ := s.takeMessage(f, s.event())
 	return m
 }
 
 // TakeWithin is Take, but returns nil and false if no message comes within d. With zero or less, it
 // takes only what is there.
 func (s Signal[T]) TakeWithin(f *Flow, d time.Duration) (*Message[T], bool) {
-	return s.take(f, s.event(), For(d).event())
+	return s.takeMessage(f, s.event(), For(d).event())
 }
 
-func (s Signal[T]) take(f *Flow, events ...round.Event) (*Message[T], bool) {
+func (s Signal[T]) takeMessage(f *Flow, events ...round.Event) (*Message[T], bool) {
 	winner, c := f.round.Take(s.callKey(), events)
 	if winner != 0 {
 		return nil, false

@@ -47,6 +47,7 @@ var inClear = map[string]string{
 	"MosaicResponse.states":                "states of jobs",
 	"TellResponse.followed":                "ids",
 	"PeerServiceReplaceRequest.submission": "engines pass on what a client has encoded",
+	"FlowTag.value":                        "tags stay in clear",
 	"Field.value":                          "the engine shows forms",
 	"Decision.values_json":                 "the engine checks decisions",
 	"JobFilter.args":                       "the engine searches for it",

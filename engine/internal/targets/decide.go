@@ -1,6 +1,7 @@
 package targets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -98,10 +99,10 @@ func (d *Decision) followTarget() {
 		d.Result = d.Other.Result
 	case outcome == dag.Skipped: // a skipped wait could not be retried, and its run would succeed
 		d.end(dag.Cancelled, target.Unsuccessful(d.Describe(), heddlev1.Outcome(outcome)))
-	case d.Other.Error == "" || d.Other.JobOutcome != d.Other.Outcome:
+	case d.Other.JobOutcome != d.Other.Outcome:
 		d.end(outcome, target.Unsuccessful(d.Describe(), heddlev1.Outcome(outcome)))
 	default:
-		d.end(outcome, d.Other.Error)
+		d.end(outcome, cmp.Or(d.Other.Error, target.Unsuccessful(d.Describe(), heddlev1.Outcome(outcome))))
 		d.ErrorCodes = errcode.Set(d.Other.ErrorCodes)
 	}
 }

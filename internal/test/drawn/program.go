@@ -162,7 +162,7 @@ func (a *author) wait() *statement {
 	s := a.statement(opReceive)
 	s.n, s.repliesLast = []int{100, 500}[a.IntN(2)], a.oneIn(4)
 	s.fails = s.repliesLast && a.oneIn(2)
-	s.takes = s.id%2 == 0
+	s.takes = a.oneIn(2)
 	return s
 }
 

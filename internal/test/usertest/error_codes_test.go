@@ -363,6 +363,9 @@ func TestErrorCodesInJSON(t *testing.T) {
 		t.Errorf("Wait: %s", answer)
 	}
 	p.refuses(errCardDeclined, errorOf(mishapJob.ResultOf(p.ctx, run, "")))
+	follower := must(p.c.SubmitAfter(p.ctx, mishapJob.Job(""), run.ID()))
+	p.ends(follower, heddle.Failed)
+	p.refuses(errCardDeclined, errorOf(mishapJob.ResultOf(p.ctx, follower, "after")))
 }
 
 func TestNewErrorRefusesBadCodes(t *testing.T) {

@@ -75,7 +75,7 @@ func (c *Call) Reply(encode func() ([]byte, error), rejection error) {
 	if r.owedRejection == c {
 		r.owedRejection = nil
 	}
-	r.takesToAnswerAgain = slices.DeleteFunc(r.takesToAnswerAgain, func(take *Call) bool { return take == c })
+	r.takesToAnswerAgain = slices.DeleteFunc(r.takesToAnswerAgain, func(other *Call) bool { return other == c })
 	if c.GetReplied() || c.isPassed() {
 		return
 	}
