@@ -36,7 +36,7 @@ func (r *Run) execute(id dag.ID) {
 	if j.flow != nil && r.alarm(id) || r.expired(id) || r.heldBack(id) {
 		return
 	}
-	h := e.handlers[j.spec.GetKind()]
+	h := e.hookedHandler(j.spec.GetKind())
 	if name, is := strings.CutPrefix(j.spec.GetKind(), flow.Prefix); h == nil && is {
 		e.t.Fatalf("sdktest: no function for the flow %q; register one with FlowKind.Handle or sdktest.Stub", name)
 	} else if h == nil {

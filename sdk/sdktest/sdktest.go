@@ -93,6 +93,7 @@ type Engine struct {
 	mu       sync.Mutex // guards what follows, and the runs; not held while a handler runs
 	now      time.Time
 	handlers map[string]heddle.HandlerFunc
+	hooks    hookSet
 	calls    map[string][][]byte
 	waiting  queue // jobs that wait for a time they were given
 	retries  queue // jobs that wait for their next attempt
@@ -142,6 +143,7 @@ func (e *Engine) Register(kind string, h heddle.HandlerFunc) {
 	}
 	defer e.lock()()
 	e.handlers[kind] = h
+	delete(e.hooks.wrapped, kind)
 	e.repeatStuck(kind)
 }
 

@@ -413,10 +413,11 @@ func TestTracing(t *testing.T) {
 			t.Fatal(err)
 		}
 		x.ends(run, heddle.Succeeded)
-		const at = "request > submit flow:story > process flow:story"
+		const sent = "request > send next"
+		const at = sent + " > submit flow:story > process flow:story"
 		x.has(1, map[string]int{
-			"request > submit flow:story": 1,
-			at + ", snoozed":              1, at + ", parked": 3, at: 1, at + " > step charge, snoozed": 1, at + " > step charge": 2, at + " > process leaf": 5,
+			sent: 1, sent + " > submit flow:story": 1, at + ", snoozed": 1, at + ", parked": 3, at: 1,
+			sent + " > receive next": 1, sent + " > step charge, snoozed": 1, sent + " > step charge": 2, sent + " > process leaf": 5,
 		})
 	})
 

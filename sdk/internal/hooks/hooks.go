@@ -1,0 +1,16 @@
+// Package hooks lets sdktest run the middleware and propagators of clients and workers, which package heddle does not export.
+// It starts no goroutine.
+package hooks
+
+import "context"
+
+// Handler is a heddle.HandlerFunc.
+type Handler = func(ctx context.Context, args []byte) ([]byte, error)
+
+// Package heddle sets these when it is initialized. They take its types as any, because it imports this package.
+var (
+	// WrapHandler returns a handler as a *heddle.Worker would run it.
+	WrapHandler func(worker any, kind string, h Handler) (Handler, error)
+	// MessageHeaders passes a heddle.OutgoingMessage through the hooks of a *heddle.Client, and returns its headers.
+	MessageHeaders func(ctx context.Context, client, message any) (map[string]string, error)
+)

@@ -1,0 +1,49 @@
+package sdktest
+
+import (
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/hooks"
+)
+
+// hookSet has the middleware and propagators of an engine. The zero value has none.
+type hookSet struct {
+	client  *heddle.Client
+	worker  *heddle.Worker
+	wrapped map[string]heddle.HandlerFunc // by kind; as on a worker, middleware wraps a handler only once
+}
+
+// UseHooks lets handlers and flows run as on a worker with these configurations: inside its Middleware and StepMiddleware, and
+// with the propagators and middleware of its client. [Post], [PostOrStart] and [Send] then pass the client's MessageMiddleware before they act.
+//
+// It returns that client, as [Engine.Client] does. Submit and post through it if propagators need a context of yours.
+func (e *Engine) UseHooks(client heddle.ClientConfig, worker heddle.WorkerConfig) *heddle.Client {
+	e.t.Helper()
+	c := e.Client(client)
+	defer e.lock()()
+	e.hooks = hookSet{client: c, worker: heddle.NewWorker(c, worker), wrapped: map[string]heddle.HandlerFunc{}}
+	return c
+}
+
+// hookedHandler returns the handler of a kind inside the hooks, or nil if there is no handler.
+func (e *Engine) hookedHandler(kind string) heddle.HandlerFunc {
+	e.t.Helper()
+	if e.hooks.worker == nil || e.handlers[kind] == nil {
+		return e.handlers[kind]
+	}
+	if e.hooks.wrapped[kind] == nil {
+		h, err := hooks.WrapHandler(e.hooks.worker, kind, e.handlers[kind])
+		if err != nil {
+			e.t.Fatalf("sdktest: %v", err)
+		}
+		e.hooks.wrapped[kind] = h
+	}
+	return e.hooks.wrapped[kind]
+}
+
+// passHooks passes a message of the test through the hooks, and returns its headers. The engine must not be locked.
+func (e *Engine) passHooks(m heddle.OutgoingMessage) (map[string]string, error) {
+	unlock := e.lock()
+	client := e.hooks.client
+	unlock()
+	return hooks.MessageHeaders(e.t.Context(), client, m)
+}
