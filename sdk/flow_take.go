@@ -1,6 +1,7 @@
 package heddle
 
 import (
+	"maps"
 	"time"
 
 	"github.com/heddle-io/heddle/sdk/internal/round"
@@ -12,6 +13,8 @@ type Message[T any] struct {
 	Value T
 	// Sent is when the message reached the mailbox, by the engine's clock.
 	Sent time.Time
+	// Headers come from the sender's propagators and message middleware. The map is nil if there are none.
+	Headers map[string]string
 
 	call *round.Call
 }
@@ -34,7 +37,7 @@ func (s Signal[T]) takeMessage(f *Flow, events ...round.Event) (*Message[T], boo
 	if winner != 0 {
 		return nil, false
 	}
-	return &Message[T]{Value: s.valueOf(c), Sent: time.UnixMicro(c.SentUs()).UTC(), call: c}, true
+	return &Message[T]{Value: s.valueOf(c), Sent: time.UnixMicro(c.SentUs()).UTC(), Headers: maps.Clone(c.GetNotes().GetMessageHeaders()), call: c}, true
 }
 
 // Reply answers the message: with v, or with err if that is not nil. Only the first reply counts. It is sent before the

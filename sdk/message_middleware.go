@@ -25,7 +25,7 @@ type OutgoingMessage struct {
 	RunID, Key, Path string
 	// Value is the JSON that is sent, before any codec.
 	Value []byte
-	// Headers are stored with the message, and the flow finds them in what [Signal.Take] returns. The map is never nil.
+	// Headers are stored with the message, and the flow finds them in [Message.Headers]. The map is never nil.
 	// The client's propagators add theirs after the middleware, unless it has set the same names.
 	// Send stores no headers, since a wait has no code that could read them.
 	Headers map[string]string

@@ -20,6 +20,7 @@ import (
 
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkcodec"
+	"github.com/heddle-io/heddle/sdk/sdklock"
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
@@ -80,6 +81,29 @@ func TestSampleCron(t *testing.T) {
 	e.PutSchedule(nightlyExport)
 	e.Advance(5 * 24 * time.Hour)
 	expect(t, "where the nights began", asked, []int{0, 10, 10, 20, 20})
+}
+
+// Three flows each read a balance, sleep, and write it back. Without the lock, they would overwrite each other.
+func TestSampleMutex(t *testing.T) {
+	e := sdktest.New(t)
+	sdklock.Register(e)
+	lock := sdklock.New("balance", 1)
+	deposit := heddle.NewFlowKind[int, heddle.None]("deposit")
+	balance := 0
+	deposit.Do(e, func(f *heddle.Flow, amount int) error {
+		defer must(lock.Acquire(f, "account-7")).Release()
+		before := must(heddle.RunStep(f, "read", func(context.Context) (int, error) { return balance, nil }))
+		f.Sleep("clearing", time.Hour)
+		return heddle.DoStep(f, "write", func(context.Context) error {
+			balance = before + amount
+			return nil
+		})
+	})
+	for _, amount := range []int{1, 10, 100} {
+		e.Submit(deposit.Job(amount))
+	}
+	e.Advance(4 * time.Hour)
+	expect(t, "the balance", balance, 111)
 }
 
 // Two requests are open at once, and the flow begins anew while others are waiting.

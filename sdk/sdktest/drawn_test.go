@@ -64,6 +64,7 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 
 func playDrawn(t *testing.T, seed uint64) error {
 	e := New(silent{t})
+	e.UseHooks(drawn.SenderConfig(), heddle.WorkerConfig{Name: "drawn"})
 	e.AllowStuck()
 	return drawn.Play(&drawnStage{e: e}, seed, "", e.Now())
 }

@@ -54,13 +54,16 @@ type messageKey struct {
 // Post puts a message into the mailbox of a flow, as [heddle.Signal.Post] does. The flow receives
 // it in the next Drain. The test ends if the flow has ended, or if its mailbox is full.
 //
-// With [heddle.PostOptions.Reply], Post calls Drain itself and decodes the reply. Only then can it return an
-// error: ErrRejected or ErrNoResult. If the flow needs time for its reply, post the message with an ID,
+// With [heddle.PostOptions.Reply], Post calls Drain itself and decodes the reply. It may then return
+// ErrRejected or ErrNoResult. Any other error is that of middleware. If the flow needs time for its reply, post the message with an ID,
 // call Advance, and post it again with Reply.
 func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions) error {
 	e := r.e
 	e.t.Helper()
 	m, o := e.compose(s.Name(), value, opts)
+	if err := e.passHooks(m, heddle.OutgoingMessage{Method: "Post", RunID: r.ID(), Path: o.Path}); err != nil {
+		return err
+	}
 	defer e.lock()()
 	id := r.findFlow(o.Path)
 	key := r.keyOfMessage(id, m.signal, o.ID)
@@ -90,6 +93,9 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], flow heddle.Job, value T,
 		e.t.Fatalf("sdktest: post %s: the flow has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", m.signal)
 	case start.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || o.Path != "":
 		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", m.signal)
+	}
+	if err := e.passHooks(m, heddle.OutgoingMessage{Method: "PostOrStart", Key: flow.Options().Unique}); err != nil {
+		return nil, err
 	}
 	defer e.lock()()
 	m.followsKey = o.Reply == nil

@@ -40,10 +40,13 @@ func (e *Engine) hookedHandler(kind string) heddle.HandlerFunc {
 	return e.hooks.wrapped[kind]
 }
 
-// passHooks passes a message of the test through the hooks, and returns its headers. The engine must not be locked.
-func (e *Engine) passHooks(m heddle.OutgoingMessage) (map[string]string, error) {
+// passHooks passes a message of the test through the hooks, and sets its headers. seen says whom it is for. The engine must not be locked.
+func (e *Engine) passHooks(m *message, seen heddle.OutgoingMessage) (err error) {
 	unlock := e.lock()
 	client := e.hooks.client
 	unlock()
-	return hooks.MessageHeaders(e.t.Context(), client, m)
+	seen.Signal = m.signal
+	seen.Value = m.value
+	m.headers, err = hooks.MessageHeaders(e.t.Context(), client, seen)
+	return err
 }

@@ -26,6 +26,9 @@ type sent struct {
 func Send[T any](r *Run, s heddle.Signal[T], path string, value T) {
 	r.e.t.Helper()
 	body := r.e.value(s.Name(), value)
+	if err := r.e.passHooks(&message{signal: s.Name(), value: body}, heddle.OutgoingMessage{Method: "Send", RunID: r.ID(), Path: path}); err != nil {
+		r.e.t.Fatalf("sdktest: send %s: %v", s.Name(), err)
+	}
 	defer r.e.lock()()
 	r.signal(path, s.Name(), sent{value: body}, dag.Succeeded)
 }

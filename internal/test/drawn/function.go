@@ -335,6 +335,7 @@ func receiveAs[V value](r *round, s *statement, signal string) (message received
 	}()
 	if s.takes {
 		m := heddle.NewSignal[V](signal).Take(r.f)
+		r.checkHeaders(m.Value.read().Number, m.Headers)
 		return received{m.Value.read(), s, m.Reply}
 	}
 	return received{heddle.NewSignal[V](signal).Receive(r.f).read(), s, r.f.Reply}

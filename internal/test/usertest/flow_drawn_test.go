@@ -41,6 +41,7 @@ func TestDrawnFlowsOnAnEngine(t *testing.T) {
 	for first, end := *drawnSeed, *drawnSeed+cases; first < end; first += drawnPerEngine {
 		t.Run(fmt.Sprint("from ", first), func(t *testing.T) {
 			p, db := openWithTables(t)
+			p.c = p.configured(drawn.SenderConfig())
 			var next atomic.Uint64
 			var players sync.WaitGroup
 			for range 10 {
