@@ -42,7 +42,8 @@ func TestSampleOpentelemetryV2(t *testing.T) {
 				})
 				cart.Do(w, func(f *heddle.Flow, key string) error {
 					_, err := price.Run(f, added.Receive(f))
-					err = errors.Join(err, heddle.DoStep(f, "save", nothing), taken.Tell(f, key, 1))
+					err = errors.Join(err, heddle.DoStep(f, "save", nothing))
+					taken.Tell(f, key, 1)
 					added.Receive(f) // this one has no trace
 					return errors.Join(err, heddle.DoStep(f, "close", nothing))
 				})
