@@ -452,7 +452,7 @@ func (f *fake) MoveUnread(_ context.Context, move model.UnreadMove) (int, error)
 	return len(move.Numbers), f.ask(command{"move unread", dag.ID(move.From.Node), false, move.Signal})
 }
 
-func (f *fake) LastResult(context.Context, api.LeaseRef, string, string) (*heddlev1.LastResultResponse, error) {
+func (f *fake) LastResult(context.Context, LeaseRef, string, string) (*heddlev1.LastResultResponse, error) {
 	return &heddlev1.LastResultResponse{}, nil
 }
 
