@@ -56,6 +56,10 @@ func (p fakePages) Events(_ context.Context, id uid.Workflow, req *heddlev1.Even
 	return &heddlev1.EventsResponse{}, p.f.ask(pageAsked{id, req})
 }
 
+func (p fakePages) Waiters(context.Context, uid.Workflow) ([]*heddlev1.Waiter, bool, error) {
+	return nil, false, nil
+}
+
 func (p fakePages) IdempotencyKeys(_ context.Context, req *heddlev1.JobServiceKeysRequest) (*heddlev1.JobServiceKeysResponse, error) {
 	return &heddlev1.JobServiceKeysResponse{}, p.f.ask(req)
 }

@@ -130,6 +130,9 @@ func Published[T any](r *Run, path string) T {
 func (r *Run) findFlow(path string) dag.ID {
 	r.e.t.Helper()
 	id := r.find(path)
+	if id == dag.Root && r.isShortForm() {
+		id = 1
+	}
 	if r.jobs[id].flow == nil {
 		r.e.t.Fatalf("sdktest: %s is not a flow; name the path of one, or use sdktest.Send for a node that waits", r.called(id))
 	}
