@@ -46,6 +46,7 @@ var errorMappings = []errorMapping{
 	{ErrStaleLease, connect.CodeAborted, 0},
 	{model.ErrStale, connect.CodeAborted, 0},
 	{model.ErrRefused, connect.CodeFailedPrecondition, 0},
+	{model.ErrWithdrawn, connect.CodeFailedPrecondition, 0},
 	{dag.ErrRefused, connect.CodeFailedPrecondition, 0},
 	{model.ErrDoubt, connect.CodeUnavailable, time.Second},
 	{model.ErrOutdated, connect.CodeUnavailable, 200 * time.Millisecond},

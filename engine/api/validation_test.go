@@ -27,7 +27,7 @@ func TestRequestsAreChecked(t *testing.T) {
 	w := f.service()
 	j := &jobService{reader: f, scheduler: f}
 	q := &queueService{reader: f, scheduler: f, commander: f}
-	s := &workerService{limits: wire.DefaultLimits(), sessionTTL: time.Second, scheduler: f, completer: f}
+	s := &workerService{limits: wire.DefaultLimits(), sessionTTL: time.Second, scheduler: f, completer: f, flows: fakeFlows{}}
 	long := strings.Repeat("x", 201)
 	poll := func(change func(*heddlev1.PollRequest)) *heddlev1.PollRequest {
 		m := &heddlev1.PollRequest{Session: 1, Poll: 1, MaxJobs: 1, Kinds: []string{"k"}, Queues: []*heddlev1.QueueWeight{{Queue: "q"}}}

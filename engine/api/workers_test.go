@@ -19,7 +19,7 @@ import (
 )
 
 func (f *fake) workerService() *workerService {
-	return &workerService{limits: wire.Limits{MaxBody: 10, MaxNodes: 10}, sessionTTL: 15 * time.Second, scheduler: f, completer: f}
+	return &workerService{limits: wire.Limits{MaxBody: 10, MaxNodes: 10}, sessionTTL: 15 * time.Second, scheduler: f, completer: f, flows: fakeFlows{}}
 }
 
 func TestPoll(t *testing.T) {
