@@ -22,6 +22,7 @@ var payloadFieldNames = map[protoreflect.Name]bool{"args": true, "args_json": tr
 var otherPayloadFields = map[protoreflect.FullName]bool{
 	"heddle.v1.JobProgress.note": true, "heddle.v1.ProgressServiceLogsResponse.lines": true,
 	"heddle.v1.JobOptions.headers": true, "heddle.v1.Submission.headers": true,
+	"heddle.v1.Mail.headers": true, "heddle.v1.CallNotes.message_headers": true,
 	"heddle.v1.RunEnd.has_result": true, "heddle.v1.Job.args_start": true,
 	"heddle.v1.PostResponse.reply": true, "heddle.v1.PostResponse.reply_json": true,
 	"heddle.v1.PublishedResponse.state": true, "heddle.v1.PublishedResponse.state_json": true,
