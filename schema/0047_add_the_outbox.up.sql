@@ -20,7 +20,7 @@ CREATE TABLE outbox (
     restriction  bytea,
     body         bytea NOT NULL
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000, vacuum_truncate = off);
-CREATE UNIQUE INDEX outbox_calls ON outbox (workflow_id, node, place) WHERE workflow_id IS NOT NULL;
+CREATE UNIQUE INDEX outbox_calls ON outbox (workflow_id, node, place);
 CREATE INDEX outbox_due ON outbox (number) WHERE NOT delayed;
 CREATE INDEX outbox_delayed ON outbox (lane, number) WHERE delayed;
 

@@ -15,14 +15,16 @@ func TestPlansOfFlows(t *testing.T) {
 	rounds.Long(t)
 	s := openStore(t)
 	emptied(t, s)
-	exec(t, s, `VACUUM ANALYZE calls, flows, messages`)
-	scan := regexp.MustCompile(`(?m)Scan (?:Backward )?(?:using \S+ )?on (jobs|finished_jobs|batches|payloads|calls|flows|messages)(?:_\d+)? .*\n?(.*)`)
-	byKey := regexp.MustCompile(`Cond: .*(workflow_id = .*node [=>]|scope = .*signal = .*id = )`)
+	exec(t, s, `VACUUM ANALYZE calls, flows, messages, outbox`)
+	scan := regexp.MustCompile(`(?m)Scan (?:Backward )?(?:using \S+ )?on (jobs|finished_jobs|batches|payloads|calls|flows|messages|outbox)(?:_\d+)? .*\n?(.*)`)
+	byKey := regexp.MustCompile(`Cond: .*(workflow_id = .*node [=>]|scope = .*signal = .*id = )|Cond: \(+(number =|lane >=) `)
 	for _, sql := range []string{
 		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
 		db.CallsInTheWaySQL, db.CallsToStandAtSQL, db.StoreStepCallsSQL, db.EndedFlowsSQL, db.CallsOfEndedFlowsSQL, db.ClearMarksSQL, db.WaivedFlowsSQL,
 		db.FlowHeadSQL, db.ReadCallsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
+		string(db.AnsweredDeliveriesQuery), db.CancelDeliverySQL, db.MarkDeliveredSQL, db.AnswerCallsSQL,
+		db.RemoveDeliveriesSQL, db.DelayDeliveriesSQL, db.ResumeLanesSQL,
 	} {
 		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flushPool, sql), -1) {
 			// Only a flow that was submitted alone has a next run, so there the workflow is the flow.
