@@ -125,6 +125,8 @@ func (r *fileRun) entryText(e *workfile.Entry) string {
 			return "asks: " + w.GetQuestion().GetTitle()
 		case w.GetSignal() != "":
 			return "waits for the signal " + w.GetSignal()
+		case w.GetEnded() != nil:
+			return "waits for " + targetText(w.GetEnded())
 		case w.GetUntil() != nil:
 			return "sleeps until " + when.Show(w.GetUntil().AsTime(), r.now)
 		}

@@ -68,16 +68,23 @@ heddle show 01a28863-1f0e/412 -o json`,
 }
 
 func (p *program) showWorkflow(cmd *cobra.Command, e *dial.Engine, id string) error {
-	res, err := e.Workflows.Get(cmd.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))
+	res, err := e.Workflows.Get(cmd.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id, WithWaiters: true}))
 	if err != nil {
 		return err
 	}
-	w := res.Msg.GetWorkflow()
+	if err := p.showRun(cmd, e, id, res.Msg); err != nil || p.format == output.JSON {
+		return err
+	}
+	return p.waiters(res.Msg)
+}
+
+func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *heddlev1.GetResponse) error {
+	w := res.GetWorkflow()
 	switch {
 	case isOneJob(w):
 		return p.showJob(cmd.Context(), e, id, w)
 	case p.format == output.JSON:
-		return p.out.Message(res.Msg)
+		return p.out.Message(res)
 	}
 	ahead := forecast(cmd.Context(), e, id, 0)
 	if err := p.out.Fields([][2]string{
@@ -164,6 +171,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"job", j.GetId()},
 		{"name", j.GetName()},
 		{"kind", j.GetKind()},
+		{"waits for", targetText(j.GetTarget())},
 		{"queue", queue},
 		{"uses", strings.Join(j.GetUses(), ", ")},
 		{"unique", j.GetUnique()},

@@ -89,7 +89,7 @@ func callType(c *heddlev1.FlowCall) string {
 func callState(c *heddlev1.FlowCall) string {
 	state := stateOf(c.GetState())
 	switch {
-	case c.GetState() == heddlev1.State_STATE_BLOCKED:
+	case c.GetState() == heddlev1.State_STATE_BLOCKED, c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetTarget() != nil:
 		state = "waiting"
 	case c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetNode() == 0:
 		state = "sleeping"
@@ -125,6 +125,8 @@ func (p *program) answer(c *heddlev1.FlowCall) string {
 		return counts(c.GetMembers())
 	case c.GetResultSize() > 0:
 		return sized(c.GetResultJson(), c.GetResultSize())
+	case c.GetTarget() != nil:
+		return targetText(c.GetTarget())
 	case c.GetFinishedAt() == nil && c.GetDueAt() != nil:
 		return "until " + p.time(c.GetDueAt())
 	case event == "signal":

@@ -23,13 +23,14 @@ func (p *program) submit() *cobra.Command {
 	sub := &heddlev1.Submission{Work: &heddlev1.Submission_Job{Job: job}}
 	var wait bool
 	var like, atText string
+	var after []string
 	var how following
 	cmd := p.calls(&cobra.Command{
 		Use:   "submit KIND [KEY=VALUE]",
 		Short: "submit one job; --wait prints its result",
 		Long: `Submits one job. KEY=VALUE makes an argument that is text, and KEY:=VALUE one that is JSON. In their place, "-" reads
 the arguments as JSON from standard input. With --like, leave out KIND: the new job has the kind, arguments and options of that
-job, except for what you name.`,
+job, except for what you name. With --after, the job starts once another run has succeeded, and is skipped if that does not.`,
 		Example: `heddle submit http url=https://example.com --wait
 heddle submit smtp to=ada@example.com subject=Hello text=Hello --at 2h
 heddle submit resize width:=800 --queue images --unique photo-7 -q`,
@@ -54,6 +55,9 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		if err != nil {
 			return err
 		}
+		if err := putAfter(ctx, e, sub, after); err != nil {
+			return err
+		}
 		p.warnOfTime("at", atText, "the job may start at once")
 		res, err := submitOne(ctx, e, sub)
 		if err != nil {
@@ -72,6 +76,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		job.RunAt, atText = timestamppb.New(at), text
 		return err
 	})
+	flags.StringArrayVar(&after, "after", nil, "start once the run or job with this `id` or unique key has succeeded; can be repeated")
 	flags.StringVar(&like, "like", "", "run the job with this `id` again, as a new job of its own")
 	flags.StringVar(&job.Queue, "queue", "", "`name` of the queue; default: default")
 	flags.Int32Var(&job.Priority, "priority", 0, "1 (first) to 4; default: 2")

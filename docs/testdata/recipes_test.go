@@ -69,6 +69,47 @@ func TestTenOnboardingsForEachCustomer(t *testing.T) {
 	want(t, "after two weeks", invited, "map[large:25 small:1]")
 }
 
+func TestReportAfterTwoImports(t *testing.T) {
+	for name, c := range map[string]struct {
+		stockFails bool
+		stockTakes time.Duration
+		alarm      heddle.Outcome
+	}{
+		"in time": {false, time.Hour, heddle.Skipped},
+		"failed":  {true, time.Hour, heddle.Succeeded},
+		"late":    {false, 7 * time.Hour, heddle.Succeeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := checked(t)
+			DailyReport.Handle(e, dailyReport)
+			sdktest.Stub(e, NoReport, none)
+			ImportFile.Handle(e, func(_ context.Context, file string) (int, error) {
+				if file == "stock" && c.stockFails {
+					return 0, heddle.NoRetry(errors.New("the file is empty"))
+				}
+				return len(file), nil
+			})
+			e.Submit(ImportFile.Job("orders", heddle.JobOptions{Unique: "orders-03-01"}))
+			e.Drain()
+			run := e.Submit(reportAfterImports("03-01"))
+			stock := e.Submit(ImportFile.Job("stock", heddle.JobOptions{Unique: "stock-03-01", Delay: c.stockTakes}))
+			e.Drain()
+			run.Want(map[string]heddle.Outcome{"orders": heddle.Succeeded, "report": 0})
+			e.Advance(day)
+			run.Want(map[string]heddle.Outcome{"alarm": c.alarm})
+			if c.stockFails {
+				c.stockFails = false
+				stock.Retry()
+			}
+			if c.alarm == heddle.Succeeded {
+				run.Retry()
+				e.Advance(day)
+			}
+			want(t, "the report", sdktest.Result(run, DailyReport, "report"), "03-01: 6 orders, 5 articles")
+		})
+	}
+}
+
 func TestSaga(t *testing.T) {
 	type stage struct {
 		*sdktest.Engine

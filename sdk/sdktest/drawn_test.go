@@ -96,6 +96,8 @@ func (s *drawnStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Jo
 	s.run = s.e.Submit(run)
 }
 
+func (s *drawnStage) SubmitOther(job heddle.Job) string { return s.e.Submit(job).ID() }
+
 func (s *drawnStage) Sequential() bool            { return true }
 func (s *drawnStage) SleepTime() time.Duration    { return time.Hour }
 func (s *drawnStage) Deadline() time.Duration     { return 90 * time.Minute }

@@ -85,6 +85,7 @@ var (
 		"kind":   {"kind", "args", "after", "need", "each", "stages", "tolerance", "queue", "priority", "key", "tenant", "uses", "tags", "timeout", "deadline", "retry"},
 		"ask":    {"ask", "text", "form", "within", "after", "need"},
 		"signal": {"signal", "within", "after", "need"},
+		"ended":  {"ended", "within", "after", "need"},
 		"sleep":  {"sleep", "after", "need"},
 		"run":    {"run", "inputs", "skip-bad-rows", "queue", "after", "need"},
 	}
@@ -112,8 +113,8 @@ func (r *reader) entry(p pair) *Entry {
 		}
 	}
 	if len(sorts) != 1 {
-		r.fault(p.key, "%s needs exactly one of kind, run, ask, signal and sleep", e.Name)
-		r.fields(p.value, e.Name, slices.Concat(entryKeys["kind"], entryKeys["ask"][:4], entryKeys["run"][:3], []string{"signal", "sleep"}))
+		r.fault(p.key, "%s needs exactly one of kind, run, ask, signal, ended and sleep", e.Name)
+		r.fields(p.value, e.Name, slices.Concat(entryKeys["kind"], entryKeys["ask"][:4], entryKeys["run"][:3], []string{"signal", "ended", "sleep"}))
 		return e
 	}
 	at := r.fields(p.value, e.Name, entryKeys[sorts[0]])
@@ -127,6 +128,8 @@ func (r *reader) entry(p pair) *Entry {
 		r.ask(e, at)
 	case "signal":
 		e.Wait = &heddlev1.WaitSpec{Signal: r.withInputs(at["signal"], "signal"), For: r.duration(at["within"], "within")}
+	case "ended":
+		e.Wait = &heddlev1.WaitSpec{Ended: r.target(at["ended"]), For: r.duration(at["within"], "within")}
 	default:
 		r.sleep(e, at["sleep"])
 	}

@@ -100,6 +100,7 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	}
 	r.once(at["once"])
 	r.checkLinks()
+	r.checkWaitsForOwnRun()
 	r.checkUses()
 	r.warnOfIdleParts(at)
 	r.warnOfOvertakenSleeps()

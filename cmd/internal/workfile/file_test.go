@@ -69,7 +69,7 @@ func TestMistakes(t *testing.T) {
 		top + "  a: {kind: k}\n  a: {kind: k}\n": `4:3: jobs has the key "a" twice; the first is on line 3`,
 		top + "  a: &a {kind: k, args: [*a]}\n":  "its aliases repeat too much",
 		top + "  a: {kind: k, aftre: b}\n":       `3:16: "aftre" is not a key of a; did you mean "after"?`,
-		top + "  a: {kind: k, sleep: 1h}\n":      "3:3: a needs exactly one of kind, run, ask, signal and sleep",
+		top + "  a: {kind: k, sleep: 1h}\n":      "3:3: a needs exactly one of kind, run, ask, signal, ended and sleep",
 		"name:\u00a0n\njobs:\n  a: {kind: k}\n":  "1:1: this is not YAML: mapping values are not allowed in this context; a no-break space follows the colon",
 		"```yaml\nname: n\n```\n":                "remove the lines with ```",
 		top + "  row: {kind: k}\n":               `3:3: "row" cannot be the name of a job`,

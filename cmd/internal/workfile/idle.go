@@ -62,7 +62,7 @@ func (f *File) runsOthers() bool {
 
 func (e *Entry) waitsFor(other *Entry) bool { return e.pathTo(other, map[*Entry]bool{}) != nil }
 
-// warnOfIdleWait warns of a question, a signal or a sleep that does not hold back the jobs beside it. One at the end
+// warnOfIdleWait warns of a wait that does not hold back the jobs beside it. One at the end
 // of the file holds back the end of the run.
 func (r *reader) warnOfIdleWait(wait *Entry) {
 	isAwaited := slices.ContainsFunc(r.file.Entries, func(e *Entry) bool { return e.waitsFor(wait) })

@@ -27,7 +27,7 @@ func (f *File) order() order {
 	o := order{}
 	for _, e := range f.Entries {
 		s := orderedEntry{After: e.After, Need: e.Need}
-		if e.Wait.GetQuestion() == nil && e.Wait.GetSignal() == "" {
+		if e.isSleep() {
 			s.Sleep = e.Wait.GetFor().AsDuration()
 		}
 		o[e.Name] = s
@@ -73,7 +73,7 @@ func (f *File) listsIn(o order) (lists []*Entry) {
 
 // Newcomers adds rows to a run. A row that was added to an earlier list too takes its own way through the run: it
 // waits for the batch in which it was added there, and then for a sleep of its own in place of each sleep between
-// the two lists. Questions, signals and single jobs are not repeated.
+// the two lists. Other waits and single jobs are not repeated.
 type Newcomers struct {
 	file  *File
 	order order

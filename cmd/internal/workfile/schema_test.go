@@ -23,7 +23,7 @@ func TestSchemaHasTheKeysOfTheReader(t *testing.T) {
 	}
 	schema.Definitions["file"] = schema.object
 	keys := map[string][]string{
-		"file": fileKeys, "limit": limitKeys, "schedule": scheduleKeys, "each": eachKeys, "stages": stagesKeys, "retry": retryKeys, "field": fieldKeys,
+		"file": fileKeys, "limit": limitKeys, "schedule": scheduleKeys, "each": eachKeys, "stages": stagesKeys, "retry": retryKeys, "field": fieldKeys, "target": targetKeys,
 		"http": Arguments("http"), "smtp": Arguments("smtp"), "exec": Arguments("exec"), "attachment": slices.Collect(maps.Keys(attachmentShapes)),
 	}
 	maps.Copy(keys, entryKeys)
@@ -57,6 +57,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		job("kind: k, each: {file: p, id: a, except: [x, y], where: {a: yes, b: [1, 2], c: {not: [x, y]}}, hidden: use, ragged: yes, header-row: 2}, tolerance: 3"),
 		job("ask: Go, text: Why, within: 2d, form: {a: number, b: {choices: [x, y], required: true}, c: }"),
 		job("signal: paid, after: [z]"),
+		job("ended: " + otherRun + ", within: 1h"), job("ended: {unique: 2027, path: a/b}, after: z"),
 		job("run: next.yaml, inputs: {day: 1}, skip-bad-rows: true, queue: files, after: z"),
 		job("kind: k, each: {file: p, empty: ok}"),
 		job("kind: http, args: {url: 'http://x', expect: 200, timeout: 5, headers: {A: 1}}"),
@@ -72,6 +73,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		job("kind: k, each: {file: p, where: {a: {is: b}}}"), job("kind: k, each: {file: p, where: {a: {}}}"),
 		job("kind: k, retry: {attempts: 0}"), job("ask: Go, form: {a: date}"), job("kind: http"), job("kind: http, args: {url: u, body: a, json: b}"),
 		job("run: next.yaml, kind: k"), job("run: next.yaml, each: p"), job("kind: k, each: {file: p, empty: never}"),
+		job("ended: {path: a}"), job("ended: {unique: u, id: " + otherRun + "}"), job("ended: [a, b]"), job("ended: "), job("ended: {key: u}"),
 		job("kind: smtp, args: {to: a@b.c}"), job("kind: exec, args: {program: p, shell: sh}"),
 	}
 	t.Chdir("../../../examples/files")

@@ -34,7 +34,7 @@ func (f *File) Shortest(limits []*heddlev1.Limit, now time.Time) time.Duration {
 			d += e.leastForRows(limits)
 		case e.Wait.GetUntil() != nil:
 			d = max(d, e.Wait.GetUntil().AsTime().Sub(now))
-		case e.Wait != nil && e.Wait.GetQuestion() == nil && e.Wait.GetSignal() == "":
+		case e.isSleep():
 			d += e.Wait.GetFor().AsDuration()
 		}
 		ends[e] = min(d, 10*bounds.Duration)

@@ -34,6 +34,11 @@ func (r *reader) sleep(e *Entry, n *yaml.Node) {
 	e.Wait.Until = timestamppb.New(until)
 }
 
+// isSleep reports whether the entry waits only for a time. The time of any other wait is its limit.
+func (e *Entry) isSleep() bool {
+	return e.Wait != nil && e.Wait.GetQuestion() == nil && e.Wait.GetSignal() == "" && e.Wait.GetEnded() == nil
+}
+
 // warnOfOvertakenSleeps warns of a time that will have passed when an earlier sleep ends. A time of day is fixed
 // when the file is read, and not when its job starts.
 func (r *reader) warnOfOvertakenSleeps() {
@@ -43,7 +48,7 @@ func (r *reader) warnOfOvertakenSleeps() {
 			continue
 		}
 		for _, earlier := range r.file.Entries {
-			if earlier.Wait == nil || earlier.Wait.GetQuestion() != nil || earlier.Wait.GetSignal() != "" || !e.waitsFor(earlier) {
+			if !earlier.isSleep() || !e.waitsFor(earlier) {
 				continue
 			}
 			end := r.now.Add(earlier.Wait.GetFor().AsDuration())

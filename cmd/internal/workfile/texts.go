@@ -229,7 +229,7 @@ func (u use) reads(from *Entry, f *File) string {
 		field, fields = u.ref.Field, placeholder.CountFields
 	case from.Wait.GetQuestion() != nil:
 		fields = answerFields
-	case from.Wait != nil && from.Wait.GetSignal() == "":
+	case from.isSleep():
 		return from.Name + " sleeps, and has no result"
 	}
 	if fields != nil && !slices.Contains(fields, field) {

@@ -16,6 +16,8 @@ import (
 type Stage interface {
 	// Start registers the handlers, and submits the run.
 	Start(handlers map[string]heddle.HandlerFunc, run heddle.Job)
+	// SubmitOther submits a run that the flow may await, and returns its id. It is called before Start.
+	SubmitOther(job heddle.Job) string
 	// Sequential reports whether nothing runs while the case does something.
 	Sequential() bool
 	// SleepTime is how long flows sleep, and Deadline is that of the runs which have one.
@@ -77,6 +79,8 @@ type Case struct {
 	start  time.Time
 	// lastFirstID is the id of the last statement of the first release.
 	lastFirstID int
+	// endingRun and endlessRun are the ids of other runs.
+	endingRun, endlessRun string
 	// crashesOneIn is how rarely work loses its worker, and eventsOneIn how rarely an event meets a run that is busy.
 	crashesOneIn, eventsOneIn int
 
@@ -107,6 +111,7 @@ func Play(stage Stage, seed uint64, prefix string, now time.Time) error {
 	}
 	c.lastFirstID = a.lastID
 	c.tell("strict %v: %v", c.strict, c.releases[0])
+	c.submitOthers()
 	stage.Start(c.handlers(), c.submission())
 	for range 40 {
 		c.settle()
@@ -193,6 +198,7 @@ func (c *Case) handlers() registry {
 			return result, err
 		}
 	}
+	c.registerOther(all)
 	c.registerRecipients(all)
 	c.job().Do(all, func(ctx context.Context, work task) error { return c.perform(ctx, work, nil) })
 	return all

@@ -89,7 +89,7 @@ func (a *author) change(b *block, i int, e edit) bool {
 		*b = slices.Insert(*b, a.IntN(len(*b)+1), s)
 	case e == addUndo && (s.op == opStep || s.op == opChild):
 		*b = slices.Insert(*b, i+1, a.undoOf(s))
-	case e == rename && slices.Contains([]op{opStep, opChild, opTell, opDetach, opMap, opSleep}, s.op):
+	case e == rename && slices.Contains([]op{opStep, opChild, opTell, opDetach, opMap, opSleep, opAwait}, s.op):
 		s.name += "b"
 	case e == changeLimit && s.op == opReceive:
 		s.n = otherLimit(s.n)

@@ -193,6 +193,8 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 		r.f.Sleep(s.name, r.c.stage.SleepTime())
 	case opReceive:
 		return r.answer(r.receive(s))
+	case opAwait:
+		err = r.await(s, turn)
 	case opRace:
 		child := r.c.job().Start(r.f, work, heddle.JobOptions{Name: s.name + turn})
 		if r.f.First(s.name+"?", child, heddle.For(time.Duration(s.id%2)*r.c.stage.SleepTime())) != child {

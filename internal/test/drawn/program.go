@@ -21,6 +21,7 @@ const (
 	opReceive op = "receive" // takes a message, rejects it if it is over the limit, and else pays it
 	opRace    op = "race"    // starts a child, and cancels it unless it ends first
 	opStart   op = "start"   // starts a child, and gets its answer at the end of its block
+	opAwait   op = "await"   // waits for another run, withdraws that wait, or leaves it open
 	opTell    op = "tell"
 	opDetach  op = "detach"
 	opUndo    op = "undo"
@@ -156,6 +157,9 @@ func (a *author) work() *statement {
 }
 
 func (a *author) wait() *statement {
+	if a.oneIn(6) {
+		return a.statement(opAwait)
+	}
 	if a.oneIn(2) {
 		return a.statement(opSleep)
 	}

@@ -69,6 +69,8 @@ type engineStage struct {
 	handlers map[string]heddle.HandlerFunc
 	run      *heddle.Run
 	paused   atomic.Bool
+	// endlessRun is the id of the run that outlasts the case. A wait for it is at rest.
+	endlessRun string
 
 	mu sync.Mutex // guards what follows
 	// stopWorker stops the present worker, and returns when it has. It is nil once the stage is closed.
@@ -93,6 +95,14 @@ func (s *engineStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.J
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.startWorker()
+}
+
+func (s *engineStage) SubmitOther(job heddle.Job) string {
+	id := must(s.c.Submit(s.ctx, job)).ID()
+	if job.Options().Delay > time.Hour {
+		s.endlessRun = id
+	}
+	return id
 }
 
 // startWorker starts one that gives up its handlers at once when it stops (s.mu is held).
@@ -161,8 +171,9 @@ func (s *engineStage) Settle() {
 		<-tick.C
 		rows, _ := s.db.Query(s.ctx, `SELECT workflow_id || '/' || node, turn, stuck_at IS NOT NULL FROM jobs
 			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at IS DISTINCT FROM deadline_at OR expires_at < now())
+			  AND position($3::bytea IN coalesce(args, '')) = 0
 			UNION ALL SELECT 'outbox', 0, false FROM outbox WHERE workflow_id = heddle_last_run($1)
-			UNION ALL SELECT 'recipient', 0, false FROM jobs j JOIN routes r ON r.id = j.route WHERE j.state = 1 AND r.kind IN ($2::text, 'flow:' || $2)`, s.run.ID(), s.prefix+"recipient")
+			UNION ALL SELECT 'recipient', 0, false FROM jobs j JOIN routes r ON r.id = j.route WHERE j.state = 1 AND r.kind IN ($2::text, 'flow:' || $2)`, s.run.ID(), s.prefix+"recipient", []byte(s.endlessRun))
 		var job string
 		var turn int
 		var stuck bool

@@ -12,6 +12,7 @@ import { toast } from "../components/toast.tsx";
 import { capital, number } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse, Job, RetryRequest } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
+import { TargetFact } from "../otherruns.tsx";
 import { planOf } from "../plan.ts";
 import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -21,7 +22,7 @@ import { eventWord, iconOf, notesOf, stateWord, typeWord } from "./words.ts";
 export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
   const { job } = subject;
   const [again] = useOffered(isOperator.value && !job.liveRun ? [runAgain(subject, c)] : [], true);
-  const replaceable = isOperator.value && job.stuck && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD")
+  const replaceable = isOperator.value && job.stuck && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD" || c.type === "CALL_TYPE_AWAIT")
     && !flow.calls?.some((o) => o.after?.includes(c.place ?? 0));
   return (
     <section class="panel flow-call" aria-label="Selected call">
@@ -36,7 +37,7 @@ export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGet
         {c.members ? <StackedBar counts={c.members} /> : null}
         <div class="row">
           {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
-          {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : typeWord(c)}</a> : null}
+          {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : c.target ? "wait" : typeWord(c)}</a> : null}
           {replaceable ? <button type="button" class="small" onClick={() => void replaceAnswer(job, c)}>Replace answer</button> : null}
           {again ? <button type="button" class="small" onClick={again.run}>{again.label}</button> : null}
         </div>
@@ -52,6 +53,7 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
     <dl class="facts">
       <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
       {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
+      <TargetFact of={c.target} />
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
       {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
       {c.tries ? <><dt>Failed attempts</dt><dd class="num">{c.tries}</dd></> : null}

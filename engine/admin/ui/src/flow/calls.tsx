@@ -8,6 +8,7 @@ import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { bytes, dateTime, duration, millis, number, plural, unescaped } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse } from "../gen/api.ts";
+import { TargetLink } from "../otherruns.tsx";
 import { param, withQuery } from "../router.ts";
 import { stateName } from "../state.ts";
 import { Graph } from "./graph.tsx";
@@ -104,6 +105,7 @@ function Answer({ c }: { c: FlowCall }): JSX.Element {
   return (
     <>
       {c.members ? <><StackedBar counts={c.members} /><Legend counts={c.members} /></> : null}
+      {c.target ? <div><TargetLink to={c.target} /></div> : null}
       {c.error ? <span class="error-line mono">{firstLine(c.error)}</span> : null}
       {c.state === "STATE_SUCCEEDED" && result ? <code class="lines">{plain(unescaped(result))}</code> : null}
       {c.state === "STATE_SUCCEEDED" && !c.resultJson && c.resultSize ? <span class="muted">{bytes(c.resultSize)}</span> : null}

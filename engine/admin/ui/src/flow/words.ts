@@ -5,6 +5,7 @@ import { markText } from "../trouble.tsx";
 const types: Record<string, string> = {
   CALL_TYPE_CHILD: "job", CALL_TYPE_MAP: "map", CALL_TYPE_BATCH: "batch", CALL_TYPE_APPROVAL: "approval", CALL_TYPE_STEP: "step",
   CALL_TYPE_SLEEP: "sleep", CALL_TYPE_RECEIVE: "message", CALL_TYPE_FIRST: "wait", CALL_TYPE_UNDO: "undoing", CALL_TYPE_SINCE: "new branch of a change",
+  CALL_TYPE_AWAIT: "wait for a run",
 };
 
 /** What sort of call it is. */
@@ -16,7 +17,7 @@ export function typeWord(c: FlowCall): string {
 export function stateWord(c: FlowCall): string {
   if (c.type === "CALL_TYPE_SINCE") return "passed";
   const state = stateName(c.state);
-  return state === "blocked" ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state === "retryable" ? "will be tried again" : state;
+  return state === "blocked" || (state === "scheduled" && c.target) ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state === "retryable" ? "will be tried again" : state;
 }
 
 /** The state whose icon and colour a call has. One that waits looks as a flow that waits does. */

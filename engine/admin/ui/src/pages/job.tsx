@@ -18,6 +18,7 @@ import { useCopy, useSubject } from "../frame.tsx";
 import type { GetResponse, Job, JobServiceExplainResponse, JobServiceRelativesResponse, Workflow } from "../gen/api.ts";
 import { isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
+import { TargetFact, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { go, href, query } from "../router.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
@@ -92,12 +93,14 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
 /** The facts of a job, and what comes before and after it. Without around, that is left out. */
 function Beside({ j, around }: { j: Job; around?: Loaded<JobServiceRelativesResponse> | undefined }): JSX.Element {
   const copy = useCopy(j.id ?? "");
+  const waiters = useWaiters(j.workflowId ?? "", ended(stateName(j.state)));
   return (
     <>
       <section class="panel" aria-labelledby="facts">
         <header><h2 id="facts">{isFlow(j.kind) ? "Flow" : "Job"}</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
         <div class="body"><Facts j={j} /></div>
       </section>
+      {waiters ? <section class="panel" aria-labelledby="waiters"><header><h2 id="waiters">{waitersTitle(waiters)}</h2></header><Waiters of={waiters} /></section> : null}
       {around ? (
         <>
           <section class="panel" aria-labelledby="before">
@@ -106,7 +109,7 @@ function Beside({ j, around }: { j: Job; around?: Loaded<JobServiceRelativesResp
           </section>
           <section class="panel" aria-labelledby="after">
             <header><h2 id="after">Continues with</h2></header>
-            <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : "Nothing waits for it."} />
+            <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : waiters ? "Nothing in its own run." : "Nothing waits for it."} />
           </section>
         </>
       ) : null}
@@ -244,6 +247,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
     <dl class="facts">
       <dt>Kind</dt><dd><a href={isFlow(j.kind) ? href("/flows", { kind: flowKindName(j.kind) }) : href("/jobs", { q: token("kind", j.kind) })}>{j.kind}</a></dd>
       {j.name ? <><dt>Name</dt><dd>{j.name}</dd></> : null}
+      <TargetFact of={j.target} />
       {j.queue ? <><dt>Queue</dt><dd><a href={href("/jobs", { q: token("queue", j.queue) })}>{j.queue}</a>, priority {j.priority ?? 0}</dd></> : null}
       {j.key ? <><dt>Key</dt><dd>{j.key}</dd></> : null}
       {j.tenant ? <><dt>Tenant</dt><dd>{j.tenant}</dd></> : null}

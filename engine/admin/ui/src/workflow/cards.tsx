@@ -3,6 +3,7 @@
 import type { Signal } from "@preact/signals";
 import type { JSX } from "preact";
 import { short } from "../format.ts";
+import { targetHref, targetRun } from "../otherruns.tsx";
 import { stateIcons, type StateName } from "../state.ts";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
 import { describe, endedOf, shares, subtitle, type Look } from "./look.ts";
@@ -27,6 +28,20 @@ interface Props {
 }
 
 export function CardView(p: Props): JSX.Element {
+  return <><CardButton {...p} />{p.card.target && p.detail === "near" ? <OtherRun {...p} /> : null}</>;
+}
+
+/** The link from a wait to its run. It lies over the card and not in it, since a button must not contain a link. */
+function OtherRun({ card, at, look }: Props): JSX.Element {
+  const x = 37 + measure(subtitle(card, look.value), 11.5);
+  return (
+    <a href={targetHref(card.target!)} aria-label={`Open ${targetRun(card.target!)}`} tabindex={-1} data-still>
+      <text class="sub" x={round(at.x + x)} y={round(at.y + 39)}>{cut(targetRun(card.target!), at.w - x - 11, 11.5)}</text>
+    </a>
+  );
+}
+
+function CardButton(p: Props): JSX.Element {
   const { card, at, detail } = p;
   const look = p.look.value;
   const stacked = card.size > 1;

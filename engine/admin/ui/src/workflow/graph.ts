@@ -1,6 +1,6 @@
 // The graph as the page draws it: cards and edges with their places in pixels,
 // and the questions one can ask of them. Nothing here knows how its nodes fare.
-import type { GraphResponse, LineageResponse } from "../gen/api.ts";
+import type { GraphResponse, LineageResponse, Target } from "../gen/api.ts";
 import { differences, nowhere, type Difference } from "./names.ts";
 
 /** Pixels of a column and a row of the engine's layout, and of a card in them. */
@@ -37,6 +37,8 @@ export interface Card extends Rect {
   /** Where the label differs from those of all other cards. */
   differs: Difference;
   kind: string;
+  /** The other run, if the card is a wait for one. */
+  target?: Target | undefined;
   rank: number;
   /** Number of the node, where the card stands for one; else 0. */
   node: number;
@@ -77,6 +79,7 @@ export function graphOf(answer: GraphResponse): Graph {
     label: c.label ?? "",
     differs: nowhere,
     kind: c.kind ?? "",
+    target: c.target,
     rank: c.rank ?? 0,
     node: c.node ?? 0,
     first: c.firstNode ?? 0,

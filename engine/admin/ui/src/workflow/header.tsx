@@ -6,6 +6,7 @@ import { workflowActions } from "../actions.ts";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { firstLine } from "../components/failure.tsx";
+import { Fold } from "../components/fold.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
 import { Notice } from "../components/notice.tsx";
 import { Legend, StackedBar } from "../components/state.tsx";
@@ -17,6 +18,7 @@ import { number, pace as paceText, plural } from "../format.ts";
 import type { Workflow } from "../gen/api.ts";
 import { jobLabel } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
+import { useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { isOperator } from "../access.ts";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
@@ -38,6 +40,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const root = useLoad(model.running && isOperator.value && w?.name ? `root ${id}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (root.data?.batch?.batch?.open ?? false);
   const forecast = useForecast(id, 0, model.running && t.total > 1);
+  const waiters = useWaiters(id, Boolean(w?.finishedAt));
   const actions = w ? workflowActions({ workflowId: id, label: w.unique || name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open }) : [];
   return (
     <header class="wf-head">
@@ -69,6 +72,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
           <Legend counts={w?.jobs} link={(s) => withQuery({ view: "table", state: s, page: null, ticks: null })} />
         </div>
       </div>
+      {waiters ? <Fold name="waiters" class="wf-waiters" summary={waitersTitle(waiters)}><Waiters of={waiters} /></Fold> : null}
       <Holds of={forecast} few={1} lead="Held back by " />
       {model.running && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
     </header>

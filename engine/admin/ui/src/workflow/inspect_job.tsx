@@ -14,6 +14,7 @@ import { duration, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
 import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
+import { TargetFact } from "../otherruns.tsx";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
 import { ended, stateName } from "../state.ts";
@@ -70,6 +71,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       ) : null}
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
+        <TargetFact of={job.target} />
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}
         {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}

@@ -41,6 +41,7 @@ export function endedOf(t: Record<StateName, number>): number {
 /** The second line of a card. */
 export function subtitle(card: Card, look: Look): string {
   const t = look.counts;
+  if (card.target) return `${look.state === "scheduled" ? "waiting" : look.state} ·`; // the link to the other run follows
   if (card.node !== 0 && !card.isBatch) return card.kind && card.kind !== card.label ? `${look.state} · ${card.kind}` : look.state;
   if (t.total === 0) return look.own ?? "nothing in it";
   const done = endedOf(t);

@@ -1,0 +1,63 @@
+package workfile
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
+)
+
+var targetKeys = []string{"id", "unique", "path"}
+
+// target reads the value of ended, which names another run.
+func (r *reader) target(n *yaml.Node) *heddlev1.Target {
+	before := len(r.mistakes)
+	t := &heddlev1.Target{}
+	if n.Kind == yaml.ScalarNode {
+		t.Id = r.withInputs(n, "ended")
+	} else {
+		at := r.fields(n, "ended", targetKeys)
+		if (at["id"] == nil) == (at["unique"] == nil) {
+			r.fault(n, "ended needs either id or unique, as in ended: {unique: close-day}")
+		}
+		t.Id = r.withInputs(at["id"], "id")
+		t.Unique = r.withInputs(at["unique"], "unique")
+		t.Path = r.withInputs(at["path"], "path")
+	}
+	if len(r.mistakes) == before {
+		r.checkTarget(n, t)
+	}
+	return t
+}
+
+func (r *reader) checkTarget(n *yaml.Node, t *heddlev1.Target) {
+	node, isID := target.ParseID(t.GetId())
+	// When a file is read ahead of its job, an input that comes from a result has a stand-in such as [start.json.id].
+	isUnfilled := r.byJob && strings.Contains(t.GetId(), "[")
+	switch {
+	case t.GetId() != "" && !isID && !isUnfilled:
+		r.fault(n, "ended: %.200q is not the whole id of a run; for a unique key, such as the once of another file, write ended: {unique: KEY}", t.GetId())
+	case len(t.GetUnique()) > bounds.Text:
+		r.fault(n, "ended: unique has %d bytes; the limit is %d", len(t.GetUnique()), bounds.Text)
+	case t.GetPath() == "":
+	case node.Node != 0:
+		r.fault(n, "ended: the id %s names a job already; leave out its number, or the path", t.GetId())
+	case strings.Contains("/"+t.GetPath()+"/", "//"):
+		r.fault(n, "ended: %q is not a path such as load/orders", t.GetPath())
+	}
+}
+
+// checkWaitsForOwnRun refuses an entry that waits for the run that it is a part of.
+func (r *reader) checkWaitsForOwnRun() {
+	if r.file.Once == "" || r.byJob {
+		return
+	}
+	for _, e := range r.file.Entries {
+		if e.Wait.GetEnded().GetUnique() == r.file.Once {
+			r.fault(e.at, "%s waits for %s, which is the once of this file; name the key of another run, or use after for an entry of this one", e.Name, r.file.Once)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+// Runs that wait for each other: the link to the run that a wait names, and the waits for a run.
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { token } from "./filter.ts";
+import { shortId } from "./format.ts";
+import type { GetResponse, Target } from "./gen/api.ts";
+import { useLoad } from "./load.ts";
+import { href } from "./router.ts";
+import { call } from "./rpc.ts";
+
+/** The page of the other run. While the engine has not looked its key up, that is the search for the key. */
+export function targetHref(t: Target): string {
+  const [run, sel] = (t.id ?? "").split("/");
+  return run ? href(`/workflows/${run}`, { sel }) : href("/find", { q: token("unique", t.unique) });
+}
+
+/** What people call the other run. */
+export function targetRun(t: Target): string {
+  return t.unique || `run ${shortId((t.id ?? "").split("/")[0]!)}`;
+}
+
+/** The node that a wait names in the other run. It is empty for the whole run. */
+function targetPart(t: Target | undefined): string {
+  const node = t?.id?.split("/")[1];
+  return t?.path || (node ? `node ${node}` : "");
+}
+
+export function TargetLink({ to }: { to: Target }): JSX.Element {
+  return <>{targetPart(to) ? `${targetPart(to)} of ` : ""}<a href={targetHref(to)} title={to.id}>{targetRun(to)}</a></>;
+}
+
+/** A row of a list of facts, if the node waits for another run. */
+export function TargetFact({ of }: { of: Target | undefined }): JSX.Element | null {
+  return of ? <><dt>Waits for</dt><dd><TargetLink to={of} /></dd></> : null;
+}
+
+/** The open waits for a run, or undefined if there are none. Most runs have none, and are then read again only when they end. */
+export function useWaiters(workflowId: string, over: boolean): GetResponse | undefined {
+  const [some, setSome] = useState(false);
+  const read = useLoad(`waiters ${workflowId} ${over}`, async (signal) => {
+    const run = await call("WorkflowService/Get", { workflowId, withWaiters: true }, signal);
+    setSome(Boolean(run.waiters?.length));
+    return run;
+  }, some ? 3000 : undefined);
+  return read.data?.waiters?.length ? read.data : undefined;
+}
+
+/** Such as "2 runs are waiting for this run". */
+export function waitersTitle(of: GetResponse): string {
+  const runs = new Set(of.waiters?.map((w) => w.workflowId)).size;
+  return `${of.moreWaiters ? "At least " : ""}${runs} ${runs === 1 ? "run is" : "runs are"} waiting for this run`;
+}
+
+export function Waiters({ of }: { of: GetResponse }): JSX.Element {
+  return (
+    <ul class="list waiters">
+      {of.waiters?.map((w) => (
+        <li key={`${w.workflowId}/${w.node}`}>
+          <a class="clip" href={href(`/workflows/${w.workflowId}`, { sel: w.node })}>{w.workflow || "run"} <span class="muted mono">{shortId(w.workflowId ?? "")}</span></a>
+          {targetPart(w.target) ? <span class="muted clip">for {targetPart(w.target)}</span> : null}
+          {w.blocked ? <span class="tag" title="That run has not come to this wait yet">not reached</span> : null}
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,56 @@
+package pagetest
+
+import (
+	"testing"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// People go from a wait to the run that it names, and from there back to what waits for it.
+func TestOtherRuns(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	audit := heddle.NewFlowKind[string, string]("audit")
+	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	audit.Handle(w, func(f *heddle.Flow, id string) (string, error) { return render.Await(f, id).Get() })
+	s.works(w)
+
+	wf := heddle.NewWorkflow("import", heddle.WorkflowOptions{Unique: "<b>orders"})
+	wf.Sleep(time.Hour, heddle.JobOptions{Name: "load"})
+	orders := s.submit(wf)
+	stock := s.submit(render.Job("stock", heddle.JobOptions{Delay: time.Hour}))
+	wf = heddle.NewWorkflow("report")
+	wf.Add(mail.Job(1)).After(
+		wf.Add(heddle.EndedKey("<b>orders", heddle.EndedOptions{Name: "orders", Path: "load"})),
+		wf.Add(heddle.Ended(stock.ID(), heddle.EndedOptions{Name: "stock"})),
+	)
+	report, auditing := s.submit(wf), s.submit(audit.Job(stock.ID()))
+	linkTo := func(r *heddle.Run) string { return `a[href*="/workflows/` + r.ID() + `"]` }
+
+	p := open(t, s.url, "/workflows/"+auditing.ID(), wide)
+	p.sees("await render", "wait for a run")
+	p.press(callRow("await render"))
+	p.sees("Waits for")
+	p.accessible()
+	p.picture("other-runs-flow")
+	p.press(".flow-calls " + linkTo(stock))
+	p.sees("2 runs are waiting for this run")
+	p.press(".wf-waiters summary")
+	p.sees("audit", "report")
+	p.accessible()
+	p.picture("other-runs-waiters")
+	p.press(".waiters " + linkTo(report))
+	p.sees("Waits for", "<b>orders")
+	p.settled()
+	p.accessible()
+	p.picture("other-runs-cards")
+	p.press(".wf-svg " + linkTo(stock))
+	p.sees("2 runs are waiting for this run")
+
+	p = open(t, s.url, "/jobs/"+report.ID()+"/2", wide)
+	p.sees("load of <b>orders")
+	p.picture("other-runs-wait")
+	p.press(".facts " + linkTo(orders))
+	p.sees("1 run is waiting for this run")
+}
