@@ -8,7 +8,6 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/target"
-	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
@@ -56,23 +55,22 @@ func startAwait[R any](f *Flow, defaultName string, ended Job) *Future[R] {
 	}
 	c := f.round.StartAwait(round.ChildSpec{
 		CallKey:    key,
-		Difference: func(stored []byte) string { return targetDifference(f, stored, awaited) },
+		Difference: func(stored []byte) string { return targetDifference(stored, awaited) },
 		BuildNode:  nodeBuilder(f, ended),
 	})
 	return &Future[R]{call: c, readAnswer: func(c *round.Call) (R, error) { return answerOfAwait[R](f, c) }}
 }
 
 // targetDifference says how the arguments of a stored wait differ from a target, or returns "" if they name the same.
-func targetDifference(f *Flow, storedArgs []byte, awaited *heddlev1.Target) string {
+func targetDifference(storedArgs []byte, awaited *heddlev1.Target) string {
 	var stored struct{ ID, Unique, Path string }
 	if json.Unmarshal(storedArgs, &stored) != nil {
 		return "" // they were erased, so there is nothing to compare
 	}
-	hashedKey := attempt.From(f.round.Context()).Codecs.UniqueKey(awaited.GetUnique())
 	switch {
 	case !strings.EqualFold(stored.ID, awaited.GetId()):
 		return "the id of the other run differs"
-	case stored.Unique != awaited.GetUnique() && stored.Unique != hashedKey:
+	case stored.Unique != awaited.GetUnique():
 		return "the unique key of the other run differs"
 	case stored.Path != awaited.GetPath():
 		return "the path in the other run differs"

@@ -144,7 +144,7 @@ func (e *Engine) findTarget(j *job) {
 	if isID {
 		w.found = e.targetByID(id)
 	} else {
-		w.found = e.findByKey(named.GetUnique())
+		w.found = e.findByStoredKey(named.GetUnique())
 	}
 	if e.targets.earlier[id] != nil {
 		w.foundID = id
@@ -199,28 +199,21 @@ func (r *Run) endAsTarget(id dag.ID, named *heddlev1.Target) *targetEnd {
 		id = 1
 	}
 	n := r.sim.Node(id)
+	if id == dag.Root && (r.lone || r.isShortForm()) {
+		id = 1 // it has the result and the error of its run
+	}
+	j := r.jobs[id]
 	switch {
 	case n.State != dag.Ended:
 		return nil
-	case n.Outcome != dag.Succeeded:
-		cause := r.causeOf(id)
-		return &targetEnd{outcome: n.Outcome, codes: cause.codes, err: cmp.Or(cause.err, target.Unsuccessful(named, heddlev1.Outcome(n.Outcome)))}
-	case id == dag.Root && (r.lone || r.isShortForm()):
-		id = 1
+	case n.Outcome == dag.Succeeded:
+		return &targetEnd{outcome: n.Outcome, result: j.result}
+	case n.Outcome == dag.Skipped: // a skipped wait could not be retried, and its run would succeed
+		return &targetEnd{outcome: dag.Cancelled, err: target.Unsuccessful(named, heddlev1.Outcome(n.Outcome))}
+	case j.err == "" || r.sim.Node(id).Outcome != n.Outcome:
+		return &targetEnd{outcome: n.Outcome, err: target.Unsuccessful(named, heddlev1.Outcome(n.Outcome))}
 	}
-	return &targetEnd{outcome: dag.Succeeded, result: r.jobs[id].result}
-}
-
-// causeOf returns the job whose error stands for a node: the first one that has failed in a workflow, and else the node itself.
-func (r *Run) causeOf(id dag.ID) *job {
-	if id == dag.Root && r.sim.Node(id).Outcome == dag.Failed {
-		for _, n := range r.sim.Nodes() {
-			if !n.IsBatch && !n.Call && n.Outcome == dag.Failed {
-				return r.jobs[n.ID]
-			}
-		}
-	}
-	return r.jobs[id]
+	return &targetEnd{outcome: n.Outcome, err: j.err, codes: j.codes}
 }
 
 // args returns the arguments of a node as an engine stores them. Those of a wait for another run name that run.

@@ -134,6 +134,14 @@ func TestEnded(t *testing.T) {
 			e.want(run, 0, 0, "")
 			e.want(run, time.Hour, heddle.Succeeded, "99")
 		},
+		"a workflow fails, and skips a job": func(e *otherRuns) {
+			e.broken = true
+			wf := heddle.NewWorkflow("imports")
+			wf.Add(importRows.Job(2, heddle.JobOptions{Name: "second"})).After(wf.Add(importRows.Job(1)))
+			id := e.Submit(wf).ID()
+			e.want(e.waitFor(heddle.Ended, id, whole), 0, heddle.Failed, "has ended as failed")
+			e.want(e.waitFor(heddle.Ended, id, heddle.EndedOptions{Path: "second"}), 0, heddle.Cancelled, "has ended as skipped")
+		},
 		"a circle": func(e *otherRuns) {
 			a := e.waitFor(heddle.EndedKey, "b", whole, heddle.WorkflowOptions{Unique: "a"})
 			b := e.waitFor(heddle.EndedKey, "a", whole, heddle.WorkflowOptions{Unique: "b"})

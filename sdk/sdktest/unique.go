@@ -200,6 +200,10 @@ func (e *Engine) findByKey(key string) *Run {
 	if hashed := e.codecChain().UniqueKey(key); e.latest[hashed] != nil {
 		key = hashed
 	}
+	return e.findByStoredKey(key)
+}
+
+func (e *Engine) findByStoredKey(key string) *Run {
 	if h := e.holders[key]; h != nil {
 		return h.run
 	}

@@ -38,7 +38,7 @@ export { useKeys } from "./keyboard.ts";
 export { health, refresh, totals } from "./live.ts";
 export { useLoad } from "./load.ts";
 export { extentOf, isDangerous, progressOf, startBulk, verb } from "./operations.ts";
-export { TargetFact, TargetLink } from "./otherruns.tsx";
+export { TargetFact, targetHref, TargetLink, targetRun } from "./otherruns.tsx";
 export { useList } from "./page.ts";
 export { NotFound } from "./pages/notfound.tsx";
 export { planOf } from "./plan.ts";

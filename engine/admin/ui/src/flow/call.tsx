@@ -12,7 +12,7 @@ import { toast } from "../components/toast.tsx";
 import { capital, number } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse, Job, RetryRequest } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { TargetFact } from "../otherruns.tsx";
+import { TargetFact, TargetLink } from "../otherruns.tsx";
 import { planOf } from "../plan.ts";
 import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -52,8 +52,10 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
   return (
     <dl class="facts">
       <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
-      {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
+      {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" || c.type === "CALL_TYPE_TELL" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
       <TargetFact of={c.target} />
+      {c.recipient ? <><dt>To</dt><dd>{c.recipient}</dd></> : null}
+      {c.address ? <><dt>{c.recipient ? "Delivered to" : "Runs as"}</dt><dd><TargetLink to={{ id: c.address }} /></dd></> : null}
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
       {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
       {c.tries ? <><dt>Failed attempts</dt><dd class="num">{c.tries}</dd></> : null}

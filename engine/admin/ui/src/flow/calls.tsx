@@ -8,7 +8,7 @@ import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { bytes, dateTime, duration, millis, number, plural, unescaped } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse } from "../gen/api.ts";
-import { TargetLink } from "../otherruns.tsx";
+import { targetHref, TargetLink, targetRun } from "../otherruns.tsx";
 import { param, withQuery } from "../router.ts";
 import { stateName } from "../state.ts";
 import { Graph } from "./graph.tsx";
@@ -106,6 +106,7 @@ function Answer({ c }: { c: FlowCall }): JSX.Element {
     <>
       {c.members ? <><StackedBar counts={c.members} /><Legend counts={c.members} /></> : null}
       {c.target ? <div><TargetLink to={c.target} /></div> : null}
+      {c.recipient || c.address ? <Receiver c={c} /> : null}
       {c.error ? <span class="error-line mono">{firstLine(c.error)}</span> : null}
       {c.state === "STATE_SUCCEEDED" && result ? <code class="lines">{plain(unescaped(result))}</code> : null}
       {c.state === "STATE_SUCCEEDED" && !c.resultJson && c.resultSize ? <span class="muted">{bytes(c.resultSize)}</span> : null}
@@ -119,6 +120,12 @@ function Answer({ c }: { c: FlowCall }): JSX.Element {
       )}
     </>
   );
+}
+
+/** Whom a message is for, or the run that was detached. It becomes a link with the delivery. */
+function Receiver({ c }: { c: FlowCall }): JSX.Element {
+  const other = { id: c.address ?? "" };
+  return <div>{c.recipient ? "to " : ""}{c.address ? <a href={targetHref(other)}>{c.recipient || targetRun(other)}</a> : c.recipient}</div>;
 }
 
 /** Where a row lies in the time of all calls that are shown. */

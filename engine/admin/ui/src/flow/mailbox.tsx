@@ -13,7 +13,7 @@ import { drop, Unread } from "./unread.tsx";
 
 /** The word and the class of each state. */
 const states: Record<string, [string, string]> = {
-  MESSAGE_STATE_WAITING: ["unread", "warn"], MESSAGE_STATE_RECEIVED: ["received", ""], MESSAGE_STATE_NO_REPLY: ["received", ""],
+  MESSAGE_STATE_WAITING: ["unread", "warn"], MESSAGE_STATE_RECEIVED: ["received, no reply yet", ""], MESSAGE_STATE_NO_REPLY: ["received", ""],
   MESSAGE_STATE_REPLIED: ["replied", ""], MESSAGE_STATE_REJECTED: ["rejected", "danger"], MESSAGE_STATE_UNREAD: ["unread", "danger"],
 };
 
