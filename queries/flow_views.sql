@@ -101,9 +101,9 @@ SELECT coalesce((SELECT max(c.place) + 1 FROM calls c WHERE c.workflow_id = @id 
 -- name: ViewCalls :many
 -- The last calls before a place, with what their nodes say. Results of more than so many bytes are left out.
 SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0)::int4 AS flags, left(coalesce(f.error, ''), 2000)::text AS error, coalesce(octet_length(coalesce(p.body, f.result)), 0)::int4 AS size,
-       (CASE WHEN octet_length(coalesce(p.body, f.result)) <= @bytes::int4 THEN coalesce(p.body, f.result) END)::bytea AS result
+       (CASE WHEN octet_length(coalesce(p.body, f.result)) <= @bytes::int4 THEN coalesce(p.body, f.result) END)::bytea AS result, coalesce(f.error_codes, '')::text AS error_codes
   FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place < @before::int4 ORDER BY i.place DESC LIMIT @max_rows) c
-  LEFT JOIN LATERAL (SELECT i.flags, i.result, i.error FROM finished_jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
+  LEFT JOIN LATERAL (SELECT i.flags, i.result, i.error, i.error_codes FROM finished_jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
  ORDER BY c.place;
 

@@ -53,7 +53,7 @@ jobs:
 	until("flows audit", "another run")
 	until("show report/orders", load)
 	until("show orders", reportID+"/1")
-	o.want(o.heddle("", "list", "kind:flow:audit", `at:"await count"`, "for:run"), 0, "flow:audit")
+	o.want(o.heddle("", "list", "kind:flow:audit", "at:await count", "for:run"), 0, "flow:audit")
 	for _, line := range []string{"show audit", "explain audit", "explain counted", "explain report"} {
 		o.want(run(line), 0, load)
 		t.Log(line, "\n", run(line).out) //X

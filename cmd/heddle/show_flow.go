@@ -89,7 +89,7 @@ func callType(c *heddlev1.FlowCall) string {
 func callState(c *heddlev1.FlowCall) string {
 	state := stateOf(c.GetState())
 	switch {
-	case c.GetState() == heddlev1.State_STATE_BLOCKED, c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetTarget() != nil:
+	case c.GetState() == heddlev1.State_STATE_BLOCKED:
 		state = "waiting"
 	case c.GetState() == heddlev1.State_STATE_SCHEDULED && c.GetNode() == 0:
 		state = "sleeping"

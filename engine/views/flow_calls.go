@@ -13,6 +13,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -50,6 +51,7 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 			c.Result = r.Result
 			c.ResultSize = r.Size
 			c.Error = strings.ToValidUTF8(r.Error, "")
+			c.ErrorCodes = errcode.Set(r.ErrorCodes).List()
 			c.MayHaveRun = r.Flags&tables.FlagFlow == 0 && (r.Flags&tables.FlagCutOff != 0 || namesLostWorker(r.Error))
 			nodes = append(nodes, c.Node)
 			byNode[c.Node] = c
@@ -137,6 +139,7 @@ func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, max
 		FinishedAt: timestampOfMicros(c.GetEndedUs()),
 		ResultSize: int32(len(c.GetResult())),
 		Error:      shortError(c.GetError()),
+		ErrorCodes: c.GetErrorCodes(),
 		Tries:      c.GetTries(),
 		Late:       c.GetNotes().GetLate(),
 	}

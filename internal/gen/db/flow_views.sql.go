@@ -459,9 +459,9 @@ func (q *Queries) SetPlanCacheMode(ctx context.Context, mode string) error {
 
 const viewCalls = `-- name: ViewCalls :many
 SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0)::int4 AS flags, left(coalesce(f.error, ''), 2000)::text AS error, coalesce(octet_length(coalesce(p.body, f.result)), 0)::int4 AS size,
-       (CASE WHEN octet_length(coalesce(p.body, f.result)) <= $1::int4 THEN coalesce(p.body, f.result) END)::bytea AS result
+       (CASE WHEN octet_length(coalesce(p.body, f.result)) <= $1::int4 THEN coalesce(p.body, f.result) END)::bytea AS result, coalesce(f.error_codes, '')::text AS error_codes
   FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = $2 AND i.node = $3 AND i.place < $4::int4 ORDER BY i.place DESC LIMIT $5) c
-  LEFT JOIN LATERAL (SELECT i.flags, i.result, i.error FROM finished_jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $2 AND i.node = c.child LIMIT 1) f ON true
+  LEFT JOIN LATERAL (SELECT i.flags, i.result, i.error, i.error_codes FROM finished_jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $2 AND i.node = c.child LIMIT 1) f ON true
   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = $2 AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
  ORDER BY c.place
 `
@@ -475,13 +475,14 @@ type ViewCallsParams struct {
 }
 
 type ViewCallsRow struct {
-	Body   []byte
-	Notes  []byte
-	Child  int32
-	Flags  int32
-	Error  string
-	Size   int32
-	Result []byte
+	Body       []byte
+	Notes      []byte
+	Child      int32
+	Flags      int32
+	Error      string
+	Size       int32
+	Result     []byte
+	ErrorCodes string
 }
 
 // The last calls before a place, with what their nodes say. Results of more than so many bytes are left out.
@@ -508,6 +509,7 @@ func (q *Queries) ViewCalls(ctx context.Context, arg ViewCallsParams) ([]ViewCal
 			&i.Error,
 			&i.Size,
 			&i.Result,
+			&i.ErrorCodes,
 		); err != nil {
 			return nil, err
 		}

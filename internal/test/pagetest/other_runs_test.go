@@ -1,6 +1,7 @@
 package pagetest
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -53,4 +54,41 @@ func TestOtherRuns(t *testing.T) {
 	p.picture("other-runs-wait")
 	p.press(".facts " + linkTo(orders))
 	p.sees("1 run is waiting for this run")
+}
+
+// The page of a flow leads to the runs that it has detached and told, and has the codes of errors.
+func TestFlowsTogether(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	order, parcel := heddle.NewFlowKind[string, string]("order"), heddle.NewFlowKind[string, string]("parcel")
+	pack := heddle.NewSignal[string]("pack")
+	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	mail.Handle(w, func(context.Context, int) (string, error) { return "", heddle.NoRetry(heddle.NewError("bounced")) })
+	parcel.Do(w, func(f *heddle.Flow, _ string) error {
+		first, second := pack.Take(f), pack.Take(f)
+		first.Reply(second.Value, nil)
+		return nil
+	})
+	order.Do(w, func(f *heddle.Flow, to string) error {
+		if _, err := parcel.Detach(f, to, heddle.JobOptions{Unique: "parcel-7"}); err != nil {
+			return err
+		}
+		pack.Tell(f, "parcel-7", "loom")
+		_, err := mail.Run(f, 1, heddle.JobOptions{Name: "notify"})
+		return err
+	})
+	s.works(w)
+	r := s.submit(order.Job("Ada"))
+	s.ended(r, heddle.Failed)
+
+	p := open(t, s.url, "/workflows/"+r.ID(), wide)
+	p.sees("detached run", "message to a flow", "parcel-7")
+	p.press(callRow("notify"))
+	p.until(`/Error code\s+bounced/.test(document.querySelector(".flow-call")?.innerText)`)
+	p.press(callRow("tell pack"))
+	p.sees("Delivered to")
+	p.accessible()
+	p.picture("flows-together")
+	p.press(".flow-call .facts a")
+	p.sees("pack#2", "received, no reply yet")
 }

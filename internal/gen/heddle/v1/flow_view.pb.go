@@ -512,7 +512,9 @@ type FlowCall struct {
 	Mark  Mark `protobuf:"varint,23,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	Stuck bool `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// Of a call that waits for another run.
-	Target        *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
+	Target *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
+	// The codes of its error, which errors.Is finds in the flow.
+	ErrorCodes    []string `protobuf:"bytes,45,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -732,6 +734,13 @@ func (x *FlowCall) GetStuck() bool {
 func (x *FlowCall) GetTarget() *Target {
 	if x != nil {
 		return x.Target
+	}
+	return nil
+}
+
+func (x *FlowCall) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
 	}
 	return nil
 }
@@ -1811,7 +1820,7 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
-	"\asignals\x18\x04 \x03(\tR\asignals\"\xd1\x06\n" +
+	"\asignals\x18\x04 \x03(\tR\asignals\"\xf2\x06\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1844,7 +1853,9 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"mayHaveRun\x12#\n" +
 	"\x04mark\x18\x17 \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12\x14\n" +
 	"\x05stuck\x18\x18 \x01(\bR\x05stuck\x12)\n" +
-	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\"\x88\x03\n" +
+	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1f\n" +
+	"\verror_codes\x18- \x03(\tR\n" +
+	"errorCodes\"\x88\x03\n" +
 	"\vFlowMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x0e\n" +

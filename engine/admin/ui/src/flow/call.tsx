@@ -58,6 +58,7 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
       {c.address ? <><dt>{c.recipient ? "Delivered to" : "Runs as"}</dt><dd><TargetLink to={{ id: c.address }} /></dd></> : null}
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
       {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
+      {c.error && c.errorCodes?.length ? <><dt>Error code</dt><dd class="mono">{c.errorCodes.join(", ")}</dd></> : null}
       {c.tries ? <><dt>Failed attempts</dt><dd class="num">{c.tries}</dd></> : null}
       <dt>Started</dt><dd><At at={c.madeAt} /></dd>
       {c.dueAt && !c.finishedAt ? <><dt>Until</dt><dd><At at={c.dueAt} /></dd></> : null}

@@ -17,7 +17,7 @@ export function typeWord(c: FlowCall): string {
 export function stateWord(c: FlowCall): string {
   if (c.type === "CALL_TYPE_SINCE") return "passed";
   const state = stateName(c.state);
-  return state === "blocked" || (state === "scheduled" && c.target) ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state === "retryable" ? "will be tried again" : state;
+  return state === "blocked" ? "waiting" : state === "scheduled" && !c.node ? "sleeping" : state === "retryable" ? "will be tried again" : state;
 }
 
 /** The state whose icon and colour a call has. One that waits looks as a flow that waits does. */

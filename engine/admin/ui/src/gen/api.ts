@@ -3212,6 +3212,8 @@ export interface FlowCall {
   stuck?: boolean;
   /** Of a call that waits for another run. */
   target?: Target;
+  /** The codes of its error, which errors.Is finds in the flow. */
+  errorCodes?: string[];
 }
 
 /** FlowMessage is a message in the mailbox of a flow. */
