@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -22,6 +23,7 @@ type Reason struct {
 	// one of them for this job), "runs alone" (the job has lost its worker twice or more), "worker held back"
 	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
 	// of those calls follow, each after its name), "stuck" (the rounds of a flow fail through its code; the ways out follow),
+	// "run" (it waits for another run), "circle" (runs wait for each other),
 	// "cancel waits" (for a stuck flow), "mark" (what became of the work of a flow) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.
@@ -185,7 +187,9 @@ func (c *Client) jobsToExplain(ctx context.Context, w *heddlev1.Workflow, path s
 				return nil, err
 			}
 			for _, j := range res.GetJobs() {
-				if key := [2]string{j.GetQueue(), j.GetKind()}; !seen[key] && len(ids) < maxExplainedJobs {
+				key := [2]string{j.GetQueue(), j.GetKind()}
+				addsNews := !seen[key] || j.GetKind() == target.Kind // each such wait names another run
+				if addsNews && len(ids) < maxExplainedJobs {
 					seen[key] = true
 					ids = append(ids, j.GetId())
 				}

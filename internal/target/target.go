@@ -14,6 +14,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+// Kind is the kind of the job that stands for such a wait.
+const Kind = "heddle.ended"
+
 // Grace is how long a wait gives its target to be submitted.
 const Grace = time.Minute
 

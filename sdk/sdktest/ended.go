@@ -199,8 +199,8 @@ func (r *Run) endAsTarget(id dag.ID, named *heddlev1.Target) *targetEnd {
 		id = 1
 	}
 	n := r.sim.Node(id)
-	if id == dag.Root && (r.lone || r.isShortForm()) {
-		id = 1 // it has the result and the error of its run
+	if id == dag.Root && n.State == dag.Ended {
+		id = r.nodeWithAnswer(n.Outcome)
 	}
 	j := r.jobs[id]
 	switch {
@@ -214,6 +214,19 @@ func (r *Run) endAsTarget(id dag.ID, named *heddlev1.Target) *targetEnd {
 		return &targetEnd{outcome: n.Outcome, err: target.Unsuccessful(named, heddlev1.Outcome(n.Outcome))}
 	}
 	return &targetEnd{outcome: n.Outcome, err: j.err, codes: j.codes}
+}
+
+// nodeWithAnswer returns the node that has the result or the error of a run which has ended, or else the root.
+func (r *Run) nodeWithAnswer(outcome dag.Outcome) dag.ID {
+	if (r.lone || r.isShortForm()) && r.sim.Node(1).Outcome == outcome {
+		return 1
+	}
+	for _, n := range r.sim.Nodes() {
+		if !n.IsBatch && !n.Call && n.Outcome == dag.Failed && r.sim.Node(n.Batch).Outcome != dag.Succeeded && outcome == dag.Failed {
+			return n.ID
+		}
+	}
+	return dag.Root
 }
 
 // args returns the arguments of a node as an engine stores them. Those of a wait for another run name that run.

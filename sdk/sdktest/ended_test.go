@@ -139,7 +139,7 @@ func TestEnded(t *testing.T) {
 			wf := heddle.NewWorkflow("imports")
 			wf.Add(importRows.Job(2, heddle.JobOptions{Name: "second"})).After(wf.Add(importRows.Job(1)))
 			id := e.Submit(wf).ID()
-			e.want(e.waitFor(heddle.Ended, id, whole), 0, heddle.Failed, "has ended as failed")
+			e.want(e.waitFor(heddle.Ended, id, whole), 0, heddle.Failed, "the file is broken")
 			e.want(e.waitFor(heddle.Ended, id, heddle.EndedOptions{Path: "second"}), 0, heddle.Cancelled, "has ended as skipped")
 		},
 		"a circle": func(e *otherRuns) {

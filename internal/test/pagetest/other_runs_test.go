@@ -30,8 +30,8 @@ func TestOtherRuns(t *testing.T) {
 	linkTo := func(r *heddle.Run) string { return `a[href*="/workflows/` + r.ID() + `"]` }
 
 	p := open(t, s.url, "/workflows/"+auditing.ID(), wide)
-	p.sees("await render", "wait for a run")
-	p.press(callRow("await render"))
+	p.sees("await letter.render", "wait for a run")
+	p.press(callRow("await letter.render"))
 	p.sees("Waits for")
 	p.accessible()
 	p.picture("other-runs-flow")

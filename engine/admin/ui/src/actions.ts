@@ -75,7 +75,7 @@ export function jobActions(t: Target): Action[] {
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
-  else if (t.state === "scheduled" || t.state === "retryable") list.push(runNow(t));
+  else if (t.kind !== "heddle.ended" && (t.state === "scheduled" || t.state === "retryable")) list.push(runNow(t));
   if (t.held) list.push(giveUp(t));
   list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
