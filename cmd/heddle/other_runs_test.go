@@ -56,9 +56,7 @@ jobs:
 	o.want(o.heddle("", "list", "kind:flow:audit", "at:await count", "for:run"), 0, "flow:audit")
 	for _, line := range []string{"show audit", "explain audit", "explain counted", "explain report"} {
 		o.want(run(line), 0, load)
-		t.Log(line, "\n", run(line).out) //X
 	}
-	t.Log(run("show orders").out, run("show counted").out, run("show report/orders").out, run("submit count --after orders")) //X
 
 	o.want(run("signal orders/load Rows:=42"), 0)
 	o.want(run("submit count --after counted --wait"), 0, `{"Rows":42}`)
@@ -66,5 +64,6 @@ jobs:
 	if mails := o.take()["ada@example.com"]; len(mails) != 1 || !strings.Contains(mails[0], "42 orders") {
 		t.Errorf("the report is %q", mails)
 	}
-	o.want(run("submit count --after orders/unload --wait"), 3, "no such node")
+	o.want(run("submit count --unique lost --after orders/unload --wait"), 3, "1 failed, 1 skipped")
+	o.want(run("show lost"), 0, "no such node")
 }
