@@ -46,7 +46,11 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	for rule := flow.Rule(1); rule < flow.Rules; rule++ {
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
-			for seed := uint64(1); seed <= most; seed++ {
+			first := uint64(drawn.BasicSeeds + 1)
+			if rule == flow.RejectionsOfTakesStand {
+				first = 1
+			}
+			for seed := first; seed < first+most; seed++ {
 				if playDrawn(t, seed) == nil {
 					continue
 				}

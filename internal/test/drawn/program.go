@@ -83,10 +83,16 @@ type author struct {
 	oneRefund bool
 	// With slowUndo, undo functions sleep, so that releases meet them.
 	slowUndo bool
+	// isBasic is true for the seeds from BasicSeeds on.
+	isBasic bool
 }
 
+// BasicSeeds is the first of the seeds whose programs neither use Take nor deal with other runs. Rare meetings of
+// steps, undo functions and releases come sooner among them.
+const BasicSeeds = 1_000_000_000
+
 func newAuthor(seed uint64) *author {
-	a := &author{Rand: rand.New(rand.NewPCG(seed, 0))}
+	a := &author{Rand: rand.New(rand.NewPCG(seed%BasicSeeds, 0)), isBasic: seed >= BasicSeeds}
 	a.favourite, a.oneRefund, a.slowUndo = a.IntN(20), a.oneIn(3), a.oneIn(3)
 	for range 1 + a.IntN(3) {
 		a.sorts = append(a.sorts, edit(a.IntN(int(edits))))
@@ -151,7 +157,11 @@ func (a *author) block(c *code, length, depth int) block {
 }
 
 func (a *author) work() *statement {
-	s := a.statement([]op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart, opTell, opDetach}[a.IntN(10)])
+	ops := []op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart}
+	if !a.isBasic {
+		ops = append(ops, opTell, opDetach)
+	}
+	s := a.statement(ops[a.IntN(len(ops))])
 	s.fails, s.n = a.oneIn(12), 2
 	return s
 }
@@ -166,7 +176,7 @@ func (a *author) wait() *statement {
 	s := a.statement(opReceive)
 	s.n, s.repliesLast = []int{100, 500}[a.IntN(2)], a.oneIn(4)
 	s.fails = s.repliesLast && a.oneIn(2)
-	s.takes = a.oneIn(2)
+	s.takes = !a.isBasic && a.oneIn(2)
 	return s
 }
 
