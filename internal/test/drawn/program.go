@@ -167,7 +167,7 @@ func (a *author) work() *statement {
 }
 
 func (a *author) wait() *statement {
-	if a.oneIn(6) {
+	if !a.isBasic && a.oneIn(6) {
 		return a.statement(opAwait)
 	}
 	if a.oneIn(2) {

@@ -31,7 +31,7 @@ func (r *Round) Tag(name, value string) {
 		tag.Count++
 	}
 	tag.Value = value
-	tag.Position = r.position.highestReached + 1
+	tag.Position = r.position.lastReached + 1
 	tag.Undo = r.undoing
 }
 

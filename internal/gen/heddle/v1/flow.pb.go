@@ -1713,7 +1713,7 @@ type FlowTag struct {
 	// Empty: the job has no tag of this name.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
-	// 1 plus the highest place that it had reached without late calls, and whether it was undoing its work.
+	// 1 plus the place of the last call before it that is not late, and whether it was undoing its work.
 	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	Position      int32 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	Undo          bool  `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`

@@ -2468,7 +2468,7 @@ export interface FlowTag {
   value?: string;
   /**
    * How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
-   * 1 plus the highest place that it had reached without late calls, and whether it was undoing its work.
+   * 1 plus the place of the last call before it that is not late, and whether it was undoing its work.
    */
   count?: number;
   position?: number;
