@@ -82,9 +82,12 @@ func (r *Round) loadTags() {
 
 // isEarlier reports whether a value comes from earlier in the function than the stored one. Either sign of progress is
 // enough: a release may remove lines that set the tag, which lowers the count, or calls, which holds the position back.
-func isEarlier(tag, stored *heddlev1.FlowTag) bool {
+func (r *Round) isEarlier(tag, stored *heddlev1.FlowTag) bool {
 	if tag.GetUndo() != stored.GetUndo() {
 		return stored.GetUndo()
+	}
+	if tag.GetCount() < stored.GetCount() && slices.ContainsFunc(r.calls, func(c *Call) bool { return c.isLate() && !c.reached }) {
+		return true // the stored value may be from that late call, and positions do not count those
 	}
 	isFurther := tag.GetCount() > stored.GetCount() || tag.GetPosition() > stored.GetPosition()
 	isLevel := tag.GetCount() == stored.GetCount() && tag.GetPosition() == stored.GetPosition()
@@ -97,7 +100,7 @@ func (r *Round) mustStoreTag(tag *heddlev1.FlowTag) bool {
 	if stored == nil {
 		return true
 	}
-	if isEarlier(tag, stored) && !r.hasSucceeded && flow.TagsNeverGoBack.Applies() {
+	if r.isEarlier(tag, stored) && !r.hasSucceeded && flow.TagsNeverGoBack.Applies() {
 		return false
 	}
 	// An equal value is stored again if there was another one in between, which would otherwise look newer.
