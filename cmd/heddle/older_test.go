@@ -15,9 +15,11 @@ func TestAnEngineOfTheLastRelease(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/json")
 		answer := `{"jobs": [{"id": "01a2819e-d8ec-7000-8000-000000000001/1", "kind": "smtp", "state": "STATE_FAILED"}]}`
-		if field := regexp.MustCompile(`"(byDue|withArgs|tenant)"`).FindSubmatch(body); field != nil {
+		if field := regexp.MustCompile(`"(byDue|withArgs|tenant|withWaiters|ended)"`).FindSubmatch(body); field != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			answer = `{"code": "invalid_argument", "message": "unmarshal message: proto: (line 1:9): unknown field \"` + string(field[1]) + `\""}`
+		} else if strings.HasSuffix(r.URL.Path, "WorkflowService/Get") {
+			answer = `{"workflow": {"name": "letters"}}`
 		} else if !strings.HasSuffix(r.URL.Path, "JobService/List") {
 			w.WriteHeader(http.StatusNotImplemented)
 			answer = `{"code": "unimplemented", "message": "there is no method ` + r.URL.Path + `; the services are in proto/heddle/v1"}`
@@ -25,11 +27,14 @@ func TestAnEngineOfTheLastRelease(t *testing.T) {
 		io.WriteString(w, answer)
 	}))
 	defer server.Close()
+	const id = "01a2819e-d8ec-7000-8000-000000000001"
 	for args, want := range map[string]said{
-		"list":             {out: "smtp"},
-		"list -o csv":      {out: "smtp"},
-		"list tenant:acme": {code: 1, err: `does not know "tenant"; upgrade all engines`},
-		"audit":            {code: 1, err: "cannot do that; upgrade all engines"},
+		"list":                   {out: "smtp"},
+		"list -o csv":            {out: "smtp"},
+		"list tenant:acme":       {code: 1, err: `does not know "tenant"; upgrade all engines`},
+		"show " + id:             {out: "letters"},
+		"submit k --after " + id: {code: 1, err: `does not know "ended"; upgrade all engines`},
+		"audit":                  {code: 1, err: "cannot do that; upgrade all engines"},
 	} {
 		got := call([]string{"HEDDLE_ENGINE=" + server.URL}, strings.Fields(args)...)
 		if (got.code == 0) != (want.code == 0) || !strings.Contains(got.out, want.out) || !strings.Contains(got.err, want.err) {
