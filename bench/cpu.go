@@ -57,8 +57,6 @@ const tick = 10 * time.Millisecond
 // The fields of /proc/PID/stat behind the command's name.
 const (
 	statParent = 1
-	statUser   = 11
-	statSystem = 12
 	statReaped = 13 // user and, behind it, system time of children that have ended
 )
 
@@ -84,16 +82,13 @@ func ticks(stat []string, fields ...int) (sum time.Duration) {
 	return sum
 }
 
-func cpuOf(pid int) time.Duration {
-	return ticks(stat(strconv.Itoa(pid)), statUser, statSystem)
-}
-
 // cpuOfTree counts a process and its children, the ended ones too.
 func cpuOfTree(pid int) time.Duration {
 	parent := strconv.Itoa(pid)
-	sum := ticks(stat(parent), statUser, statSystem, statReaped, statReaped+1)
+	sum := cpuOf(pid) + ticks(stat(parent), statReaped, statReaped+1)
 	for _, child := range children()[parent] {
-		sum += ticks(stat(child), statUser, statSystem)
+		childPid, _ := strconv.Atoi(child) // the kernel writes numbers
+		sum += cpuOf(childPid)
 	}
 	return sum
 }

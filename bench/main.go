@@ -16,6 +16,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"os/signal"
 	"slices"
@@ -84,7 +85,7 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, dbos")
-	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages")
+	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop and submit")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
@@ -93,6 +94,7 @@ func run(ctx context.Context, args []string) error {
 	fs.DurationVar(&o.away, "away", 0, "add so much to each round trip to Postgres, such as `20ms`")
 	fs.BoolVar(&o.json, "json", false, "print JSON lines only")
 	fs.StringVar(&o.profile, "profile", "", "folder for CPU profiles of heddle's engine and worker")
+	fs.StringVar(&o.engine, "engine", "", "Heddle's engine `program`; by default it is built from this checkout")
 	fs.BoolVar(&o.together, "together", false, "run two peers at the same time, on half of the cores each")
 	history := fs.String("history", "", "days or years over which heddle-aged has 20 million finished jobs, such as `30d` or 1y")
 	fs.IntVar(&o.past.waiting, "waiting", 0, "jobs that wait in heddle-aged, such as 5000000: half of them for another day, half for other workers")
@@ -101,16 +103,13 @@ func run(ctx context.Context, args []string) error {
 	}
 	o.peers, o.workloads = strings.Split(*peers, ","), strings.Split(*work, ",")
 	for _, w := range o.workloads {
-		_, isShort := shapes[w]
-		if workloads[w] == nil && !isShort {
-			return fmt.Errorf("-w: unknown workload %q", w)
+		able := peersOf(w)
+		if able == nil {
+			return fmt.Errorf("-w: unknown workload %q; see -h", w)
 		}
 		for _, p := range o.peers {
-			switch {
-			case systems[p] == nil && callers[p] == nil:
-				return fmt.Errorf("-peer: unknown peer %q", p)
-			case isShort && callers[p] == nil, !isShort && systems[p] == nil:
-				return fmt.Errorf("-peer: %s does not run the workload %s; see -h", p, w)
+			if !slices.Contains(able, p) {
+				return fmt.Errorf("-peer: %q does not run the workload %s; use %s", p, w, strings.Join(able, ", "))
 			}
 		}
 	}
@@ -139,9 +138,23 @@ func run(ctx context.Context, args []string) error {
 	return compare(ctx, o, together)
 }
 
+// peersOf returns the peers that run a workload, or nil if there is no such workload.
+func peersOf(workload string) []string {
+	if _, isShort := shapes[workload]; isShort {
+		return slices.Sorted(maps.Keys(callers))
+	}
+	if _, isLong := longFlows[workload]; isLong {
+		return slices.Sorted(maps.Keys(longCallers))
+	}
+	if workloads[workload] != nil {
+		return slices.Sorted(maps.Keys(systems))
+	}
+	return nil
+}
+
 // inTurns runs one peer after the other, on one Postgres.
 func inTurns(ctx context.Context, o options) error {
-	if slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") && p != "heddle-embedded" }) {
+	if o.engine == "" && slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") && p != "heddle-embedded" }) {
 		dir, err := os.MkdirTemp("", "heddle-bench-")
 		if err != nil {
 			return err
@@ -188,11 +201,16 @@ func compare(ctx context.Context, o options, round func(context.Context, string,
 			}
 		}
 	}
-	line, err := json.Marshal(map[string]any{"ratios": ratios(results, o)})
+	line, err := json.Marshal(map[string]any{"ratios": ratios(results, o), "growth": growths(results, o)})
 	if err != nil {
 		return err
 	}
 	fmt.Println(string(line))
+	for _, r := range results {
+		if r.Error != "" {
+			return fmt.Errorf("run %d of %s on %s: %s", r.Run, r.Workload, r.Peer, r.Error)
+		}
+	}
 	return nil
 }
 
@@ -234,6 +252,17 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 		}
 		return r
 	}
+	if flow, isLong := longFlows[workload]; isLong {
+		c := longCallers[peer]()
+		defer c.close()
+		if err := c.open(ctx, dsn, o); err != nil {
+			return fail(err)
+		}
+		if err := long(ctx, pg, c, flow, o, &r); err != nil {
+			return fail(err)
+		}
+		return r
+	}
 	sys := systems[peer]()
 	if err := sys.open(ctx, dsn, o); err != nil {
 		sys.close()
@@ -263,6 +292,6 @@ func print(r Result, asJSON bool) {
 		fmt.Println(string(line))
 		return
 	}
-	fmt.Printf("%-9s %-15s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
+	fmt.Printf("%-13s %-15s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
 }

@@ -59,12 +59,10 @@ func ratiosOf(heddle string, peers []string, results []Result, o options) []Rati
 
 // figures are a peer's numbers on a workload, in the order of its runs.
 func figures(results []Result, peer, workload string) (values []float64, less bool) {
-	for _, r := range results {
-		if r.Peer == peer && r.Workload == workload && r.Error == "" {
-			var v float64
-			v, less = r.figure()
-			values = append(values, v)
-		}
+	for _, r := range goodRuns(results, peer, workload) {
+		var v float64
+		v, less = r.figure()
+		values = append(values, v)
 	}
 	return values, less
 }
@@ -82,3 +80,57 @@ func quantile[T cmp.Ordered](values []T, q float64) T {
 }
 
 func round(v float64) float64 { return float64(int(v*100+0.5)) / 100 }
+
+// Growth says how many times as much a call costs in a long flow as in a short one. Less is better.
+type Growth struct {
+	Workload  string  `json:"workload"`
+	Baseline  string  `json:"baseline"`
+	Of        string  `json:"of"`
+	Time      float64 `json:"time"`
+	CPU       float64 `json:"cpu,omitempty"` // of all processes
+	WorkerCPU float64 `json:"worker_cpu,omitempty"`
+}
+
+// growths compares each workload that has a baseline with it, on the same peer.
+func growths(results []Result, o options) []Growth {
+	all := []Growth{}
+	for _, workload := range o.workloads {
+		baseline := longFlows[workload].baseline
+		for _, peer := range o.peers {
+			longRuns := goodRuns(results, peer, workload)
+			shortRuns := goodRuns(results, peer, baseline)
+			if len(longRuns) == 0 || len(shortRuns) == 0 {
+				continue
+			}
+			factor := func(cost func(Result) float64) float64 {
+				base := medianCost(shortRuns, cost)
+				if base == 0 {
+					return 0
+				}
+				return round(medianCost(longRuns, cost) / base)
+			}
+			all = append(all, Growth{
+				Workload: workload, Baseline: baseline, Of: peer,
+				Time:      factor(func(r Result) float64 { return r.Seconds }),
+				CPU:       factor(func(r Result) float64 { return r.CPU.Postgres + r.CPU.Engine + r.CPU.Worker }),
+				WorkerCPU: factor(func(r Result) float64 { return r.CPU.Worker }),
+			})
+		}
+	}
+	return all
+}
+
+// goodRuns returns a peer's runs of a workload, without those that have failed.
+func goodRuns(results []Result, peer, workload string) []Result {
+	return slices.DeleteFunc(slices.Clone(results), func(r Result) bool {
+		return r.Peer != peer || r.Workload != workload || r.Error != ""
+	})
+}
+
+func medianCost(runs []Result, cost func(Result) float64) float64 {
+	costs := make([]float64, len(runs))
+	for i, r := range runs {
+		costs[i] = cost(r)
+	}
+	return median(costs)
+}

@@ -113,10 +113,7 @@ func oneCall(ctx context.Context, c caller, s shape, n int) (func() error, error
 	if !s.messages {
 		return func() error {
 			got, err := c.call(ctx, s, n)
-			if want := n + s.steps + s.children; err == nil && got != want {
-				err = fmt.Errorf("the result is %d, not %d", got, want)
-			}
-			return err
+			return checkResult(got, n+s.steps+s.children, err)
 		}, nil
 	}
 	got := make(chan struct{}, 1)

@@ -43,6 +43,7 @@ func (h *heddleCaller) open(ctx context.Context, dsn string, o options) (err err
 	}
 	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: 1000, Logger: quiet})
 	h.register(w)
+	registerLongFlows(w)
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- w.Run(running) }()
