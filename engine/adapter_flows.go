@@ -6,6 +6,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/lead"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -22,11 +23,11 @@ type flowReader struct {
 var _ api.Flows = flowReader{}
 
 // Read implements api.Flows.
-func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, from int32) (*heddlev1.FlowState, error) {
+func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, selection model.CallSelection) (*heddlev1.FlowState, error) {
 	if _, err := r.leader.Admit(lease); err != nil {
 		return nil, err
 	}
-	return r.Reader.Read(ctx, lease.Job, from)
+	return r.Reader.Read(ctx, lease.Job, selection)
 }
 
 // KeepsNotes implements api.Flows.

@@ -321,14 +321,21 @@ UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_o
 -- name: FlowHead :many
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
        f.counted_eras, f.forgotten, f.tags,
-       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
-       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
-       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = @id AND m.node = @node AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
+       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = @id AND j.node = @node;
 
+-- name: ReadVerdicts :many
+-- The receives whose messages were rejected, or whose replies no longer bind: at some earlier places, and from a place on.
+SELECT m.taken_by::int4 AS place, coalesce(m.reply_calls < 0, false)::bool AS unbound
+  FROM (SELECT e.place AS lo, e.place AS hi FROM (SELECT unnest(@earlier::int4[]) AS place) e UNION ALL SELECT @place::int4, 2147483647) r
+ CROSS JOIN LATERAL (SELECT i.taken_by, i.reply_calls FROM messages i
+                      WHERE i.workflow_id = @id AND i.node = @node AND i.taken_by BETWEEN r.lo AND r.hi AND i.taken_by >= 0 AND (i.rejected OR i.reply_calls < 0)
+                      ORDER BY i.taken_by OFFSET 0) m
+ ORDER BY 1;
+
 -- name: ReadCalls :many
--- Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
+-- Calls at some earlier places and from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
 -- A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
        r.notes, r.may_have_run, r.error_codes
@@ -341,15 +348,17 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
-                  FROM calls c
+                  FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place >= @place::int4
+                        UNION ALL
+                        SELECT o.place, o.child, o.body, o.notes FROM (SELECT unnest(@earlier::int4[]) AS wanted) e
+                         CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place = e.wanted LIMIT 1) o) c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
                   LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
                                       WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 0 LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
-                 WHERE c.workflow_id = @id AND c.node = @node AND c.place >= @place) s) r
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true) s) r
  WHERE r.before < @bytes::int8 ORDER BY r.place;
 
 -- name: MapMembers :many

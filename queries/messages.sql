@@ -171,10 +171,16 @@ SELECT m.number, m.signal, m.sent_at,
 
 -- name: MessageFate :many
 -- open: its flow has not ended; that may still lie in the inbox. passed: the flow has begun anew since, or it has
--- received another message and this one does not stay open.
+-- received a newer message and this one does not stay open. It may also have received an older one, of another signal. That
+-- shows in later_receives, without a walk through all its messages. The bytes 18 07 encode the type of such a call.
 SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m.error_codes, '')::text AS error_codes,
        (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = own.run AND j.node = m.node) OR EXISTS (SELECT FROM submissions s WHERE s.workflow_id = own.run))::bool AS open,
-       (CASE WHEN m.taken_by IS NULL OR m.reply IS NOT NULL THEN false
-             ELSE m.taken_by < 0 OR NOT m.stays_open AND EXISTS (SELECT FROM messages l WHERE l.workflow_id = m.workflow_id AND l.node = m.node AND l.taken_by > m.taken_by) END)::bool AS passed
-  FROM messages m CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run OFFSET 0) own
+       coalesce(m.reply IS NULL AND m.taken_by < 0 OR newer.number IS NOT NULL, false)::bool AS passed,
+       ARRAY(SELECT c.body FROM calls c
+              WHERE own.may_pass AND newer.number IS NULL AND c.workflow_id = m.workflow_id AND c.node = m.node AND c.place > m.taken_by
+                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0)::bytea[] AS later_receives
+  FROM messages m
+ CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run, m.taken_by >= 0 AND m.reply IS NULL AND NOT m.stays_open AS may_pass OFFSET 0) own
+  LEFT JOIN LATERAL (SELECT l.number FROM messages l
+                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by LIMIT 1) newer ON true
  WHERE m.scope = @scope AND m.signal = @signal AND m.id = @id;

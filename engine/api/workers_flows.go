@@ -11,15 +11,16 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Flows reads the calls, messages and published state of flows.
 type Flows interface {
-	// Read returns a page of a flow's state for a round, beginning with the call at the place from.
+	// Read returns a page of a flow's state for a round, beginning with the first selected call.
 	// The lease must still be valid.
-	Read(ctx context.Context, lease LeaseRef, from int32) (*heddlev1.FlowState, error)
+	Read(ctx context.Context, lease LeaseRef, selection model.CallSelection) (*heddlev1.FlowState, error)
 	// KeepsNotes reports whether every engine that may lead stores the notes of flows.
 	KeepsNotes() bool
 	// WorkTogether reports whether every engine that may lead knows what needs FlowState.together.
@@ -61,7 +62,11 @@ func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[hedd
 // readFlowState reads a page of a flow's state. It refuses a worker whose SDK does not know Since if
 // the flow has passed one. That worker would run the old branch of the code after the new one.
 func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
-	state, err := s.flows.Read(ctx, lease, m.GetFrom())
+	selection, err := callSelectionOf(m)
+	if err != nil {
+		return nil, err
+	}
+	state, err := s.flows.Read(ctx, lease, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +79,22 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 	state.KeepsNotes = s.flows.KeepsNotes()
 	state.Together = s.flows.WorkTogether()
 	return state, nil
+}
+
+// callSelectionOf checks and converts the places that a request asks for.
+func callSelectionOf(m *heddlev1.ReadCallsRequest) (model.CallSelection, error) {
+	earlier := m.GetEarlier().GetPlaces()
+	if len(earlier) > 2*flow.Calls {
+		return model.CallSelection{}, wire.Invalid("earlier", "%d places are over the limit of %d", len(earlier), 2*flow.Calls)
+	}
+	previous := int32(-1)
+	for _, place := range earlier {
+		if place <= previous || place >= m.GetFrom() {
+			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; list rising places from 0 up to, but not including, from (%d)", place, m.GetFrom())
+		}
+		previous = place
+	}
+	return model.CallSelection{From: m.GetFrom(), Earlier: earlier, KnowsOthers: m.GetEarlier() != nil}, nil
 }
 
 // StoreCalls stores the new calls of rounds that keep running, and returns a status for each round.

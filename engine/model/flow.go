@@ -7,6 +7,14 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// CallSelection says which calls of a flow a round reads. The zero value selects all.
+type CallSelection struct {
+	From    int32   // all calls from this place on
+	Earlier []int32 // and those at these lower places, in rising order
+	// KnowsOthers is true if the worker remembers which of the other calls have rejected their messages.
+	KnowsOthers bool
+}
+
 // Round is what a round of a flow asks to store. heddle.v1.Round describes the fields in detail.
 type Round struct {
 	// Writes is how many writes of its flow the round knows. If the flow has had more, the round is outdated.

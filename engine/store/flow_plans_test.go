@@ -21,7 +21,7 @@ func TestPlansOfFlows(t *testing.T) {
 	for _, sql := range []string{
 		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
 		db.CallsInTheWaySQL, db.CallsToStandAtSQL, db.StoreStepCallsSQL, db.EndedFlowsSQL, db.CallsOfEndedFlowsSQL, db.ClearMarksSQL, db.WaivedFlowsSQL,
-		db.FlowHeadSQL, db.ReadCallsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
+		db.FlowHeadSQL, db.ReadCallsSQL, db.ReadVerdictsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
 	} {
 		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flushPool, sql), -1) {

@@ -39,12 +39,12 @@ type Reader struct {
 // New returns the reader of a pool.
 func New(pool *pgxpool.Pool) *Reader { return &Reader{pool: pool, db: db.New(pool)} }
 
-// Read returns the state of an open flow, with its calls from a place on. It reads the count of writes and
+// Read returns the state of an open flow, with the selected calls. It reads the count of writes and
 // the time first, and the mail last: a round that has missed a write then fails its own next one, and no
 // timer wins against an event that came before it.
-func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.FlowState, error) {
+func (r *Reader) Read(ctx context.Context, job uid.Job, selection model.CallSelection) (*heddlev1.FlowState, error) {
 	b := &pgx.Batch{}
-	read := queueRead(b, job, from)
+	read := queueRead(b, job, selection)
 	if err := r.pool.SendBatch(ctx, b).Close(); err != nil {
 		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
 	}
@@ -62,7 +62,7 @@ func (r *Reader) Read(ctx context.Context, job uid.Job, from int32) (*heddlev1.F
 }
 
 // queueRead queues the statements of Read. Once they are sent, the function returns the state, without the jobs of its maps.
-func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowState, error) {
+func queueRead(b *pgx.Batch, job uid.Job, selection model.CallSelection) func() (*heddlev1.FlowState, error) {
 	var state *heddlev1.FlowState
 	var calls []*heddlev1.Call
 	var mail []*heddlev1.Mail
@@ -85,13 +85,14 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 		}
 		return rows.Err()
 	})
-	db.ReadCallsQuery.Queue(b, job.Workflow, job.Node, from, pageBytes).ForEach(func(row db.ReadCallsView) {
+	db.ReadCallsQuery.Queue(b, job.Workflow, job.Node, selection.From, selection.Earlier, pageBytes).ForEach(func(row db.ReadCallsView) {
 		c, err := callOf(row, state.GetLife())
 		if err != nil {
 			damaged = err
 		}
 		calls, bytes = append(calls, c), row.Bytes()
 	})
+	verdicts := queueVerdicts(b, job, selection)
 	last, count := map[string]*heddlev1.Mail{}, map[string]int{}
 	db.ReadMailQuery.Queue(b, pageBytes, mailOfSignal+1, job.Workflow, job.Node).ForEach(func(row db.ReadMailView) {
 		signal := row.Signal()
@@ -115,8 +116,35 @@ func queueRead(b *pgx.Batch, job uid.Job, from int32) func() (*heddlev1.FlowStat
 			return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
 		}
 		state.Calls, state.Mail, state.More = calls, mail, bytes >= pageBytes
+		state.Rejected = verdicts.rejected
+		state.Unbound = verdicts.unbound
 		return state, nil
 	}
+}
+
+// verdictPlaces has the lists of these names in FlowState.
+type verdictPlaces struct{ rejected, unbound []int32 }
+
+// queueVerdicts queues the read of the lists. It must follow that of the calls. Otherwise a worker
+// could cache a call that has its reply, without learning that this was a rejection.
+func queueVerdicts(b *pgx.Batch, job uid.Job, selection model.CallSelection) *verdictPlaces {
+	if !selection.KnowsOthers {
+		selection = model.CallSelection{}
+	}
+	verdicts := &verdictPlaces{}
+	b.Queue(db.ReadVerdictsSQL, selection.Earlier, selection.From, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
+		var row db.ReadVerdictsRow
+		_, err := pgx.ForEachRow(rows, []any{&row.Place, &row.Unbound}, func() error {
+			if row.Unbound {
+				verdicts.unbound = append(verdicts.unbound, row.Place)
+			} else {
+				verdicts.rejected = append(verdicts.rejected, row.Place)
+			}
+			return nil
+		})
+		return err
+	})
+	return verdicts
 }
 
 func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
@@ -126,7 +154,7 @@ func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {
 		Stopping: flags&(tables.FlagStopping|tables.FlagCancelled) != 0, Overdue: flags&tables.FlagOverdue != 0, CutOff: flags&tables.FlagCutOff != 0,
 		PublishedSum: head.PublishedSum, Unreached: head.Unreached, Again: head.Args, Continued: head.Continued,
 		Undos: &heddlev1.Undos{Count: orZero(head.Undos), Positions: head.UndoPositions}, Waived: head.Waived != nil && *head.Waived,
-		Rejected: head.Rejected, Unbound: head.Unbound, CountedEras: orZero(head.CountedEras),
+		CountedEras: orZero(head.CountedEras),
 	}
 }
 
@@ -265,7 +293,8 @@ func (r *Reader) MessageState(ctx context.Context, scope, signal, id string) (*h
 		return nil, fmt.Errorf("%w: message %q; its run was deleted", model.ErrNotFound, id)
 	}
 	m := &rows[0]
-	res := &heddlev1.PostResponse{WorkflowId: m.WorkflowID.String(), State: StateOf(m.TakenBy != nil, m.Reply != nil, m.Rejected, m.Open, m.Passed)}
+	passed := m.Passed || slices.ContainsFunc(m.LaterReceives, hasReceivedMessage)
+	res := &heddlev1.PostResponse{WorkflowId: m.WorkflowID.String(), State: StateOf(m.TakenBy != nil, m.Reply != nil, m.Rejected, m.Open, passed)}
 	if m.Rejected {
 		res.Error = string(m.Reply)
 		res.ErrorCodes = errcode.Set(m.ErrorCodes).List()
@@ -273,6 +302,12 @@ func (r *Reader) MessageState(ctx context.Context, scope, signal, id string) (*h
 		res.Reply = m.Reply
 	}
 	return res, nil
+}
+
+// hasReceivedMessage reports whether the call with this stored body has taken a message.
+func hasReceivedMessage(body []byte) bool {
+	c, err := tables.DecodeCall(body, nil)
+	return err == nil && c.GetMessage() != 0
 }
 
 // StateOf returns the state of a message. open: its flow has not ended. passed: that can no longer reply to it.

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -45,7 +46,7 @@ func readPipelined(ctx context.Context, tx pgx.Tx, jobs []uid.Job, maxBytes int)
 	b := &pgx.Batch{}
 	reads := make([]func() (*heddlev1.FlowState, error), len(jobs))
 	for i, job := range jobs {
-		reads[i] = queueRead(b, job, 0)
+		reads[i] = queueRead(b, job, model.CallSelection{})
 	}
 	var states []*heddlev1.FlowState
 	err := sendWhile(ctx, tx, b, len(b.QueuedQueries)/len(jobs), func() (bool, error) {
@@ -86,7 +87,7 @@ func sendWhile(ctx context.Context, tx pgx.Tx, b *pgx.Batch, group int, next fun
 func readRest(ctx context.Context, tx pgx.Tx, job uid.Job, state *heddlev1.FlowState) error {
 	for state.GetMore() {
 		b := &pgx.Batch{}
-		read := queueRead(b, job, int32(len(state.GetCalls())))
+		read := queueRead(b, job, model.CallSelection{From: int32(len(state.GetCalls()))})
 		if err := tx.SendBatch(ctx, b).Close(); err != nil {
 			return fmt.Errorf("read the calls of flow %s: %w", job, err)
 		}

@@ -369,9 +369,7 @@ const flowHead = `-- name: FlowHead :many
 
 SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
        f.counted_eras, f.forgotten, f.tags,
-       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued,
-       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.rejected AND coalesce(m.reply_calls, 0) >= 0 ORDER BY m.taken_by)::int4[] AS rejected,
-       ARRAY(SELECT m.taken_by FROM messages m WHERE m.workflow_id = $1 AND m.node = $2 AND m.taken_by >= 0 AND m.reply_calls < 0 ORDER BY m.taken_by)::int4[] AS unbound
+       f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued
   FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
  WHERE j.workflow_id = $1 AND j.node = $2
 `
@@ -397,8 +395,6 @@ type FlowHeadRow struct {
 	UndoPositions []int32
 	Waived        *bool
 	Continued     bool
-	Rejected      []int32
-	Unbound       []int32
 }
 
 // What rounds read.
@@ -427,8 +423,6 @@ func (q *Queries) FlowHead(ctx context.Context, arg FlowHeadParams) ([]FlowHeadR
 			&i.UndoPositions,
 			&i.Waived,
 			&i.Continued,
-			&i.Rejected,
-			&i.Unbound,
 		); err != nil {
 			return nil, err
 		}
@@ -937,23 +931,26 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
-                  FROM calls c
+                  FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = $1 AND i.node = $2 AND i.place >= $3::int4
+                        UNION ALL
+                        SELECT o.place, o.child, o.body, o.notes FROM (SELECT unnest($4::int4[]) AS wanted) e
+                         CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = $1 AND i.node = $2 AND i.place = e.wanted LIMIT 1) o) c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) f ON true
                   LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = $1 AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
                                       WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = $1 AND i.node = c.child AND i.slot = 0 LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = $1 AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
-                 WHERE c.workflow_id = $1 AND c.node = $2 AND c.place >= $3) s) r
- WHERE r.before < $4::int8 ORDER BY r.place
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = $1 AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true) s) r
+ WHERE r.before < $5::int8 ORDER BY r.place
 `
 
 type ReadCallsParams struct {
-	ID    uid.Workflow
-	Node  int32
-	Place int32
-	Bytes int64
+	ID      uid.Workflow
+	Node    int32
+	Place   int32
+	Earlier []int32
+	Bytes   int64
 }
 
 type ReadCallsRow struct {
@@ -976,13 +973,14 @@ type ReadCallsRow struct {
 	ErrorCodes *string
 }
 
-// Calls from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
+// Calls at some earlier places and from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
 // A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCallsRow, error) {
 	rows, err := q.db.Query(ctx, readCalls,
 		arg.ID,
 		arg.Node,
 		arg.Place,
+		arg.Earlier,
 		arg.Bytes,
 	)
 	if err != nil {
@@ -1011,6 +1009,53 @@ func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCal
 			&i.MayHaveRun,
 			&i.ErrorCodes,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const readVerdicts = `-- name: ReadVerdicts :many
+SELECT m.taken_by::int4 AS place, coalesce(m.reply_calls < 0, false)::bool AS unbound
+  FROM (SELECT e.place AS lo, e.place AS hi FROM (SELECT unnest($1::int4[]) AS place) e UNION ALL SELECT $2::int4, 2147483647) r
+ CROSS JOIN LATERAL (SELECT i.taken_by, i.reply_calls FROM messages i
+                      WHERE i.workflow_id = $3 AND i.node = $4 AND i.taken_by BETWEEN r.lo AND r.hi AND i.taken_by >= 0 AND (i.rejected OR i.reply_calls < 0)
+                      ORDER BY i.taken_by OFFSET 0) m
+ ORDER BY 1
+`
+
+type ReadVerdictsParams struct {
+	Earlier []int32
+	Place   int32
+	ID      uid.Workflow
+	Node    int32
+}
+
+type ReadVerdictsRow struct {
+	Place   int32
+	Unbound bool
+}
+
+// The receives whose messages were rejected, or whose replies no longer bind: at some earlier places, and from a place on.
+func (q *Queries) ReadVerdicts(ctx context.Context, arg ReadVerdictsParams) ([]ReadVerdictsRow, error) {
+	rows, err := q.db.Query(ctx, readVerdicts,
+		arg.Earlier,
+		arg.Place,
+		arg.ID,
+		arg.Node,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ReadVerdictsRow
+	for rows.Next() {
+		var i ReadVerdictsRow
+		if err := rows.Scan(&i.Place, &i.Unbound); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

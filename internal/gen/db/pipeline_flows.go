@@ -27,6 +27,7 @@ const (
 	MoveKeysSQL             = moveKeys
 	MarkOverdueSQL          = markOverdue
 	FlowHeadSQL             = flowHead
+	ReadVerdictsSQL         = readVerdicts
 	ReadCallsSQL            = readCalls
 	MapMembersSQL           = mapMembers
 	NodeNameSQL             = nodeName

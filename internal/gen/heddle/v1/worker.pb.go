@@ -1829,7 +1829,10 @@ type ReadCallsRequest struct {
 	// Return only the path of the flow.
 	Path bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
 	// The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one.
-	KnowsSince    bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
+	KnowsSince bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
+	// Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
+	// places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+	Earlier       *Places `protobuf:"bytes,70,opt,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1897,6 +1900,13 @@ func (x *ReadCallsRequest) GetKnowsSince() bool {
 		return x.KnowsSince
 	}
 	return false
+}
+
+func (x *ReadCallsRequest) GetEarlier() *Places {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
 }
 
 type ReadCallsResponse struct {
@@ -2991,14 +3001,15 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aearlier\x18\x03 \x03(\v2\x16.heddle.v1.EarlierStepR\aearlier\"9\n" +
 	"\vEarlierStep\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\xa1\x01\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xce\x01\n" +
 	"\x10ReadCallsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x05R\x04from\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\bR\x04path\x12\x1f\n" +
 	"\vknows_since\x18\x05 \x01(\bR\n" +
-	"knowsSince\"a\n" +
+	"knowsSince\x12+\n" +
+	"\aearlier\x18F \x01(\v2\x11.heddle.v1.PlacesR\aearlier\"a\n" +
 	"\x11ReadCallsResponse\x12*\n" +
 	"\x05state\x18\x01 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\x12\x17\n" +
 	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01B\a\n" +
@@ -3160,7 +3171,8 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*JobOptions)(nil),           // 43: heddle.v1.JobOptions
 	(*Graph)(nil),                // 44: heddle.v1.Graph
 	(*Round)(nil),                // 45: heddle.v1.Round
-	(*FlowState)(nil),            // 46: heddle.v1.FlowState
+	(*Places)(nil),               // 46: heddle.v1.Places
+	(*FlowState)(nil),            // 47: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
 	42, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
@@ -3190,49 +3202,50 @@ var file_heddle_v1_worker_proto_depIdxs = []int32{
 	11, // 24: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
 	23, // 25: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
 	12, // 26: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	46, // 27: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	27, // 28: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	12, // 29: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	45, // 30: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	29, // 31: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	1,  // 32: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	41, // 33: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	12, // 34: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	34, // 35: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	12, // 36: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	35, // 37: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	36, // 38: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	38, // 39: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	12, // 40: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	2,  // 41: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 42: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 43: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 44: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 45: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 46: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	39, // 47: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	20, // 48: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 49: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	26, // 50: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	30, // 51: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	32, // 52: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 53: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 54: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 55: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 56: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 57: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 58: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	40, // 59: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	22, // 60: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	25, // 61: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	28, // 62: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	31, // 63: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	33, // 64: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	53, // [53:65] is the sub-list for method output_type
-	41, // [41:53] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	46, // 27: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	47, // 28: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	27, // 29: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	12, // 30: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	45, // 31: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	29, // 32: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	1,  // 33: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	41, // 34: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	12, // 35: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	34, // 36: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	12, // 37: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	35, // 38: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	36, // 39: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	38, // 40: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	12, // 41: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	2,  // 42: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	5,  // 43: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	9,  // 44: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	13, // 45: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	15, // 46: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	17, // 47: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	39, // 48: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	20, // 49: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	24, // 50: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	26, // 51: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	30, // 52: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	32, // 53: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	3,  // 54: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	6,  // 55: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	10, // 56: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	14, // 57: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	16, // 58: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	18, // 59: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	40, // 60: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	22, // 61: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	25, // 62: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	28, // 63: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	31, // 64: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	33, // 65: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	54, // [54:66] is the sub-list for method output_type
+	42, // [42:54] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }

@@ -2969,6 +2969,11 @@ export interface ReadCallsRequest {
   path?: boolean;
   /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
   knowsSince?: boolean;
+  /**
+   * Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
+   * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+   */
+  earlier?: Places;
 }
 
 export interface ReadCallsResponse {
