@@ -76,6 +76,7 @@ type Dispatcher struct {
 	activeClasses int    // how many classes have polled lately
 	numPolls      int    // that are waiting
 	pollsArrived  uint64 // since the Reset
+	lastSessions  lastSessions
 
 	// The current or last call of Match.
 	matchOrder    []*class // the classes with polls, by their oldest poll

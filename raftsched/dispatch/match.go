@@ -29,7 +29,7 @@ type Match struct {
 //
 // The next job for a poll is chosen by queue, then by priority, then by the shares of tenants and
 // keys, and then by when it was due. The polls get one job each in the order of their arrival,
-// and then a second one, and so on, so that idle workers share a burst.
+// and then a second one, and so on, so that idle workers share a burst. A flow may go to another poll: see choosePoll.
 func (d *Dispatcher) Match(now int64, limit int, into []Match) []Match {
 	d.now = now
 	d.fireStreamTimers()
@@ -101,7 +101,7 @@ func (d *Dispatcher) priorityOfPass() int16 {
 func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int, into []Match) []Match {
 	numUnfilled := 0
 	for i, p := range c.unfilled {
-		if c.holdsBack(p.session) {
+		if c.holdsBack(p.session) || p.matchedJobs == p.maxJobs { // flows may have filled it out of turn
 			continue
 		}
 		if len(into) == maxLen || d.matchedBytes >= maxMatchBytes {
@@ -120,10 +120,11 @@ func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int,
 		if p.matchedJobs > 0 && p.matchedBytes+size > maxPollBytes {
 			continue // the job stays the first one, for the next poll
 		}
-		c.chargeQueue(cq)
+		chosen, cq := d.choosePoll(s, size, p, cq)
+		chosen.session.class.chargeQueue(cq)
 		j := d.startFirstJob(s)
-		into = append(into, d.assign(j, p, size))
-		p.session.lastWasIsolated = false
+		into = append(into, d.assign(j, chosen, size))
+		chosen.session.lastWasIsolated = false
 		if p.matchedJobs < p.maxJobs {
 			c.unfilled[numUnfilled] = p
 			numUnfilled++
