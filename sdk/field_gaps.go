@@ -20,16 +20,18 @@ import (
 // checkNotRenamed returns an error if stored JSON has a field that the type lacks, and the type has a field that
 // the JSON lacks. That looks like a rename. Either alone is a field that was removed or added, which does no harm.
 func checkNotRenamed(stored []byte, t reflect.Type) error {
-	return compareWithType(stored, t).Renamed(nil)
+	return typedJSON{stored, t}.Renamed(nil)
 }
 
-// fieldGaps are the differences between the fields of stored JSON and those of a Go type. It implements round.Gaps.
+// fieldGaps are the differences between the fields of stored JSON and those of a Go type.
 type fieldGaps struct {
 	// Both lists have paths such as "customer.name", each once.
 	extra   []string // only in the JSON, with a value that is not blank
 	missing []string // only in the type
 	stored  []byte
 	goType  reflect.Type
+	// hasUnknownKey is true if a key is only in the JSON, even with a blank value.
+	hasUnknownKey bool
 }
 
 func compareWithType(stored []byte, t reflect.Type) *fieldGaps {
@@ -127,6 +129,7 @@ func (g *fieldGaps) compareFields(object map[string]any, t reflect.Type, path st
 		if i < 0 {
 			i = slices.IndexFunc(fields, func(field reflect.StructField) bool { return strings.EqualFold(field.Name, key) })
 		}
+		g.hasUnknownKey = g.hasUnknownKey || i < 0
 		if i >= 0 {
 			filled[i] = true
 			g.compare(object[key], fields[i].Type, path+"."+key)

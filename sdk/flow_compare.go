@@ -14,11 +14,11 @@ import (
 )
 
 // gapsOf compares the stored arguments of a flow, or a message, with the type that reads them.
-func gapsOf[T any](stored []byte) *fieldGaps {
+func gapsOf[T any](stored []byte) typedJSON {
 	if bytes.IndexByte(stored, '{') < 0 || reflect.TypeFor[T]() == reflect.TypeFor[None]() {
-		return &fieldGaps{}
+		return typedJSON{}
 	}
-	return compareWithType(stored, reflect.TypeFor[T]())
+	return typedJSON{stored, reflect.TypeFor[T]()}
 }
 
 // withoutValues returns an error of decoding without the values that it may quote. The error of a stuck flow is
