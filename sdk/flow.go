@@ -33,8 +33,8 @@ var (
 // but calls of the same name must keep their order. [Flow.Since] keeps a change from the flows that
 // are past it, and [Worker.Preview] shows what a release would do to them.
 type FlowKind[A, R any] struct {
-	kind   Kind[A, R]
-	strict bool
+	kind  Kind[A, R]
+	rules round.Rules
 }
 
 // NewFlowKind returns a kind of flow. The name has 1 to 195 bytes. Of the options, Retry,
@@ -50,7 +50,19 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 // is wrapped in [Flow.Since]. So a renamed step does not run twice. Each step costs one more commit, because it is
 // stored before it begins. The rule holds where the function is registered with the kind that Strict returns.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
-	k.strict = true
+	k.rules.Strict = true
+	return k
+}
+
+// Resident returns the kind with an option for flows that make hundreds of calls or more. The worker may keep the function
+// in memory where it waits, so that the next round continues there and costs no more than an early one. It holds no slot meanwhile.
+//
+// The one rule still applies. The function runs again from its first line whenever its calls have doubled, after a
+// cancel, a retry or a failed attempt, on another worker, and if it was idle for long or memory was short. Deferred functions run
+// when the worker lets go of it, and not at every wait. So do not hold a mutex or a span across a call, and do not expect the function
+// to read a global variable again. The option holds where the function is registered with the kind that Resident returns.
+func (k FlowKind[A, R]) Resident() FlowKind[A, R] {
+	k.rules.Resident = true
 	return k
 }
 
@@ -99,7 +111,7 @@ func (k FlowKind[A, R]) Do(w Registry, fn func(f *Flow, args A) error) {
 
 func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, error)) {
 	w.Register(flow.Prefix+k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
-		return round.Run(ctx, k.strict, func(r *round.Round) ([]byte, error) {
+		return round.Run(ctx, k.rules, func(r *round.Round) ([]byte, error) {
 			args, err := decode[A](r.Args(raw))
 			if err != nil {
 				r.ExitStuck("%v", k.kind.argsError(withoutValues(err)))
@@ -111,8 +123,8 @@ func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, e
 }
 
 // Again returns an error that lets the flow begin anew with these arguments, once its children
-// have ended. No Undo runs. Each round repeats all earlier calls in memory, so return Again after
-// some hundred turns of a loop.
+// have ended. No Undo runs. A loop has to return Again before the flow has made 10,000 calls. Unless the kind is
+// [FlowKind.Resident], each round repeats all earlier calls in memory, so a busy flow should do so after about a thousand.
 //
 // A flow that was submitted alone continues as a new run. That has its unique key, unread messages,
 // published state, deadline and schedule. Calls on the old [Run] follow to the new one for as long as the
@@ -207,7 +219,7 @@ func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) 
 //
 // A call that has to wait ends the goroutine with [runtime.Goexit]. So deferred functions run
 // at every wait and at a cancel, but calls in them count only after the function has returned. To clean up
-// after a cancel, use [Flow.Undo].
+// after a cancel, use [Flow.Undo]. With [FlowKind.Resident], the goroutine may block instead.
 type Flow struct {
 	round *round.Round
 	log   *slog.Logger
@@ -266,25 +278,7 @@ func (f *Flow) Path() string { return f.round.Path() }
 // round has done.
 func (f *Flow) Logger() *slog.Logger {
 	if f.log == nil {
-		f.log = slog.New(pastReplayHandler{Logger(f.round.Context()).Handler(), f.round})
+		f.log = slog.New(&flowLogHandler{round: f.round, derive: func(base slog.Handler) slog.Handler { return base }})
 	}
 	return f.log
-}
-
-// pastReplayHandler drops the lines that the function logs while it repeats what an earlier round has done.
-type pastReplayHandler struct {
-	slog.Handler
-	r *round.Round
-}
-
-func (h pastReplayHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.r.IsPastReplay() && h.Handler.Enabled(ctx, level)
-}
-
-func (h pastReplayHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return pastReplayHandler{h.Handler.WithAttrs(attrs), h.r}
-}
-
-func (h pastReplayHandler) WithGroup(name string) slog.Handler {
-	return pastReplayHandler{h.Handler.WithGroup(name), h.r}
 }

@@ -82,6 +82,7 @@ type drawnStage struct {
 	handlers map[string]heddle.HandlerFunc
 	// afterRound has what the jobs of the kind between are to do.
 	afterRound []func()
+	resident   bool
 }
 
 var between = heddle.NewKind[int, heddle.None]("between")
@@ -95,17 +96,21 @@ func (s *drawnStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Jo
 	s.run = s.e.Submit(run)
 }
 
+func (s *drawnStage) Resident() bool              { return s.resident }
 func (s *drawnStage) Sequential() bool            { return true }
 func (s *drawnStage) SleepTime() time.Duration    { return time.Hour }
 func (s *drawnStage) Deadline() time.Duration     { return 90 * time.Minute }
 func (s *drawnStage) PassTime()                   { s.e.Advance(time.Hour) }
 func (s *drawnStage) Crash(context.Context) error { return ErrWorkerLost }
 
-// Settle registers the handlers again, so that stuck flows get a round with today's code.
+// Settle registers the handlers again, so that stuck flows get a round with today's code. Unlike Register, it lets resident functions stay.
 func (s *drawnStage) Settle() {
+	unlock := s.e.lock()
 	for _, kind := range slices.Sorted(maps.Keys(s.handlers)) {
-		s.e.Register(kind, s.handlers[kind])
+		s.e.handlers[kind] = s.handlers[kind]
+		s.e.repeatStuck(kind)
 	}
+	unlock()
 	s.e.Drain()
 }
 

@@ -67,6 +67,7 @@ func (r *Run) execute(id dag.ID) {
 		j.running = nil
 		r.count(id, -1)
 		if j.flow != nil {
+			e.dropResidentsAfterTest()
 			r.roundEnded(id, a, answer, cause)
 			return
 		}

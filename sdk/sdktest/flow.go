@@ -20,7 +20,7 @@ type flowState struct {
 	published      []byte
 	tags           *heddlev1.FlowTags
 	again          []byte // the arguments with which it has begun anew in its place; nil: it has not
-	era            int32
+	era, writes    int32
 	history        idempotency.History
 	called         bool // a round has run with its present arguments
 	stopping       bool

@@ -48,6 +48,7 @@ func (b backend) readState() *heddlev1.FlowState {
 	}
 	state.CountedEras, state.Forgotten = f.era-f.history.Laps, f.history.Forgotten
 	state.Tags = f.tags
+	state.Writes = f.writes
 	if f.published != nil {
 		sum := sha256.Sum256(f.published)
 		state.PublishedSum = sum[:]
@@ -166,6 +167,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	if len(round.GetCalls()) > 0 || round.Published != nil || round.Tags != nil || round.Undos != nil || round.Again != nil && !r.isSingle(id) {
 		r.sim.Begin(id)
 	}
+	f.writes++
 	f.stuck, f.owed.undos = "", cmp.Or(round.Undos, f.owed.undos)
 	if !round.GetStopping() && flow.GetsPastLostWork(round.GetCalls(), round.Awaited != nil) {
 		r.jobs[id].cutOff = false

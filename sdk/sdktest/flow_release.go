@@ -22,7 +22,10 @@ var ErrWorkerLost = attempt.ErrWorkerLost
 //   - A step sets a variable of the flow's function. The engine ends the round after every step, so the variable
 //     loses its value as it would after a crash.
 //   - The function uses a client outside a step, and so submits, posts or cancels again in every round. That ends the test.
+//
+// It also makes every round of a resident flow begin at the first line.
 func (e *Engine) CheckFlows() {
+	e.dropResidents()
 	defer e.lock()()
 	e.checksFlows = true
 }

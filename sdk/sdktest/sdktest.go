@@ -78,6 +78,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
 // maxRuns is how many handlers one Drain or Advance may call: a graph that grows
@@ -110,6 +111,9 @@ type Engine struct {
 	stuckFlows               []stuckFlow
 	outbox                   []*delivery
 
+	residents  round.Residents
+	addCleanup sync.Once
+
 	schedules []*Schedule
 	limits    limits
 	targets   targets
@@ -140,6 +144,7 @@ func (e *Engine) Register(kind string, h heddle.HandlerFunc) {
 	if h == nil {
 		e.t.Fatalf("sdktest: handler of kind %q: nil", kind)
 	}
+	e.dropResidents()
 	defer e.lock()()
 	e.handlers[kind] = h
 	e.repeatStuck(kind)

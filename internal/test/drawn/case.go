@@ -18,6 +18,8 @@ type Stage interface {
 	Start(handlers map[string]heddle.HandlerFunc, run heddle.Job)
 	// Sequential reports whether nothing runs while the case does something.
 	Sequential() bool
+	// Resident reports whether the kinds are to have that option.
+	Resident() bool
 	// SleepTime is how long flows sleep, and Deadline is that of the runs which have one.
 	SleepTime() time.Duration
 	Deadline() time.Duration
@@ -92,8 +94,10 @@ type Case struct {
 	// wanted has the signal that each flow is waiting for, and messages counts those that were posted.
 	wanted   map[string]string
 	messages int
-	story    []string
-	faults   []string
+	// lastRounds has the function of each job whose last round has not failed. It may still be waiting.
+	lastRounds map[string]*round
+	story      []string
+	faults     []string
 }
 
 // Play draws the case with a seed and plays it. The names of its kinds begin with prefix. It returns what went
@@ -102,7 +106,7 @@ func Play(stage Stage, seed uint64, prefix string, now time.Time) error {
 	a := newAuthor(seed)
 	c := &Case{
 		stage: stage, prefix: prefix, strict: a.oneIn(3), start: now, author: a, releases: []*code{a.program()},
-		edits: map[edit]bool{}, eventsLeft: 2 + a.IntN(6), ledger: newLedger(), wanted: map[string]string{},
+		edits: map[edit]bool{}, eventsLeft: 2 + a.IntN(6), ledger: newLedger(), wanted: map[string]string{}, lastRounds: map[string]*round{},
 		crashesOneIn: []int{3, 6, 100}[a.IntN(3)], eventsOneIn: []int{5, 15, 100}[a.IntN(3)],
 	}
 	c.lastFirstID = a.lastID
@@ -185,10 +189,7 @@ func (c *Case) handlers() registry {
 	(&round{c: c, code: c.releases[0]}).register(all)
 	for kind := range all {
 		all[kind] = func(ctx context.Context, args []byte) ([]byte, error) {
-			r, own := &round{c: c, code: c.deployed()}, registry{}
-			r.register(own)
-			result, err := own[kind](ctx, args)
-			c.roundEnded(r, err)
+			result, err := c.runRound(ctx, kind, args)
 			c.stage.AfterRound(c.moment)
 			return result, err
 		}
@@ -196,6 +197,33 @@ func (c *Case) handlers() registry {
 	c.registerRecipients(all)
 	c.job().Do(all, func(ctx context.Context, work task) error { return c.perform(ctx, work, nil) })
 	return all
+}
+
+// runRound runs the deployed code. If that has changed since the flow's last round, the kind is not resident
+// for once, which drops the waiting function as a real deploy would.
+func (c *Case) runRound(ctx context.Context, kind string, args []byte) ([]byte, error) {
+	job := heddle.JobInfo(ctx).ID()
+	r, own := &round{c: c, code: c.deployed()}, registry{}
+	c.mu.Lock()
+	last := c.lastRounds[job]
+	delete(c.lastRounds, job)
+	c.mu.Unlock()
+	r.isResident = c.stage.Resident() && last != nil && last.code == r.code
+	r.register(own)
+	result, err := own[kind](ctx, args)
+	if r.isResident && r.f == nil { // the function has not begun, so the last one has continued
+		r = last
+	}
+	c.roundEnded(r, err)
+	defer c.lock()()
+	delete(c.wanted, r.instance)
+	if r.awaitedSignal != "" {
+		c.wanted[r.instance] = r.awaitedSignal
+	}
+	if err == nil && ctx.Err() == nil {
+		c.lastRounds[job] = r
+	}
+	return result, err
 }
 
 func (c *Case) deployed() *code {
@@ -353,11 +381,6 @@ func (c *Case) eventAtRest(flows map[string]Flow) {
 		defer c.lock()()
 		c.previewed = &previewed{findings: findings, before: flows, lap: c.lap}
 	}
-}
-
-func (c *Case) needsMessage(instance, signal string) {
-	defer c.lock()()
-	c.wanted[instance] = signal
 }
 
 // post sends a message to a flow that is waiting for one. It reports false if none is.

@@ -77,6 +77,9 @@ type round struct {
 	values []string
 	// tagged counts the statements before which it has set its tag.
 	tagged int
+	// awaitedSignal is set while the function is in a receive.
+	awaitedSignal string
+	isResident    bool
 }
 
 // register gives a registry the functions of the round's code.
@@ -86,7 +89,7 @@ func (r *round) register(w heddle.Registry) {
 	} else {
 		registerRun[withCents](r, w)
 	}
-	flowKind[nested](r.c, "inner").Do(w, func(f *heddle.Flow, args nested) error {
+	kindToRegister[nested](r, "inner").Do(w, func(f *heddle.Flow, args nested) error {
 		r.begin(f, args.Instance)
 		return r.run(*r.code.flows[args.Function], "")
 	})
@@ -100,8 +103,15 @@ func flowKind[A any](c *Case, name string) heddle.FlowKind[A, heddle.None] {
 	return kind
 }
 
+func kindToRegister[A any](r *round, name string) heddle.FlowKind[A, heddle.None] {
+	if r.isResident {
+		return flowKind[A](r.c, name).Resident()
+	}
+	return flowKind[A](r.c, name)
+}
+
 func registerRun[V value](r *round, w heddle.Registry) {
-	kind := flowKind[V](r.c, "run")
+	kind := kindToRegister[V](r, "run")
 	kind.Do(w, func(f *heddle.Flow, v V) error {
 		lap := v.read().Number
 		r.begin(f, fmt.Sprint("lap", lap))
@@ -299,6 +309,7 @@ func (r *round) receive(s *statement) received {
 	} else {
 		message = receiveAs[withCents](r, s, signal)
 	}
+	r.awaitedSignal = ""
 	r.readValue(fmt.Sprint("message ", message.Number), message.Cents)
 	r.calls = append(r.calls, fmt.Sprint("message ", message.Number))
 	return message
@@ -327,12 +338,8 @@ func (r *round) answer(message received) error {
 }
 
 // receiveAs takes a message. A sender learns that the flow needs one.
-func receiveAs[V value](r *round, s *statement, signal string) (message received) {
-	defer func() {
-		if message.by == nil && !r.dry {
-			r.c.needsMessage(r.instance, signal)
-		}
-	}()
+func receiveAs[V value](r *round, s *statement, signal string) received {
+	r.awaitedSignal = signal
 	if s.takes {
 		m := heddle.NewSignal[V](signal).Take(r.f)
 		return received{m.Value.read(), s, m.Reply}

@@ -40,7 +40,7 @@ type Shift struct {
 
 func handleCrew(w *heddle.Worker) {
 	sdklock.Register(w)
-	Crew.Handle(w, leadCrew)
+	Crew.Resident().Handle(w, leadCrew)
 	crewMember.Do(w, workShift)
 	Debrief.Do(w, func(context.Context, heddle.None) error { return nil })
 }

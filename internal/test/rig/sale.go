@@ -28,7 +28,7 @@ func handleSale(w *heddle.Worker, witness *oracle.Witness) {
 			return ctx.Err()
 		}
 	})
-	Sale.Do(w, func(f *heddle.Flow, busy time.Duration) error {
+	Sale.Resident().Do(w, func(f *heddle.Flow, busy time.Duration) error {
 		var notes []int
 		f.Publish(&notes)
 		if _, err := saleWork.Run(f, 0, heddle.JobOptions{Name: "pay"}); err != nil {

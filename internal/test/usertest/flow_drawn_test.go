@@ -46,7 +46,7 @@ func TestDrawnFlowsOnAnEngine(t *testing.T) {
 			for range 10 {
 				players.Go(func() {
 					for seed := first + next.Add(1) - 1; seed < min(first+drawnPerEngine, end); seed = first + next.Add(1) - 1 {
-						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, ".")}
+						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, "."), resident: seed%2 == 0}
 						err := drawn.Play(s, seed, s.prefix, time.Now())
 						err = errors.Join(err, s.close())
 						if err != nil {
@@ -65,6 +65,7 @@ type engineStage struct {
 	*place
 	db       *pgxpool.Pool
 	prefix   string
+	resident bool
 	handlers map[string]heddle.HandlerFunc
 	run      *heddle.Run
 	paused   atomic.Bool
@@ -93,6 +94,8 @@ func (s *engineStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.J
 	defer s.mu.Unlock()
 	s.startWorker()
 }
+
+func (s *engineStage) Resident() bool { return s.resident }
 
 // startWorker starts one that gives up its handlers at once when it stops (s.mu is held).
 func (s *engineStage) startWorker() {

@@ -26,6 +26,7 @@ type Call struct {
 	nodePending bool // the next write creates its node
 	isTake      bool // the function has made the call with Take
 	hasReplied  bool // the function has replied to its message in this round
+	rejects     bool // that reply is an error
 	// neverStored is true of a call that a halted function has made. It only stands in for a call: waiting for it stops the function.
 	neverStored bool
 	guessed     bool // a preview has made up its answer
@@ -135,6 +136,7 @@ func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 		r.ExitStuck("the flow has used the name %q twice; give each call a name of its own, or none", name)
 	}
 	c.reached = true
+	r.unreachedCalls--
 	r.answersRead = r.answersRead[:0]
 	if c.GetUndo() {
 		r.unreachedUndoCalls--
@@ -183,7 +185,7 @@ func (r *Round) exitIfTooLarge() {
 	}
 	switch {
 	case len(r.calls) >= maxCalls:
-		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again after some hundred turns of a loop, and use Map or Batch for many jobs", maxCalls)
+		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again before a loop gets that far, and use Map or Batch for many jobs", maxCalls)
 	case r.bytesSeen > maxBytes:
 		r.ExitTooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", maxBytes>>20)
 	}
@@ -350,7 +352,7 @@ func (r *Round) checkOwnCall(c *Call) {
 	}
 }
 
-// Await returns if the call has ended. Otherwise it parks the flow until then, and does not return.
+// Await returns if the call has ended. Otherwise it parks the flow until then.
 func (c *Call) Await() {
 	r := c.round
 	r.checkCaller()
@@ -374,7 +376,9 @@ func (c *Call) Await() {
 				r.editNotes(c, func(n *heddlev1.CallNotes) { n.AwaitedLate = true })
 			}
 		}
-		r.exitWith(r.parkedExit([]*Call{c}, nil, 0))
+		for c.GetOutcome() == 0 {
+			r.park(r.parkedExit([]*Call{c}, nil, 0))
+		}
 	}
 	r.noteAnswerRead(c)
 }

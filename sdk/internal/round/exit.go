@@ -18,6 +18,8 @@ type exit struct {
 	round  *heddlev1.Round // what the report of the round stores; it may be nil
 	// newCall names the call at which a halted function was stopped, if no round has made that call before.
 	newCall string
+	// functionStays is true if only the round has ended, and the function is blocked in park.
+	functionStays bool
 }
 
 type exitKind int
@@ -37,8 +39,14 @@ const (
 
 // runOnGoroutine calls the flow's function or an undo function on a goroutine of its own, and returns why it has ended.
 func (r *Round) runOnGoroutine(fn func() ([]byte, error)) *exit {
+	r.startGoroutine(fn)
+	return r.awaitExit()
+}
+
+func (r *Round) startGoroutine(fn func() ([]byte, error)) {
 	r.exited.Store(nil)
-	done := make(chan *exit, 1)
+	done := make(chan *exit, 2) // nobody receives from an abandoned function, which may first park and then end
+	r.exits = done
 	go func() {
 		var end *exit
 		unregister := r.registerGoroutine()
@@ -56,10 +64,13 @@ func (r *Round) runOnGoroutine(fn func() ([]byte, error)) *exit {
 		result, err := r.callFromEntry(fn)
 		end = &exit{kind: exitReturned, result: result, err: err}
 	}()
+}
 
+// awaitExit waits until the function has ended or is parked.
+func (r *Round) awaitExit() *exit {
 	var err error
 	select {
-	case end := <-done:
+	case end := <-r.exits:
 		select {
 		case err = <-r.misuse:
 		default:

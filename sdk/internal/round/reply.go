@@ -70,6 +70,7 @@ func (c *Call) Reply(encode func() ([]byte, error), rejection error) {
 	}
 	r.checkReply(c, rejection != nil)
 	c.hasReplied = true
+	c.rejects = rejection != nil
 	if r.owedRejection == c {
 		r.owedRejection = nil
 	}

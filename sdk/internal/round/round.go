@@ -4,7 +4,8 @@
 // fits what the flow has stored: see "Releases" in engine/DESIGN.md.
 //
 // The function and each undo function run on a goroutine of their own, which a call that has to wait
-// ends with runtime.Goexit. Only one of them runs at a time, and Run waits for it.
+// ends with runtime.Goexit. Only one of them runs at a time, and Run waits for it. The function of a resident flow
+// may instead stay blocked in that call, and then belongs to Residents until the next round.
 //
 // Conditions such as flow.UndosAreOwed.Applies() are always true, except in tests that switch a rule off.
 package round
@@ -12,6 +13,7 @@ package round
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +22,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Round is the state of one round. Only the goroutine of the flow's function may call its methods.
+// Round is the state of one round, and of those that resume its function.
+// Only the goroutine of the flow's function may call its methods.
 type Round struct {
 	ctx     context.Context
 	workCtx context.Context // ctx, with the trace of the last message that the function has read
@@ -42,6 +45,8 @@ type Round struct {
 	// leftToReplay counts what earlier rounds have done and this one has not repeated yet: the stored
 	// calls, and the answers for which a round has waited.
 	leftToReplay int
+	// unreachedCalls counts only the stored calls.
+	unreachedCalls int
 	// pastReplay is true once leftToReplay is zero, or the function has done something new.
 	pastReplay atomic.Bool
 
@@ -50,7 +55,8 @@ type Round struct {
 	// failuresRead are the failed calls that the function has read and that are not yet marked as used.
 	failuresRead []*Call
 
-	locks lockState
+	locks     lockState
+	residence residence
 
 	position   position
 	strictKind bool // the function was registered with FlowKind.Strict
@@ -100,6 +106,8 @@ type Round struct {
 
 	inStepOrFill atomic.Bool                      // a step is running, or the function that fills a batch
 	exited       atomic.Pointer[exit]             // nil while the function is running
+	exits        chan *exit                       // the goroutine of the function sends here when it ends, or stays to wait
+	logsTo       atomic.Pointer[attempt.Attempt]  // attempt, for loggers, which any goroutine may use
 	misuse       chan error                       // checkCaller sends here when it refuses a call
 	watchdog     atomic.Pointer[attempt.Watchdog] // that of the last step with a heartbeat timeout
 	loadPath     func() (*string, error)          // asks the engine only the first time
@@ -108,9 +116,15 @@ type Round struct {
 // earlierEngineDelay is how long a flow is put off if an engine that does not know flows has handed it out as a job.
 const earlierEngineDelay = 5 * time.Second
 
-// Run runs one round of fn, as the handler of a flow. If strict is set, the flow does nothing new while stored calls lie ahead.
+// Rules are the options of the kind with which a function is registered.
+type Rules struct {
+	Strict   bool // the flow does nothing new while stored calls lie ahead
+	Resident bool // the function may stay where it waits
+}
+
+// Run runs one round of fn, as the handler of a flow.
 // The result and the error are those of a handler. What the round stores is left in the RoundResult of the attempt in ctx.
-func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]byte, error) {
+func Run(ctx context.Context, rules Rules, fn func(*Round) ([]byte, error)) ([]byte, error) {
 	a := attempt.From(ctx)
 	if a == nil || !a.Lease.GetFlow() {
 		return nil, notLeasedAsFlow(a)
@@ -119,27 +133,49 @@ func Run(ctx context.Context, strict bool, fn func(*Round) ([]byte, error)) ([]b
 	if !ok {
 		return nil, errors.New("flows cannot run here")
 	}
-	state, mailNotRead, err := loadState(ctx, engine)
+	r, err := resumeOrReplay(ctx, a, engine, rules, fn)
 	if err != nil {
 		return nil, err
 	}
-	r := newRound(ctx, a, engine, state)
-	r.mailNotRead = mailNotRead
-	r.strictKind = strict
-
-	functionEnd := r.runOnGoroutine(func() ([]byte, error) { return fn(r) })
-	end := r.finish(functionEnd)
+	end := r.finish(r.awaitExit())
 	if r.preview != nil {
 		r.previewExit(end)
 	}
 	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err}
 	if !r.abandoned { // an abandoned function may still be running, and changing these fields
 		a.RoundResult.CutOff = r.stepNotStored
-		if state.GetKeepsNotes() {
+		if r.state.GetKeepsNotes() {
 			a.RoundResult.Undos = new(int32(len(r.undos)))
 		}
 	}
+	if end.functionStays {
+		r.stayIn(engine.(ResidentBackend).Residents(), end.round)
+	} else if r.abandoned && r.residence.resume != nil {
+		r.drop() // it may have begun to wait just before it was abandoned
+	}
 	return end.result, end.err
+}
+
+// resumeOrReplay sets the function of a flow going: from where it waits if it can, and otherwise from its first line.
+func resumeOrReplay(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, rules Rules, fn func(*Round) ([]byte, error)) (*Round, error) {
+	keeper, keepsFunctions := engine.(ResidentBackend)
+	if keepsFunctions {
+		if r, err := resumeResident(ctx, a, keeper, rules); r != nil || err != nil {
+			return r, err
+		}
+	}
+	state, mailNotRead, err := loadState(ctx, engine)
+	if err != nil {
+		return nil, err
+	}
+	r := newRound(ctx, a, engine, state)
+	r.mailNotRead = mailNotRead
+	r.strictKind = rules.Strict
+	if rules.Resident && keepsFunctions && !r.checksMistakes {
+		r.residence = residence{resume: make(chan struct{}, 1), replayedCalls: len(r.calls)}
+	}
+	r.startGoroutine(func() ([]byte, error) { return fn(r) })
+	return r, nil
 }
 
 // loadState returns the state of the flow. A flow that has never run has no calls, so a worker
@@ -168,20 +204,11 @@ func notLeasedAsFlow(a *attempt.Attempt) error {
 
 func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
 	r := &Round{
-		ctx:       ctx,
-		workCtx:   ctx,
-		attempt:   a,
-		engine:    engine,
-		state:     state,
-		nameUses:  map[string]int{},
-		pending:   pendingWrite{writes: state.GetWrites(), publishedSum: state.GetPublishedSum()},
-		clockUs:   state.GetNowUs(),
-		beganUs:   min(a.Lease.GetRunAtUs(), state.GetNowUs()),
-		stopping:  state.GetStopping(),
-		owedUndos: state.GetUndos(),
-		misuse:    make(chan error, 1),
-		loadPath:  sync.OnceValues(func() (*string, error) { return engine.Path(ctx) }),
+		nameUses: map[string]int{},
+		beganUs:  min(a.Lease.GetRunAtUs(), state.GetNowUs()),
+		misuse:   make(chan error, 1),
 	}
+	r.beginAttempt(ctx, a, engine, state)
 	r.preview, _ = engine.(*preview)
 	if test, ok := engine.(interface{ ChecksFlows() bool }); ok {
 		r.checksMistakes = test.ChecksFlows()
@@ -194,6 +221,26 @@ func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBacken
 	}
 	r.flowNowUs = r.beganUs
 	r.pastReplay.Store(r.leftToReplay == 0)
+	return r
+}
+
+// beginAttempt sets all that belongs to one attempt, or comes from the state that it has read, apart from the calls.
+func (r *Round) beginAttempt(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) {
+	r.ctx = ctx
+	r.workCtx = ctx
+	r.attempt = a
+	r.logsTo.Store(a)
+	r.engine = engine
+	r.loadPath = sync.OnceValues(func() (*string, error) { return engine.Path(ctx) })
+	r.hasRunStep = false
+	r.paused = false
+
+	r.state = state
+	r.pending.writes = state.GetWrites()
+	r.pending.publishedSum = state.GetPublishedSum()
+	r.clockUs = state.GetNowUs()
+	r.stopping = state.GetStopping()
+	r.owedUndos = state.GetUndos()
 	r.fillMailboxes()
 	r.loadTags()
 	if a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration() > 0 {
@@ -203,7 +250,6 @@ func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBacken
 			}
 		}
 	}
-	return r
 }
 
 // indexStoredCalls lets the round find the calls of earlier rounds by place and by name, and counts what it has to replay.
@@ -226,6 +272,7 @@ func (r *Round) indexStoredCalls(stored []*heddlev1.Call) {
 		if c.GetUndo() {
 			r.indexUndoCall(c)
 		}
+		r.unreachedCalls++
 		r.leftToReplay++
 		if c.GetAwaited() {
 			r.leftToReplay++
@@ -250,6 +297,14 @@ func (r *Round) Args(ofJob []byte) []byte {
 
 // Context returns the context of the flow's handler.
 func (r *Round) Context() context.Context { return r.workCtx }
+
+// Logger returns the logger of the current attempt. Any goroutine may call it.
+func (r *Round) Logger() *slog.Logger {
+	if a := r.logsTo.Load(); a.BaseLogger != nil {
+		return a.Logger()
+	}
+	return slog.Default()
+}
 
 // MaxBodyBytes returns the largest size of arguments or a result that the engine accepts.
 func (r *Round) MaxBodyBytes() int { return int(r.state.GetMaxBody()) }

@@ -113,8 +113,8 @@ func (r *Round) eventKeys(events []Event, beganUs int64) (keys []string, timer i
 	return keys, timer
 }
 
-// Wait returns the index of the event that came first, and the call. If none has come, it parks the flow and
-// does not return. A call of the type Receive takes the message out of the mailbox, and has it as its result.
+// Wait returns the index of the event that came first, and the call. If none has come, it parks the flow.
+// A call of the type Receive takes the message out of the mailbox, and has it as its result.
 func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 	name, c := r.findCall(key)
 	if len(events) == 0 || len(events) > flow.Events {
@@ -139,6 +139,8 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 		}
 		r.exitIfTakeIsNotRejected()
 		c.updateEvents(events, keys, timer)
+	}
+	for c.GetOutcome() == 0 {
 		r.endWaitOrPark(c, events, keys, timer)
 	}
 	r.followHeaders(c, wasOpen)
@@ -217,7 +219,7 @@ func (r *Round) raceEvents(c *Call, events []Event, timer int) eventRace {
 	return race
 }
 
-// endWaitOrPark ends an open wait by the event that came first. If that is not known yet, it parks the flow and does not return.
+// endWaitOrPark ends an open wait by the event that came first. If that is not known yet, it parks the flow, and the wait stays open.
 func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int) {
 	race := r.raceEvents(c, events, timer)
 	if race.winner < 0 || race.mayMissMail {
@@ -226,7 +228,8 @@ func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int)
 			c.Winner = keys[0]
 			return
 		}
-		r.exitWith(r.parkedExit(race.openCalls, race.openSignals, c.GetDueUs()))
+		r.park(r.parkedExit(race.openCalls, race.openSignals, c.GetDueUs()))
+		return
 	}
 	r.beginNewAction()
 	edited := c.edit()

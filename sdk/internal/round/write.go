@@ -259,6 +259,9 @@ func (r *Round) attachPending(end *exit) *exit {
 	var places []int32
 	var names []string
 	for _, c := range r.calls {
+		if len(places) == r.unreachedCalls {
+			break
+		}
 		if !c.reached {
 			places = append(places, c.GetPlace())
 			names = append(names, c.GetName())

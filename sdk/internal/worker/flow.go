@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -16,42 +15,96 @@ import (
 	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-var _ attempt.FlowBackend = (*job)(nil)
+// The functions of resident flows may take about so much of a worker's memory, and each may wait so long.
+const (
+	maxResidentBytes = 128 << 20
+	maxResidentIdle  = 5 * time.Minute
+)
+
+// residentGrace is how long a worker that has stopped waits for their deferred functions.
+const residentGrace = time.Second
+
+var _ round.ResidentBackend = (*job)(nil)
+
+// Residents implements round.ResidentBackend.
+func (j *job) Residents() *round.Residents { return &j.session.w.residents }
+
+func (w *worker) closeResidents() {
+	ctx, cancel := context.WithTimeout(w.handlerBase, residentGrace)
+	defer cancel()
+	w.residents.Close(ctx)
+}
 
 // ReadCalls implements attempt.FlowBackend. It only asks the engine for the calls that are not in the worker's cache.
 func (j *job) ReadCalls(ctx context.Context) (*heddlev1.FlowState, error) {
 	cache := &j.session.w.callCache
-	key := flowKey{workflow: string(j.Lease.GetWorkflowId()), node: j.Lease.GetNode()}
+	key := round.KeyOf(j.Lease)
 	cached := cache.remove(key)
 	for {
-		// The last cached call is read again, because it shows whether the database still has the same history.
-		from := max(len(cached.calls)-1, 0)
-		state, err := j.readFrom(ctx, from)
+		state, err := j.readPages(ctx, cached.placesToRead())
 		switch {
 		case err != nil:
 			return nil, err
-		case state != nil && (from == 0 || cached.matches(state)):
-			state.Calls = append(cached.calls[:from:from], state.Calls...)
+		case state != nil && cached.complete(state):
 			cache.put(key, cached, state)
-			j.engineNowUs = state.GetNowUs()
-			j.engineNowAt = time.Now()
-			if j.codec != nil {
-				return j.codec.decodeState(ctx, state)
-			}
-			return state, nil
+			return j.acceptState(ctx, state)
 		}
 		cached = cachedCalls{} // the flow has changed, so read all of it
 	}
 }
 
-// readFrom reads the flow's state with its calls from a place on, page by page. It returns nil if the flow has changed between two pages.
-func (j *job) readFrom(ctx context.Context, from int) (*heddlev1.FlowState, error) {
+// ReadCallsAt implements round.ResidentBackend. It leaves the cache alone, which catches up at the next replay.
+func (j *job) ReadCallsAt(ctx context.Context, places []int32) (*heddlev1.FlowState, error) {
+	state, err := j.readPages(ctx, places)
+	if state == nil {
+		return nil, err
+	}
+	return j.acceptState(ctx, state)
+}
+
+// acceptState sets the job's clock by a state, and returns the state with plain payloads.
+func (j *job) acceptState(ctx context.Context, state *heddlev1.FlowState) (*heddlev1.FlowState, error) {
+	j.engineNowUs = state.GetNowUs()
+	j.engineNowAt = time.Now()
+	if j.codec != nil {
+		return j.codec.decodeState(ctx, state)
+	}
+	return state, nil
+}
+
+// requestFor returns a request for the calls at some places, and all after the last of those.
+func (j *job) requestFor(places []int32) *heddlev1.ReadCallsRequest {
+	if !j.together { // the engine may only know from
+		return &heddlev1.ReadCallsRequest{From: places[0]}
+	}
+	from := len(places) - 1
+	for from > 0 && places[from-1] == places[from]-1 {
+		from--
+	}
+	return &heddlev1.ReadCallsRequest{From: places[from], Earlier: &heddlev1.Places{Places: places[:from]}}
+}
+
+// placesAfter returns what is left to read of such places after a page that ends at lastRead.
+func placesAfter(places []int32, lastRead int32) []int32 {
+	if next, _ := slices.BinarySearch(places, lastRead+1); next < len(places) {
+		return places[next:]
+	}
+	return []int32{lastRead + 1}
+}
+
+// readPages reads the flow's state with the calls at some places, in rising order, and all after the last
+// of those. It returns nil if the flow has changed between two pages.
+func (j *job) readPages(ctx context.Context, places []int32) (*heddlev1.FlowState, error) {
 	var all *heddlev1.FlowState
 	for {
-		page, err := j.readCallsPage(ctx, &heddlev1.ReadCallsRequest{From: int32(from + len(all.GetCalls()))})
+		if calls := all.GetCalls(); len(calls) > 0 {
+			places = placesAfter(places, calls[len(calls)-1].GetPlace())
+		}
+		page, err := j.readCallsPage(ctx, j.requestFor(places))
 		if err == nil && j.codec == nil {
 			err = payload.CheckAllDecoded(ctx, page)
 		}
@@ -66,6 +119,8 @@ func (j *job) readFrom(ctx context.Context, from int) (*heddlev1.FlowState, erro
 			return nil, nil
 		default:
 			all.Calls = append(all.Calls, state.GetCalls()...)
+			all.Rejected = unitePlaces(all.GetRejected(), state.GetRejected())
+			all.Unbound = unitePlaces(all.GetUnbound(), state.GetUnbound())
 			all.Mail = state.GetMail()
 			all.More = state.GetMore()
 			all.Stopping = state.GetStopping()
@@ -99,17 +154,17 @@ func (j *job) Path(ctx context.Context) (*string, error) {
 func (j *job) NowUs() int64 { return j.engineNowUs + time.Since(j.engineNowAt).Microseconds() }
 
 // StoreCalls implements attempt.FlowBackend.
-func (j *job) StoreCalls(ctx context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
+func (j *job) StoreCalls(ctx context.Context, changes *heddlev1.Round) (*heddlev1.StoredRound, error) {
 	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
 	if j.codec != nil {
-		encoded, err := j.codec.encodeRound(ctx, round)
+		encoded, err := j.codec.encodeRound(ctx, changes)
 		if err != nil {
 			return nil, err
 		}
-		round = encoded
+		changes = encoded
 	}
-	req := &heddlev1.StoreCallsRequest{Session: j.session.id, Rounds: []*heddlev1.LeasedRound{{Lease: j.heldLease(), Round: round}}}
+	req := &heddlev1.StoreCallsRequest{Session: j.session.id, Rounds: []*heddlev1.LeasedRound{{Lease: j.heldLease(), Round: changes}}}
 	for backoff := rpc.NewBackoff(); ; {
 		stored, err := j.storeRound(ctx, req)
 		if err != nil {
@@ -167,100 +222,4 @@ func (j *job) CancelCalls(ctx context.Context, nodes []int32) error {
 		return rpc.API(e).Workers.CancelCalls(ctx, connect.NewRequest(req))
 	})
 	return err
-}
-
-const (
-	// minCallsToCache is how many calls a flow needs before caching them pays.
-	minCallsToCache = 16
-	// maxCacheBytes bounds the cache of a worker, and bytesPerCachedCall estimates the memory of a call beyond its encoded size.
-	maxCacheBytes      = 32 << 20
-	bytesPerCachedCall = 300
-)
-
-type flowKey struct {
-	workflow string
-	node     int32
-}
-
-// cachedCalls are the first calls of a flow, which do not change within its life and era.
-type cachedCalls struct {
-	calls     []*heddlev1.Call
-	life, era int32
-	bytes     int
-}
-
-// matches reports whether a state that was read from the last cached call on belongs to the same history as the cached calls.
-func (k *cachedCalls) matches(state *heddlev1.FlowState) bool {
-	return state.GetLife() == k.life && state.GetEra() == k.era && len(state.GetCalls()) > 0 && proto.Equal(state.GetCalls()[0], k.calls[len(k.calls)-1])
-}
-
-// callCache keeps long flows from reading all their calls in every round.
-type callCache struct {
-	mu    sync.Mutex
-	flows map[flowKey]cachedCalls
-	bytes int
-}
-
-// remove takes the calls of a flow out of the cache, and returns them.
-func (c *callCache) remove(key flowKey) cachedCalls {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k := c.flows[key]
-	delete(c.flows, key)
-	c.bytes -= k.bytes
-	return k
-}
-
-// isFinal reports whether no round will change a call. A call that another SDK has stored may still get its notes.
-func isFinal(c *heddlev1.Call, keepsNotes bool) bool {
-	lacksArgsGaps := c.GetPlace() == 0 && c.GetNotes().GetArgsGaps() == nil
-	lacksMessageGaps := c.GetMessage() != 0 && c.GetNotes().GetMessageGaps() == nil
-	mayGetReply := c.GetNotes().GetStaysOpen() && !c.GetReplied()
-	if c.GetFilling() || mayGetReply || (keepsNotes && (lacksArgsGaps || lacksMessageGaps)) {
-		return false
-	}
-	// A retry can run a failed call again, unless it is marked as used.
-	return c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || (c.GetOutcome() != 0 && c.GetUsed())
-}
-
-// put caches the calls of a state up to the first one that may still change. cached are those that were cached
-// before. If the cache is then too large, it evicts flows at random.
-func (c *callCache) put(key flowKey, cached cachedCalls, state *heddlev1.FlowState) {
-	calls := state.GetCalls()
-	if len(calls) < minCallsToCache {
-		return
-	}
-	end := len(calls)
-	for i, call := range slices.Backward(calls) {
-		if call.GetMessage() != 0 {
-			if !call.GetReplied() { // the last message may still get its reply
-				end = i
-			}
-			break
-		}
-	}
-	n := len(cached.calls)
-	for ; n < end && isFinal(calls[n], state.GetKeepsNotes()); n++ {
-		cached.bytes += bytesPerCachedCall + proto.Size(calls[n])
-	}
-	if n < 2 { // the last cached call is read again anyway, so a single one would save nothing
-		return
-	}
-	cached.calls = slices.Clone(calls[:n]) // a subslice would keep the other calls in memory
-	cached.life = state.GetLife()
-	cached.era = state.GetEra()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.flows == nil {
-		c.flows = map[flowKey]cachedCalls{}
-	}
-	c.bytes += cached.bytes - c.flows[key].bytes
-	c.flows[key] = cached
-	for other, k := range c.flows { // in random order
-		if c.bytes <= maxCacheBytes {
-			break
-		}
-		delete(c.flows, other)
-		c.bytes -= k.bytes
-	}
 }

@@ -296,6 +296,7 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 	_, resultIsLost := attempt.WhyLost(old.GetResult())
 	switch {
 	case j.Lease.GetFlow() && !j.replacedByFailure: // the flow is tried again, and the changes of this round are lost
+		w.residents.Drop(j.Lease)
 		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		j.replacedByFailure = true
 		r.Ending = heddlev1.Ending_ENDING_FAILED
@@ -369,6 +370,9 @@ func (w *worker) sendReports(ctx context.Context, e *rpc.Engine, group []*job) (
 	)
 	w.mu.Lock()
 	for i, j := range group {
+		if j.Lease.GetFlow() && statuses[i] != heddlev1.ReportStatus_REPORT_STATUS_DONE {
+			w.residents.Drop(j.Lease)
+		}
 		switch statuses[i] {
 		case heddlev1.ReportStatus_REPORT_STATUS_DONE, heddlev1.ReportStatus_REPORT_STATUS_STALE:
 			j.session.forgetLease(j)

@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/internal/process"
 	"github.com/heddle-io/heddle/internal/stoptime"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -69,6 +70,7 @@ type worker struct {
 	reports         reportQueue
 
 	callCache       callCache
+	residents       round.Residents
 	stepSender      groupSender[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
 	roundSender     groupSender[*heddlev1.LeasedRound, *heddlev1.StoredRound]
 	outbox          *outbox.Outbox
@@ -90,6 +92,7 @@ func Run(ctx context.Context, cfg Config) error {
 		engine:      cfg.Engines.Configured[0],
 		reconnected: make(chan struct{}),
 		outbox:      outbox.New(maxTellBytes),
+		residents:   round.Residents{MaxBytes: maxResidentBytes, MaxIdle: maxResidentIdle},
 		outage:      rpc.OutageLog{Log: cfg.Logger},
 	}
 	w.reports.init()
@@ -99,6 +102,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	defer endRequests()
+	defer w.closeResidents()
 	loops.Go(func() { w.reportLoop(requestCtx) })
 	loops.Go(func() { w.resendLoop(requestCtx) })
 	loops.Go(func() { w.outbox.Run(requestCtx, w.sendNews) })
