@@ -47,7 +47,7 @@ func TestDrawnFlowsOnAnEngine(t *testing.T) {
 			for range 10 {
 				players.Go(func() {
 					for seed := first + next.Add(1) - 1; seed < min(first+drawnPerEngine, end); seed = first + next.Add(1) - 1 {
-						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, ".")}
+						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, "."), resident: seed%2 == 0}
 						err := drawn.Play(s, seed, s.prefix, time.Now())
 						err = errors.Join(err, s.close())
 						if err != nil {
@@ -66,6 +66,7 @@ type engineStage struct {
 	*place
 	db       *pgxpool.Pool
 	prefix   string
+	resident bool
 	handlers map[string]heddle.HandlerFunc
 	run      *heddle.Run
 	paused   atomic.Bool
@@ -104,6 +105,7 @@ func (s *engineStage) SubmitOther(job heddle.Job) string {
 	}
 	return id
 }
+func (s *engineStage) Resident() bool { return s.resident }
 
 // startWorker starts one that gives up its handlers at once when it stops (s.mu is held).
 func (s *engineStage) startWorker() {

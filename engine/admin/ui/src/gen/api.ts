@@ -2973,6 +2973,11 @@ export interface ReadCallsRequest {
   knowsSince?: boolean;
   /** The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout. */
   knowsErrorCodes?: boolean;
+  /**
+   * Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
+   * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+   */
+  earlier?: Places;
 }
 
 export interface ReadCallsResponse {
