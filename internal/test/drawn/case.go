@@ -2,6 +2,7 @@ package drawn
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -219,6 +220,9 @@ func (c *Case) runRound(ctx context.Context, kind string, args []byte) ([]byte, 
 	result, err := own[kind](ctx, args)
 	if r.isResident && r.f == nil { // the function has not begun, so the last one has continued
 		r = last
+	}
+	if errors.Is(context.Cause(ctx), heddle.ErrShutdown) && r.f != nil {
+		c.roundDied(r)
 	}
 	c.roundEnded(r, err)
 	defer c.lock()()

@@ -75,6 +75,8 @@ type round struct {
 	undos []string
 	// values names the stored values that it has read.
 	values []string
+	// lastStep is the effect of the last step that it has begun.
+	lastStep string
 	// tagged counts the statements before which it has set its tag.
 	tagged int
 	// awaitedSignal is set while the function is in a receive.
@@ -268,6 +270,7 @@ func (r *round) step(name string, work task) error {
 
 func stepWith[V value](r *round, name string, work task) error {
 	v, err := heddle.RunStep(r.f, name, func(ctx context.Context) (V, error) {
+		r.lastStep = work.Effect
 		r.c.storesNow(r)
 		return valueOf[V](0, 500), r.c.perform(ctx, work, r)
 	})

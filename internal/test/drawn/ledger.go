@@ -47,6 +47,8 @@ type ledger struct {
 	rejected map[int]bool
 	// lostSteps has the effects of steps whose workers died.
 	lostSteps map[string]bool
+	// lostUndos has the undo functions whose worker died before it could store them.
+	lostUndos map[string]bool
 	// settled has the values and undo functions that a round has met before it stored something. beganAsZero has those whose
 	// field was renamed before that, which nobody can tell from a sender's ways.
 	settled, beganAsZero map[string]bool
@@ -77,8 +79,8 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
-		sendings: newSendings(),
-		tagSet:   map[string]progress{}, tagShown: map[string]progress{},
+		sendings: newSendings(), lostUndos: map[string]bool{},
+		tagSet: map[string]progress{}, tagShown: map[string]progress{},
 		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
 		rejected: map[int]bool{}, lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
 	}
@@ -113,6 +115,17 @@ func (c *Case) roundBegins(instance string) (afterCancel bool) {
 	}
 	c.roundsSinceCancel[instance]++
 	return c.stage.Sequential() || c.roundsSinceCancel[instance] > 1
+}
+
+// roundDied notes a round whose worker has stopped. On an engine, the crash of a child also ends the rounds beside it, at any line.
+func (c *Case) roundDied(r *round) {
+	defer c.lock()()
+	c.lostSteps[r.lastStep] = true
+	for _, undo := range r.undos {
+		c.lostUndos[undo] = !c.settled[undo]
+	}
+	r.undos = nil
+	r.values = nil
 }
 
 func (c *Case) roundEnded(r *round, err error) {
@@ -264,6 +277,7 @@ func (c *Case) checkUndos(flows map[string]Flow) {
 		}
 		switch {
 		case len(c.keysOfEffect[r.of]) == 0 || len(c.keysOfEffect[undo]) > 0 || c.isReplaced(undo):
+		case c.lostUndos[undo] && !c.settled[undo] && len(c.releases) > 1: // other code cannot know of it
 		case !flow.Problem:
 			c.fault("%q is not undone, and the flow has ended as %v without a problem", r.of, flow.Outcome)
 		case c.settled[undo] && !isOver && !c.mayGiveUpUndos():
