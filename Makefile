@@ -75,11 +75,14 @@ verify: tools ## check the API against the releases, that generated code and the
 	sh tools/verify.sh $(BIN)
 
 SHORT = job0,job4,job10,flow0,flow4,flow10,graph4
+LONG = row100,row1500,replies100,replies1500,wide1000,agent200
 
-bench: ## Heddle beside River and DBOS on one Postgres
+bench: ## Heddle beside River, DBOS and Temporal (its last part needs the command temporal)
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4,messages -seconds 2 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -seconds 1 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle -w call100,call9000,call100-open,call9000-open -runs 3 -json
+	cd bench && $(GO) run -tags temporal . -peer heddle,temporal -w $(LONG) -runs 3 -json
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -54,10 +55,22 @@ type longCaller interface {
 }
 
 var longCallers = map[string]func() longCaller{
-	"heddle":          func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
-	"heddle-discover": func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
-	"heddle-embedded": func() longCaller { return &heddleCaller{embedded: true} },
+	"heddle":           func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
+	"heddle-discover":  func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
+	"heddle-embedded":  func() longCaller { return &heddleCaller{embedded: true} },
+	"temporal":         func() longCaller { return newTemporal(temporalSetup{tuned: true}) },
+	"temporal-disk":    func() longCaller { return newTemporal(temporalSetup{tuned: true, onDisk: true}) },
+	"temporal-default": func() longCaller { return newTemporal(temporalSetup{}) },
 }
+
+// temporalSetup is what the variants of Temporal differ in.
+type temporalSetup struct {
+	tuned bool
+	// onDisk makes SQLite sync each commit to a file. Otherwise the database is in memory.
+	onDisk bool
+}
+
+func isTemporal(peer string) bool { return strings.HasPrefix(peer, "temporal") }
 
 // counterPlan lists the calls of a counter, in their order. Each step and each child adds 1 to
 // the total, except the open child.
@@ -77,7 +90,7 @@ type counter interface {
 // long measures a flow, after short ones of the same sort have warmed up the peer.
 func long(ctx context.Context, pg *postgres, c longCaller, flow longFlow, o options, r *Result) error {
 	small := longFlow{count: 10}
-	for began := time.Now(); time.Since(began) < warmUp/2; {
+	for range 5 {
 		if err := flow.run(ctx, c, small, &meter{pg: pg, result: &Result{}}); err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}

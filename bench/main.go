@@ -7,6 +7,8 @@
 // It prints one JSON object per run and, last, the ratios of heddle to each
 // other peer: rates as heddle/peer, times as peer/heddle, so that more is
 // better for Heddle in both.
+//
+// Temporal has a database of its own, and needs the build tag temporal.
 package main
 
 import (
@@ -84,7 +86,7 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, dbos")
+	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, dbos; for long flows: the same three of Heddle, temporal, temporal-disk, temporal-default")
 	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop and submit")
@@ -111,6 +113,14 @@ func run(ctx context.Context, args []string) error {
 			if !slices.Contains(able, p) {
 				return fmt.Errorf("-peer: %q does not run the workload %s; use %s", p, w, strings.Join(able, ", "))
 			}
+		}
+	}
+	if slices.ContainsFunc(o.peers, isTemporal) {
+		if o.away > 0 {
+			return fmt.Errorf("-away %v would slow only Heddle, since Temporal's development server does not use Postgres; leave out one of them", o.away)
+		}
+		if _, err := findTemporal(); err != nil {
+			return fmt.Errorf("-peer %s: %w", *peers, err)
 		}
 	}
 	var err error
@@ -143,8 +153,12 @@ func peersOf(workload string) []string {
 	if _, isShort := shapes[workload]; isShort {
 		return slices.Sorted(maps.Keys(callers))
 	}
-	if _, isLong := longFlows[workload]; isLong {
-		return slices.Sorted(maps.Keys(longCallers))
+	if flow, isLong := longFlows[workload]; isLong {
+		peers := slices.Sorted(maps.Keys(longCallers))
+		if flow.earlierCalls > 0 { // these compare Heddle with itself
+			return slices.DeleteFunc(peers, isTemporal)
+		}
+		return peers
 	}
 	if workloads[workload] != nil {
 		return slices.Sorted(maps.Keys(systems))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/pgembed"
 )
@@ -18,6 +19,8 @@ type postgres struct {
 	server *pgembed.Server
 	dir    string
 	n      int
+	// monitor stays connected, because a backend that ends would blur the CPU times.
+	monitor *pgxpool.Pool
 }
 
 func startPostgres(ctx context.Context) (*postgres, error) {
@@ -39,10 +42,18 @@ func startPostgres(ctx context.Context) (*postgres, error) {
 		p.stop()
 		return nil, err
 	}
+	p.monitor, err = pgxpool.New(ctx, s.DSN())
+	if err != nil {
+		p.stop()
+		return nil, err
+	}
 	return p, nil
 }
 
 func (p *postgres) stop() {
+	if p.monitor != nil {
+		p.monitor.Close()
+	}
 	if err := p.server.Stop(context.Background()); err != nil {
 		slog.Error("stop postgres", "error", err)
 	}
@@ -98,12 +109,7 @@ func (p *postgres) exec(ctx context.Context, sql string) error {
 
 // wal is the position in the log, in bytes.
 func (p *postgres) wal(ctx context.Context) (int64, error) {
-	conn, err := pgx.Connect(ctx, p.server.DSN())
-	if err != nil {
-		return 0, err
-	}
-	defer conn.Close(ctx)
 	var at int64
-	err = conn.QueryRow(ctx, "select (pg_current_wal_lsn() - '0/0'::pg_lsn)::int8").Scan(&at)
+	err := p.monitor.QueryRow(ctx, "select (pg_current_wal_lsn() - '0/0'::pg_lsn)::int8").Scan(&at)
 	return at, err
 }

@@ -16,12 +16,13 @@ type Ratio struct {
 	Max      float64 `json:"max"`
 }
 
-// ratios compares heddle with each other peer, and each of its variants with dbos.
+// ratios compares heddle with each other peer, and each of its variants with DBOS and Temporal.
 func ratios(results []Result, o options) []Ratio {
 	all := ratiosOf("heddle", o.peers, results, o)
+	others := slices.DeleteFunc(slices.Clone(o.peers), func(p string) bool { return p != "dbos" && !isTemporal(p) })
 	for _, p := range o.peers {
 		if strings.HasPrefix(p, "heddle-") {
-			all = append(all, ratiosOf(p, []string{"dbos"}, results, o)...)
+			all = append(all, ratiosOf(p, others, results, o)...)
 		}
 	}
 	return all
@@ -86,7 +87,8 @@ type Growth struct {
 	Workload  string  `json:"workload"`
 	Baseline  string  `json:"baseline"`
 	Of        string  `json:"of"`
-	Time      float64 `json:"time"`
+	Time      float64 `json:"time"` // of all measured messages
+	P50       float64 `json:"p50"`
 	CPU       float64 `json:"cpu,omitempty"` // of all processes
 	WorkerCPU float64 `json:"worker_cpu,omitempty"`
 }
@@ -112,6 +114,7 @@ func growths(results []Result, o options) []Growth {
 			all = append(all, Growth{
 				Workload: workload, Baseline: baseline, Of: peer,
 				Time:      factor(func(r Result) float64 { return r.Seconds }),
+				P50:       factor(func(r Result) float64 { return r.P50ms }),
 				CPU:       factor(func(r Result) float64 { return r.CPU.Postgres + r.CPU.Engine + r.CPU.Worker }),
 				WorkerCPU: factor(func(r Result) float64 { return r.CPU.Worker }),
 			})

@@ -51,9 +51,10 @@ func together(ctx context.Context, workload string, o options) ([]Result, error)
 		}
 		pids[i] = strconv.Itoa(cmd.Process.Pid)
 		wg.Go(func() {
-			errs[i] = cmd.Wait()
-			if errs[i] == nil {
-				errs[i] = json.NewDecoder(&out).Decode(&results[i])
+			exit := cmd.Wait()
+			// A run that has failed still prints its result, which has the error.
+			if err := json.NewDecoder(&out).Decode(&results[i]); err != nil {
+				errs[i] = errors.Join(exit, err)
 			}
 		})
 	}
