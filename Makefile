@@ -81,8 +81,9 @@ bench: ## Heddle beside River, DBOS and Temporal (its last part needs the comman
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4,messages -seconds 2 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -seconds 1 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle -w call100,call9000,call100-open,call9000-open -runs 3 -json
-	cd bench && $(GO) run -tags temporal . -peer heddle,temporal -w $(LONG) -runs 3 -json
+	cd bench && $(GO) run . -peer heddle-embedded-resident,dbos -w messages -seconds 2 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,heddle-resident -w call100,call9000,call100-open,call9000-open -runs 3 -json
+	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)

@@ -55,12 +55,14 @@ type longCaller interface {
 }
 
 var longCallers = map[string]func() longCaller{
-	"heddle":           func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
-	"heddle-discover":  func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
-	"heddle-embedded":  func() longCaller { return &heddleCaller{embedded: true} },
-	"temporal":         func() longCaller { return newTemporal(temporalSetup{tuned: true}) },
-	"temporal-disk":    func() longCaller { return newTemporal(temporalSetup{tuned: true, onDisk: true}) },
-	"temporal-default": func() longCaller { return newTemporal(temporalSetup{}) },
+	"heddle":                   func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
+	"heddle-discover":          func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
+	"heddle-embedded":          func() longCaller { return &heddleCaller{embedded: true} },
+	"heddle-resident":          func() longCaller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}, resident: true} },
+	"heddle-embedded-resident": func() longCaller { return &heddleCaller{embedded: true, resident: true} },
+	"temporal":                 func() longCaller { return newTemporal(temporalSetup{tuned: true}) },
+	"temporal-disk":            func() longCaller { return newTemporal(temporalSetup{tuned: true, onDisk: true}) },
+	"temporal-default":         func() longCaller { return newTemporal(temporalSetup{}) },
 }
 
 // temporalSetup is what the variants of Temporal differ in.

@@ -16,11 +16,11 @@ var (
 	added       = heddle.NewSignal[int]("added")
 )
 
-func registerLongFlows(w *heddle.Worker) {
-	rowFlow.Handle(w, heddleRow)
-	wideFlow.Handle(w, heddleWide)
-	agentFlow.Handle(w, heddleAgent)
-	counterFlow.Handle(w, heddleCount)
+func (h *heddleCaller) registerLongFlows(w *heddle.Worker) {
+	residentIf(h.resident, rowFlow).Handle(w, heddleRow)
+	residentIf(h.resident, wideFlow).Handle(w, heddleWide)
+	residentIf(h.resident, agentFlow).Handle(w, heddleAgent)
+	residentIf(h.resident, counterFlow).Handle(w, heddleCount)
 	sleeperFlow.Do(w, func(f *heddle.Flow, _ heddle.None) error {
 		f.Sleep("sleep", time.Hour)
 		return nil

@@ -86,7 +86,7 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, dbos; for long flows: the same three of Heddle, temporal, temporal-disk, temporal-default")
+	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos; for long flows: the same variants of Heddle, temporal, temporal-disk, temporal-default")
 	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop and submit")
@@ -168,7 +168,7 @@ func peersOf(workload string) []string {
 
 // inTurns runs one peer after the other, on one Postgres.
 func inTurns(ctx context.Context, o options) error {
-	if o.engine == "" && slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") && p != "heddle-embedded" }) {
+	if o.engine == "" && slices.ContainsFunc(o.peers, func(p string) bool { return strings.HasPrefix(p, "heddle") && !strings.HasPrefix(p, "heddle-embedded") }) {
 		dir, err := os.MkdirTemp("", "heddle-bench-")
 		if err != nil {
 			return err
@@ -306,6 +306,6 @@ func print(r Result, asJSON bool) {
 		fmt.Println(string(line))
 		return
 	}
-	fmt.Printf("%-13s %-15s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
+	fmt.Printf("%-13s %-24s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
 }

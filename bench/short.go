@@ -42,10 +42,12 @@ type caller interface {
 }
 
 var callers = map[string]func() caller{
-	"heddle":          func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
-	"heddle-discover": func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
-	"heddle-embedded": func() caller { return &heddleCaller{embedded: true} },
-	"dbos":            func() caller { return &dbosCaller{} },
+	"heddle":                   func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
+	"heddle-discover":          func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
+	"heddle-embedded":          func() caller { return &heddleCaller{embedded: true} },
+	"heddle-resident":          func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}, resident: true} },
+	"heddle-embedded-resident": func() caller { return &heddleCaller{embedded: true, resident: true} },
+	"dbos":                     func() caller { return &dbosCaller{} },
 }
 
 // warmUp is not measured: connections are opened and statements prepared.

@@ -17,6 +17,7 @@ import (
 type heddleCaller struct {
 	heddleSystem
 	embedded bool
+	resident bool // the flows are registered as resident
 	engine   *engine.Engine
 	stop     func()
 	got      sync.Map // by the number of a listener: func()
@@ -43,7 +44,7 @@ func (h *heddleCaller) open(ctx context.Context, dsn string, o options) (err err
 	}
 	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: 1000, Logger: quiet})
 	h.register(w)
-	registerLongFlows(w)
+	h.registerLongFlows(w)
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- w.Run(running) }()
@@ -77,7 +78,7 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		}
 		return n, err
 	})
-	stepsFlow.Handle(w, func(f *heddle.Flow, a work) (n int, err error) {
+	residentIf(h.resident, stepsFlow).Handle(w, func(f *heddle.Flow, a work) (n int, err error) {
 		n = a.N
 		for i := 0; i < a.Steps && err == nil; i++ {
 			n, err = heddle.RunStep(f, "add", func(context.Context) (int, error) { return n + 1, nil })
@@ -95,7 +96,7 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		}
 		return n, err
 	})
-	listenFlow.Do(w, func(f *heddle.Flow, n int) error {
+	residentIf(h.resident, listenFlow).Do(w, func(f *heddle.Flow, n int) error {
 		for range 100 {
 			ping.Receive(f)
 			_, err := heddle.RunStep(f, "got", func(context.Context) (none heddle.None, _ error) {
@@ -109,6 +110,13 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		}
 		return listenFlow.Again(n)
 	})
+}
+
+func residentIf[A, R any](resident bool, kind heddle.FlowKind[A, R]) heddle.FlowKind[A, R] {
+	if resident {
+		return kind.Resident()
+	}
+	return kind
 }
 
 func (h *heddleCaller) close() {
