@@ -170,6 +170,7 @@ func (e *Engine) adjustForReplica(c *raftsched.Config) {
 	// The workers inside other replicas keep running when a leader ends, so none counts as dead.
 	c.DeadProcess = nil
 	c.Agree = e.seat.Agree
+	c.UnpacedSingleGrants = true // in Postgres, such an entry is one small row
 }
 
 // leadFromSeat is called while this replica has the seat. It runs a scheduler node over the shared log until ctx

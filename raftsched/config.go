@@ -54,6 +54,9 @@ type Config struct {
 	// EntryInterval is the shortest average time between two log entries. It limits the wear of the disk. Short
 	// bursts of small entries may go out faster. Default 2 ms.
 	EntryInterval time.Duration
+	// UnpacedSingleGrants exempts entries with one grant from EntryInterval. Set it for a Disk on which small entries cost
+	// little. Otherwise, jobs that follow each other start at most once per interval in the long run.
+	UnpacedSingleGrants bool
 	// The releases of leases wait for an entry with grants, so that they need none of their own. They wait for at
 	// most ReleaseDelay, and only until there are ReleaseLimit of them. Defaults 200 ms and 4,096.
 	ReleaseDelay time.Duration

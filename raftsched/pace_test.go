@@ -32,6 +32,31 @@ func TestPace(t *testing.T) {
 	}
 }
 
+// The clock of the bubble only moves while the scheduler waits on purpose.
+func TestSingleGrantsMayBeUnpaced(t *testing.T) {
+	for _, unpaced := range []bool{false, true} {
+		bubble(t, func(c *Config) { c.UnpacedSingleGrants = unpaced }, func(t *testing.T, w *world) {
+			k := w.worker("p1")
+			const beyondBurst = 100
+			var began time.Time
+			for n := range int32(maxEntryBurst + beyondBurst) {
+				if n == maxEntryBurst {
+					began = time.Now()
+				}
+				w.submit(n + 1)
+				grants := k.poll(1, time.Second)
+				if len(grants) != 1 {
+					t.Fatalf("job %d has %d grants", n+1, len(grants))
+				}
+				k.report(grants[0], nil)
+			}
+			if waited := time.Since(began); (waited == 0) != unpaced {
+				t.Errorf("unpaced is %v, and the last %d jobs have waited for %v", unpaced, beyondBurst, waited)
+			}
+		})
+	}
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

@@ -150,7 +150,9 @@ func (l *loop) proposeEntry(matches []dispatch.Match) {
 	s.spareReleased = nil
 	s.urgent = false
 	s.inFlight = f
-	s.nextEntry = s.pacer.next(l.now, l.cfg.EntryInterval, len(matches))
+	if len(matches) != 1 || !l.cfg.UnpacedSingleGrants {
+		s.nextEntry = s.pacer.next(l.now, l.cfg.EntryInterval, len(matches))
+	}
 	l.fetchArgs(f)
 	l.reign.proposer.propose(entry, func(res *fsm.Result, err error) {
 		l.reign.post(func(l *loop) { l.finishEntry(f, res, err) })
