@@ -13,7 +13,7 @@ import (
 )
 
 // insertWorkflows inserts the rows of workflows for graphs. It fails with a unique violation if one exists.
-func (s *Store) insertWorkflows(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) error {
+func (s *Store) insertWorkflows(ctx context.Context, tx db.DBTX, graphs []*create.Plan) error {
 	var workflows db.InsertWorkflowsParams
 	for _, p := range graphs {
 		create.AddWorkflow(&workflows, p)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,6 +25,9 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	graphs, lone := splitGraphsAndLone(group)
 	if len(graphs) == 0 && len(lone) < create.MinRowsForCopy {
 		return s.writeLone(ctx, lone)
+	}
+	if len(lone) == 0 && fitOneRoundTrip(graphs) {
+		return s.writeSmallGraphs(ctx, graphs)
 	}
 	tx, err := s.flushPool.Begin(ctx)
 	if err != nil {
@@ -99,9 +103,7 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 			return err
 		}
 	}
-	s.clock.Take(&pipe.Batch)            // the database's clock is read on the way, if that is due
-	pg.TakeWarning(conn.Conn().PgConn()) // drops an earlier warning, which would make this commit look doubtful
-	if err := pg.CommitOutcome(conn.Conn().PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close()); err != nil {
+	if err := s.commitPipe(ctx, conn.Conn(), pipe); err != nil {
 		return err
 	}
 	var repeats []*create.Plan
@@ -114,6 +116,63 @@ func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
 	}
 	conn.Release() // the comparison takes a connection from the same pool
 	return s.setResultsOfRepeats(ctx, s.flushQueries, repeats)
+}
+
+// fitOneRoundTrip reports whether graphs need neither COPY nor a decision of the rules.
+func fitOneRoundTrip(graphs []*create.Plan) bool {
+	const maxPayloadBytes = 1 << 20
+	jobs, edges, payloadBytes := 0, 0, 0
+	for _, p := range graphs {
+		if len(p.EmptyBatchEvents) > 0 {
+			return false
+		}
+		jobs += len(p.Jobs)
+		edges += len(p.Edges)
+		for i := range p.Jobs {
+			payloadBytes += len(p.Jobs[i].Payload)
+		}
+	}
+	return max(jobs, edges) < create.MinRowsForCopy && payloadBytes <= maxPayloadBytes
+}
+
+// writeSmallGraphs writes graphs in one round trip and one implicit transaction.
+func (s *Store) writeSmallGraphs(ctx context.Context, graphs []*create.Plan) error {
+	conn, err := s.flushPool.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Release()
+	if err := s.routes.Current(graphs); err != nil {
+		return err
+	}
+	pipe := &create.Pipe{}
+	q := db.New(pipe)
+	err = errors.Join(
+		s.insertWorkflows(ctx, pipe, graphs),
+		create.RowsOf(graphs).Queue(ctx, q),
+		create.QueueCards(ctx, q, graphs),
+		addOwners(ctx, q, graphs),
+		addSubmitters(ctx, q, graphs),
+	)
+	if err != nil {
+		return err
+	}
+	span := tables.SpanOf(planIDs(graphs))
+	pipe.Queue(tables.WithDayPartitions(db.TextRefuseIDsOfLoneJobs, span.Ids), span.Ids, span.First, span.Last)
+	if err := s.commitPipe(ctx, conn.Conn(), pipe); err != nil {
+		return err
+	}
+	for _, p := range graphs {
+		p.MarkCreated()
+	}
+	return nil
+}
+
+// commitPipe runs statements as one implicit transaction.
+func (s *Store) commitPipe(ctx context.Context, conn *pgx.Conn, pipe *create.Pipe) error {
+	s.clock.Take(&pipe.Batch)     // the database's clock is read on the way, if that is due
+	pg.TakeWarning(conn.PgConn()) // drops an earlier warning, which would make this commit look doubtful
+	return pg.CommitOutcome(conn.PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close())
 }
 
 // writeIdempotently writes those submissions of a group that are not stored yet, and compares the others with what is.

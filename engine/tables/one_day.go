@@ -23,11 +23,10 @@ func WithDayPartitions[SQL ~string](sql SQL, idLists ...[]uid.Workflow) SQL {
 		return sql
 	}
 	suffix := day.Suffix()
-	return SQL(strings.NewReplacer(
-		" finished_jobs f", " finished_jobs"+suffix+" f",
-		" attempts a", " attempts"+suffix+" a",
-		" edges e", " edges"+suffix+" e",
-	).Replace(string(sql)))
+	text := strings.ReplaceAll(string(sql), " finished_jobs f", " finished_jobs"+suffix+" f")
+	text = strings.ReplaceAll(text, " attempts a", " attempts"+suffix+" a")
+	text = strings.ReplaceAll(text, " edges e", " edges"+suffix+" e")
+	return SQL(text)
 }
 
 // commonDay returns the day that all ids are of. ok is false if they are of several days, or if there are none.

@@ -5,4 +5,5 @@ const (
 	TextDeleteResurrectedJobs = deleteResurrectedJobs
 	TextDeleteMisplacedJobs   = deleteMisplacedJobs
 	TextFindLoneJobs          = findLoneJobs
+	TextRefuseIDsOfLoneJobs   = refuseIDsOfLoneJobs
 )
