@@ -101,7 +101,7 @@ func (s schedulerAdapter) Poll(ctx context.Context, req raftsched.PollRequest) (
 	for i := range grants {
 		workflows[i] = grants[i].Lease.Job.Workflow
 	}
-	s.engine.watchers.Notify(workflows, nil)
+	s.engine.watchers.NotifyOfLeases(workflows)
 	s.engine.tally.Started(s.engine.clock.now(), len(grants))
 	return grants, epoch, s.notLeaderIfSeatLost(ctx, err)
 }

@@ -55,14 +55,18 @@ UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.sta
                        unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
--- name: PutReplies :exec
--- A message that is rejected without having been received leaves the mailbox.
-UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+-- name: PutReplies :many
+-- A message that is rejected without having been received leaves the mailbox. Unless its place is -1, the round has
+-- also received the message, and this statement does the work of TakeMessages for it.
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, r.place), reply_calls = nullif(r.calls, 0),
+                      stays_open = CASE WHEN m.taken_by IS NULL THEN r.stays_open ELSE m.stays_open END,
                       error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
   FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
-                       unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls, unnest(@error_codes::text[]) AS error_codes) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number,
+                       unnest(@replies::bytea[]) AS reply, unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls,
+                       unnest(@error_codes::text[]) AS error_codes, unnest(@places::int4[]) AS place, unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected OR r.place >= 0) AND m.reply IS NULL
+RETURNING (r.ord)::int4 AS ord, m.scope, m.signal, m.id;
 
 -- name: DropStarts :exec
 -- Of flows that are cancelled: what they leave unread reaches no other run.

@@ -246,6 +246,8 @@ type Subscription struct {
 	Touched <-chan struct{}
 	// Ended receives a value after the workflow or lone job has ended.
 	Ended <-chan struct{}
+	// Reply receives the reply to the message of SubscribeToMessage, if this engine commits it.
+	Reply <-chan model.Reply
 	// Stop ends the subscription.
 	Stop func()
 }
@@ -254,4 +256,6 @@ type Subscription struct {
 // Stop is missed.
 type Watcher interface {
 	Subscribe(id uid.Workflow) Subscription
+	// SubscribeToMessage is for a sender who waits for a reply. The start of a job does not count as a change.
+	SubscribeToMessage(id uid.Workflow, message model.MessageKey) Subscription
 }

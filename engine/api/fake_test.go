@@ -359,6 +359,10 @@ func (f *fake) Drain(_ context.Context, session uint64) error {
 	return f.ask(command{"drain", dag.ID(session), false, ""})
 }
 
+func (f *fake) SubscribeToMessage(id uid.Workflow, _ model.MessageKey) Subscription {
+	return f.Subscribe(id)
+}
+
 func (f *fake) Subscribe(uid.Workflow) Subscription {
 	if f.subs != nil {
 		f.subs <- struct{}{}

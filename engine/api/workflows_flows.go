@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -108,42 +107,6 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	}
 	post.To = uid.Job{Workflow: id, Node: int32(node)}
 	return err
-}
-
-// awaitReply reads the state of a message after each change of its flow. It returns once that state
-// is final, such as with a reply, or once post.Wait is over.
-func (s *workflowService) awaitReply(ctx context.Context, post *model.Post, posted model.Posted) (*heddlev1.PostResponse, error) {
-	timeout := time.NewTimer(post.Wait)
-	defer timeout.Stop()
-	run := posted.Run
-	changes := s.watcher.Subscribe(run)
-	defer func() { changes.Stop() }()
-	timedOut := false
-	for {
-		res, err := s.flows.MessageState(ctx, posted.Scope, post.Signal, post.ID)
-		isFinal := res.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED
-		if err != nil || timedOut || isFinal {
-			return res, err
-		}
-		if res.GetWorkflowId() != run.String() { // the mailbox has moved to the next run of the chain
-			run, err = wire.WorkflowID("workflow_id", res.GetWorkflowId())
-			if err != nil {
-				return nil, err
-			}
-			changes.Stop()
-			changes = s.watcher.Subscribe(run)
-			continue
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-timeout.C:
-			timedOut = true
-		case <-changes.Ended:
-		case <-changes.Touched:
-		case <-time.After(recheckInterval):
-		}
-	}
 }
 
 // Published returns the state that a flow has published.

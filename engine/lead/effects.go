@@ -30,6 +30,9 @@ func (l *Leader) ApplyEffects(eff *model.Effects) {
 	for _, id := range eff.Resumed {
 		l.node.SetWorkflowPaused(id, false)
 	}
+	if len(eff.Replies) > 0 { // before Notify, which would make their senders read the database
+		l.cfg.Watchers.DeliverReplies(eff.Replies)
+	}
 	if len(eff.Touched)+len(eff.Ended) > 0 {
 		l.cfg.Watchers.Notify(eff.Touched, eff.Ended)
 	}

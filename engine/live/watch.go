@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -38,7 +39,13 @@ type Watchers struct {
 }
 
 // subscriber has the channels of an api.Subscription.
-type subscriber struct{ touched, ended chan struct{} }
+type subscriber struct {
+	touched, ended chan struct{}
+
+	// reply is nil unless the subscriber waits for the reply to message.
+	reply   chan model.Reply
+	message model.MessageKey
+}
 
 // NewWatchers returns Watchers without subscribers. leading reports whether this engine leads. ended reads which of
 // some workflows have ended, and is only called by Run.
@@ -48,7 +55,17 @@ func NewWatchers(log *slog.Logger, leading func() bool, ended func(context.Conte
 
 // Subscribe implements api.Watcher.
 func (w *Watchers) Subscribe(id uid.Workflow) api.Subscription {
-	s := &subscriber{touched: make(chan struct{}, 1), ended: make(chan struct{}, 1)}
+	return w.subscribe(id, &subscriber{})
+}
+
+// SubscribeToMessage implements api.Watcher.
+func (w *Watchers) SubscribeToMessage(id uid.Workflow, message model.MessageKey) api.Subscription {
+	return w.subscribe(id, &subscriber{reply: make(chan model.Reply, 1), message: message})
+}
+
+func (w *Watchers) subscribe(id uid.Workflow, s *subscriber) api.Subscription {
+	s.touched = make(chan struct{}, 1)
+	s.ended = make(chan struct{}, 1)
 	w.mu.Lock()
 	if w.subs[id] == nil {
 		w.subs[id] = make(map[*subscriber]struct{}, 1)
@@ -56,7 +73,7 @@ func (w *Watchers) Subscribe(id uid.Workflow) api.Subscription {
 	w.subs[id][s] = struct{}{}
 	w.mu.Unlock()
 	pace.Wake(w.subscribed)
-	return api.Subscription{Touched: s.touched, Ended: s.ended, Stop: func() { w.unsubscribe(id, s) }}
+	return api.Subscription{Touched: s.touched, Ended: s.ended, Reply: s.reply, Stop: func() { w.unsubscribe(id, s) }}
 }
 
 func (w *Watchers) unsubscribe(id uid.Workflow, s *subscriber) {
@@ -84,6 +101,37 @@ func (w *Watchers) Notify(touched, ended []uid.Workflow) {
 		for s := range w.subs[id] {
 			pace.Wake(s.touched)
 			pace.Wake(s.ended)
+		}
+	}
+}
+
+// NotifyOfLeases wakes the subscribers of workflows in which jobs have started. It leaves out those who wait for a
+// reply, since a lease changes no message.
+func (w *Watchers) NotifyOfLeases(ids []uid.Workflow) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, id := range ids {
+		for s := range w.subs[id] {
+			if s.reply == nil {
+				pace.Wake(s.touched)
+			}
+		}
+	}
+}
+
+// DeliverReplies gives committed replies to the subscribers who wait for them.
+func (w *Watchers) DeliverReplies(replies []model.Reply) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, reply := range replies {
+		for s := range w.subs[reply.Run] {
+			if s.message != reply.Message {
+				continue
+			}
+			select {
+			case s.reply <- reply:
+			default: // it has an earlier reply, from before a retry
+			}
 		}
 	}
 }

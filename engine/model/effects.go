@@ -17,6 +17,7 @@ type Effects struct {
 	CancelRequests []uid.Job               // running jobs whose workers must be asked to cancel them
 	Ended          []uid.Workflow          // workflows and lone jobs that have ended
 	Succeeded      []Success               // those of Ended that are known to have succeeded
+	Replies        []Reply                 // replies that flows have stored; their runs are in Touched
 	Touched        []uid.Workflow          // workflows in which anything has changed
 	Resumed        []uid.Workflow          // workflows whose pause was lifted by a cancel
 	Cascades       bool                    // the transaction has started cascades

@@ -42,6 +42,19 @@ type Posted struct {
 	Err           error
 }
 
+// MessageKey identifies a message. Its Scope is that of Posted.
+type MessageKey struct{ Scope, Signal, ID string }
+
+// Reply is a flow's stored reply to a message.
+type Reply struct {
+	Message MessageKey
+	Run     uid.Workflow
+	// Body is the value, or the error if the flow has rejected the message.
+	Body       []byte
+	Rejected   bool
+	ErrorCodes []string
+}
+
 // UnreadMove asks to drop or redirect unread messages of the flow From.
 type UnreadMove struct {
 	From uid.Job

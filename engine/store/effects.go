@@ -37,6 +37,7 @@ func (e *effectsBuilder) addAll(other model.Effects) {
 	e.CancelRequests = append(e.CancelRequests, other.CancelRequests...)
 	e.Ended = append(e.Ended, other.Ended...)
 	e.Succeeded = append(e.Succeeded, other.Succeeded...)
+	e.Replies = append(e.Replies, other.Replies...)
 	e.Touched = append(e.Touched, other.Touched...)
 	e.Resumed = append(e.Resumed, other.Resumed...)
 	e.Cascades = e.Cascades || other.Cascades

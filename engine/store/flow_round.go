@@ -70,12 +70,11 @@ func (r *startRequest) keyIsFreeAfter(ending model.Ending) bool {
 type roundsPlan struct {
 	items []flowItem
 
-	calls            db.PutCallsParams
-	deliveries       db.PutDeliveriesParams
-	receivedMessages db.TakeMessagesParams
-	replies          db.PutRepliesParams
-	published        db.PublishParams
-	stuckFlows       db.SetUndosAtFailureParams
+	calls      db.PutCallsParams
+	deliveries db.PutDeliveriesParams
+	mail       mailWrites
+	published  db.PublishParams
+	stuckFlows db.SetUndosAtFailureParams
 	// rareWrites queue the statements that are about one flow each, because few rounds need them.
 	rareWrites []func(*pipelinedTx)
 
@@ -215,12 +214,7 @@ func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuil
 	if p := &plan.deliveries; len(p.Ids) > 0 {
 		tx.queue(db.PutDeliveriesSQL, p.Ids, p.Nodes, p.Places, p.Lanes, p.ToParents, p.Undos, p.Authors, p.Restrictions, p.Bodies)
 	}
-	if p := &plan.receivedMessages; len(p.Ids) > 0 {
-		tx.queue(db.TakeMessagesSQL, p.Ids, p.Nodes, p.Numbers, p.Places, p.StayOpen)
-	}
-	if p := &plan.replies; len(p.Ids) > 0 {
-		tx.queue(db.PutRepliesSQL, p.Ids, p.Nodes, p.Numbers, p.Replies, p.Rejected, p.Calls, p.ErrorCodes)
-	}
+	plan.mail.queue(tx, effects)
 	if p := &plan.published; len(p.Ids) > 0 {
 		tx.queue(db.PublishSQL, p.Ids, p.Nodes, p.Bodies)
 	}

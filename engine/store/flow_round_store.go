@@ -5,10 +5,8 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // storeRound plans the writes of all that a round brings: calls with their nodes, replies, published state and more.
@@ -42,9 +40,7 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 	}
 	g.events = append(g.events, filledEvents...)
 
-	for _, reply := range round.Replies {
-		p.addReply(reply)
-	}
+	p.rounds.mail.addRound(p.item.Job, round)
 	if round.Published != nil {
 		published := &p.rounds.published
 		published.Ids = append(published.Ids, id)
@@ -71,7 +67,7 @@ func (p *roundPlanner) addRareWrite(sql string, args ...any) {
 	p.rounds.rareWrites = append(p.rounds.rareWrites, func(tx *pipelinedTx) { tx.queue(sql, args...) })
 }
 
-// addCall stores a new or changed call. If the call receives a message, that leaves the mailbox in the same transaction.
+// addCall stores a new or changed call.
 func (p *roundPlanner) addCall(call *model.Call) error {
 	notes, err := p.encodedNotesOf(call)
 	if err != nil {
@@ -85,28 +81,7 @@ func (p *roundPlanner) addCall(call *model.Call) error {
 	calls.Bodies = append(calls.Bodies, call.Body)
 	calls.Names = append(calls.Names, call.UniqueName())
 	calls.Notes = append(calls.Notes, notes)
-	if call.Message != 0 {
-		received := &p.rounds.receivedMessages
-		received.Ids = append(received.Ids, p.graph.id)
-		received.Nodes = append(received.Nodes, int32(p.id))
-		received.Numbers = append(received.Numbers, call.Message)
-		received.Places = append(received.Places, call.Place)
-		received.StayOpen = append(received.StayOpen, call.GetNotes().GetStaysOpen())
-	}
 	return nil
-}
-
-// addReply stores the reply to a message. Its body is the error if the flow rejects the message, and otherwise the value.
-func (p *roundPlanner) addReply(reply *heddlev1.Reply) {
-	body := append([]byte(reply.GetError()), reply.GetValue()...) // never nil, which would be stored as no reply
-	replies := &p.rounds.replies
-	replies.Ids = append(replies.Ids, p.graph.id)
-	replies.Nodes = append(replies.Nodes, int32(p.id))
-	replies.Numbers = append(replies.Numbers, reply.GetMessage())
-	replies.Replies = append(replies.Replies, body)
-	replies.Rejected = append(replies.Rejected, reply.GetError() != "")
-	replies.Calls = append(replies.Calls, max(reply.GetCalls(), 0))
-	replies.ErrorCodes = append(replies.ErrorCodes, string(errcode.SetOf(reply.GetErrorCodes())))
 }
 
 // nodeOfCall returns the node of a call, which it may have got in this transaction. It returns 0 if the call has none.

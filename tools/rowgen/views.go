@@ -46,6 +46,7 @@ var views = []view{
 	{name: "LostKeys"},
 	{name: "MailboxSizes"},
 	{name: "OpenMembers"},
+	{name: "PutReplies"},
 	{name: "ReadCalls"},
 	{name: "ReadMail"},
 	{name: "StoreStepCalls"},

@@ -562,16 +562,20 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 	return err
 }
 
-const putReplies = `-- name: PutReplies :exec
-UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+const putReplies = `-- name: PutReplies :many
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, r.place), reply_calls = nullif(r.calls, 0),
+                      stays_open = CASE WHEN m.taken_by IS NULL THEN r.stays_open ELSE m.stays_open END,
                       error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.id, a.node, a.number, a.reply, a.rejected, a.calls, a.error_codes, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
-                       unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls, unnest($7::text[]) AS error_codes) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
+  FROM (SELECT a.ord, a.id, a.node, a.number, a.reply, a.rejected, a.calls, a.error_codes, a.place, a.stays_open, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int8[]) AS number,
+                       unnest($5::bytea[]) AS reply, unnest($6::bool[]) AS rejected, unnest($7::int4[]) AS calls,
+                       unnest($8::text[]) AS error_codes, unnest($9::int4[]) AS place, unnest($10::bool[]) AS stays_open) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected OR r.place >= 0) AND m.reply IS NULL
+RETURNING (r.ord)::int4 AS ord, m.scope, m.signal, m.id
 `
 
 type PutRepliesParams struct {
+	Ords       []int32
 	Ids        []uid.Workflow
 	Nodes      []int32
 	Numbers    []int64
@@ -579,11 +583,22 @@ type PutRepliesParams struct {
 	Rejected   []bool
 	Calls      []int32
 	ErrorCodes []string
+	Places     []int32
+	StayOpen   []bool
 }
 
-// A message that is rejected without having been received leaves the mailbox.
-func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
-	_, err := q.db.Exec(ctx, putReplies,
+type PutRepliesRow struct {
+	Ord    int32
+	Scope  string
+	Signal string
+	ID     string
+}
+
+// A message that is rejected without having been received leaves the mailbox. Unless its place is -1, the round has
+// also received the message, and this statement does the work of TakeMessages for it.
+func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) ([]PutRepliesRow, error) {
+	rows, err := q.db.Query(ctx, putReplies,
+		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
 		arg.Numbers,
@@ -591,8 +606,30 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 		arg.Rejected,
 		arg.Calls,
 		arg.ErrorCodes,
+		arg.Places,
+		arg.StayOpen,
 	)
-	return err
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []PutRepliesRow
+	for rows.Next() {
+		var i PutRepliesRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Scope,
+			&i.Signal,
+			&i.ID,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const readMail = `-- name: ReadMail :many
