@@ -29,6 +29,9 @@ func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post)
 		}
 	}
 	results, effects, err := s.tryPost(ctx, reign, posts)
+	if errors.Is(err, errAddresseeChanged) { // the second try expects no flow
+		results, effects, err = s.tryPost(ctx, reign, posts)
+	}
 	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the flows that are still locked
 		return s.tryPost(ctx, reign, posts)
 	}
@@ -43,9 +46,6 @@ func flowToStart(post *model.Post) *model.Job {
 	return post.Start.Nodes[0].Job
 }
 
-// messageKey identifies a message. A second one with the same key is a repeat, and is not stored.
-type messageKey struct{ scope, signal, id string }
-
 // tryPost is one transaction of Post. It returns model.ErrFlowLocked if it has waited in vain for the lock of a flow.
 func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post) ([]model.Posted, model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
@@ -53,32 +53,20 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		return nil, model.Effects{}, err
 	}
 	defer tx.close()
-	results, todo, err := findAddressees(ctx, tx, posts)
-	if err != nil {
-		return nil, model.Effects{}, err
-	}
-	todo, err = denyForeignAddressees(ctx, db.New(tx.conn), posts, results, todo)
-	if err != nil {
-		return nil, model.Effects{}, err
-	}
-	todo, err = s.suspectedRuns.skipStillLocked(ctx, tx, results, todo)
-	if err != nil {
-		return nil, model.Effects{}, err
-	}
 	graphs := s.newGraphSet()
-	mailboxes, err := s.lockAddressees(ctx, tx, graphs, distinctAddressees(posts, results, todo))
+	results, todo, mailboxes, err := s.findAndLockAddressees(ctx, tx, graphs, posts)
 	if err != nil {
 		return nil, model.Effects{}, err
 	}
 
 	var messages messageParams
 	writer := &decisionWriter{}
-	stored := map[messageKey]bool{}
+	stored := map[model.MessageKey]bool{} // a second message with the same key is a repeat
 	refused := refusedSignals{}
 	for _, i := range todo {
 		post := &posts[i]
 		result := &results[i]
-		key := messageKey{result.Scope, post.Signal, post.ID}
+		key := model.MessageKey{Scope: result.Scope, Signal: post.Signal, ID: post.ID}
 		if stored[key] {
 			continue
 		}
@@ -97,6 +85,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		}
 		messages.add(&message, result, id)
 		stored[key] = true
+		s.recentAddressees.put(post, to)
 		mailbox.Add(post.Signal, len(post.Value)) // so that the next message is checked against a mailbox that has this one
 		writer.effects.Touched = append(writer.effects.Touched, result.Run)
 
@@ -118,6 +107,37 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	deliveredPosts(posts, results, func(r *model.Posted) bool { return r.Err == nil }).queue(tx)
 	effects, err := graphs.decideAndCommit(ctx, tx, writer)
 	return results, effects, err
+}
+
+// findAndLockAddressees does what findAddressees and lockAddressees do, and refuses the messages that their senders may
+// not post. That takes two round trips, or one if the flow is expected.
+func (s *Store) findAndLockAddressees(ctx context.Context, tx *pipelinedTx, graphs *graphSet, posts []model.Post) (results []model.Posted, todo []int, mailboxes map[uid.Job]flow.Mailbox, err error) {
+	expected, isExpected := s.takeExpectedAddressee(posts)
+	var lockedEarly jobList
+	if isExpected {
+		lockedEarly.add(expected.Workflow, dag.ID(expected.Node))
+		mailboxes = queueAddresseeLocks(tx, graphs, lockedEarly)
+	}
+	results, todo, err = findAddressees(ctx, tx, posts)
+	if err != nil {
+		return nil, nil, nil, s.suspectIfTimedOut(err, lockedEarly)
+	}
+	todo, err = denyForeignAddressees(ctx, db.New(tx.conn), posts, results, todo)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if isExpected {
+		if len(todo) > 0 && addresseeOf(&posts[0], &results[0]) != expected {
+			return nil, nil, nil, errAddresseeChanged
+		}
+		return results, todo, mailboxes, nil
+	}
+	todo, err = s.suspectedRuns.skipStillLocked(ctx, tx, results, todo)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	mailboxes, err = s.lockAddressees(ctx, tx, graphs, distinctAddressees(posts, results, todo))
+	return results, todo, mailboxes, err
 }
 
 // findAddressees finds the run that each message is for, without taking locks. It completes the results of the messages
@@ -206,16 +226,25 @@ func (s *Store) lockAddressees(ctx context.Context, tx *pipelinedTx, graphs *gra
 	if len(flows.ids) == 0 {
 		return nil, nil
 	}
+	mailboxes := queueAddresseeLocks(tx, graphs, flows)
+	return mailboxes, s.suspectIfTimedOut(tx.send(ctx), flows)
+}
+
+// queueAddresseeLocks queues the statements of lockAddressees. The map is filled when they are sent.
+func queueAddresseeLocks(tx *pipelinedTx, graphs *graphSet, flows jobList) map[uid.Job]flow.Mailbox {
 	tx.queue(db.SetLockTimeoutSQL, pg.Millis(postLockWait))
 	graphs.queueFlowLocks(tx, flows)
 	tx.queue(db.SetLockTimeoutSQL, dsn.LockTimeout) // the usual timeout, for the rest of the transaction
-	mailboxes := queueMailboxReads(tx, flows)
-	err := tx.send(ctx)
-	if pg.Code(err) == pg.CodeLockTimeout {
+	return queueMailboxReads(tx, flows)
+}
+
+// suspectIfTimedOut returns model.ErrFlowLocked if err says that the locks of flows took too long, and otherwise err.
+func (s *Store) suspectIfTimedOut(err error, flows jobList) error {
+	if len(flows.ids) > 0 && pg.Code(err) == pg.CodeLockTimeout {
 		s.suspectedRuns.add(flows.ids)
-		return nil, model.ErrFlowLocked
+		return model.ErrFlowLocked
 	}
-	return mailboxes, err
+	return err
 }
 
 // checkMessage returns why a flow cannot take a message, or nil. The flow must be locked.

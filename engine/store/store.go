@@ -65,8 +65,9 @@ type Store struct {
 
 	routes    *routes.Dictionary
 	knownDays dayCache // the days whose partitions are known to exist
-	// suspectedRuns is used only by Post. It needs no lock, because only one call of Post is under way at a time.
-	suspectedRuns suspectedRuns
+	// These are used only by Post. They need no lock, because only one call of Post is under way at a time.
+	suspectedRuns    suspectedRuns
+	recentAddressees recentAddressees
 
 	// Keys manages the unique keys of runs.
 	Keys *unique.Keys
@@ -117,6 +118,7 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	}
 	s.routes = routes.New(s.queries, s.flushQueries)
 	s.suspectedRuns = suspectedRuns{}
+	s.recentAddressees = recentAddressees{}
 	server.Greet(s.checkNotGoneBack)
 	if err := schema.Check(ctx, s.flushPool); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// maxRecentAddressees bounds the memory of recentAddressees. Beyond it, the earlier entries are forgotten.
+const maxRecentAddressees = 10_000
+
+// errAddresseeChanged says that Post has locked the expected flow, but that the message is for another one. It needs a new
+// transaction, since a second lock could be out of order.
+var errAddresseeChanged = errors.New("the message is for another flow than the last one")
+
+// recentAddressees remembers which flow has got the last message of a sender to an address. Post can then lock that flow
+// in the round trip in which it looks the address up. A wrong entry only costs time.
+type recentAddressees map[senderAndAddress]uid.Job
+
+// senderAndAddress includes the sender, so that nobody locks a flow to which they have never been allowed to post.
+type senderAndAddress struct {
+	sender string
+	key    string
+	to     uid.Job
+}
+
+func senderAndAddressOf(post *model.Post) senderAndAddress {
+	return senderAndAddress{sender: post.By, key: post.Key, to: post.To}
+}
+
+func (recent recentAddressees) put(post *model.Post, addressee uid.Job) {
+	if len(recent) >= maxRecentAddressees {
+		clear(recent)
+	}
+	recent[senderAndAddressOf(post)] = addressee
+}
+
+// takeExpectedAddressee returns and forgets the flow that a single message is probably for. It expects none for several
+// messages: they share their round trips, and one wrong entry would make all of them start over.
+func (s *Store) takeExpectedAddressee(posts []model.Post) (addressee uid.Job, ok bool) {
+	if len(posts) != 1 {
+		return uid.Job{}, false
+	}
+	key := senderAndAddressOf(&posts[0])
+	addressee, ok = s.recentAddressees[key]
+	delete(s.recentAddressees, key)
+	return addressee, ok && !s.suspectedRuns[addressee.Workflow]
+}
