@@ -30,6 +30,12 @@ func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, selection mode
 	return r.Reader.Read(ctx, lease.Job, selection)
 }
 
+// IsLeased implements api.Flows.
+func (r flowReader) IsLeased(lease api.LeaseRef) bool {
+	_, err := r.leader.Admit(lease)
+	return err == nil
+}
+
 // KeepsNotes implements api.Flows.
 func (r flowReader) KeepsNotes() bool { return r.leader.KeepsFlowNotes() }
 

@@ -316,50 +316,59 @@ UPDATE flows x SET mark = x.earlier_mark, mark_reason = x.earlier_reason, mark_o
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark + 0 NOT IN (0, 2);
 
--- What rounds read.
+-- What rounds read. Each statement reads several flows, and ord says to which one a row belongs.
+
+-- name: UseGenericPlans :exec
+-- For the rest of the transaction. To plan ReadCalls takes many times as long as to run it.
+SELECT set_config('plan_cache_mode', 'force_generic_plan', true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+       set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true);
 
 -- name: FlowHead :many
-SELECT j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
+SELECT (r.ord)::int4 AS ord, j.writes, j.life, j.flags, clock_timestamp()::timestamptz AS now, f.era, sha256(f.published)::bytea AS published_sum, f.unreached, f.args,
        f.counted_eras, f.forgotten, f.tags,
        f.undos, f.undo_positions, f.waived, (f.origin IS NOT NULL OR f.args IS NOT NULL)::bool AS continued
-  FROM jobs j LEFT JOIN flows f ON f.workflow_id = j.workflow_id AND f.node = j.node
- WHERE j.workflow_id = @id AND j.node = @node;
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+  LEFT JOIN flows f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 
 -- name: ReadVerdicts :many
--- The receives whose messages were rejected, or whose replies no longer bind: at some earlier places, and from a place on.
-SELECT m.taken_by::int4 AS place, coalesce(m.reply_calls < 0, false)::bool AS unbound
-  FROM (SELECT e.place AS lo, e.place AS hi FROM (SELECT unnest(@earlier::int4[]) AS place) e UNION ALL SELECT @place::int4, 2147483647) r
+-- The receives in some ranges of places whose messages were rejected, or whose replies no longer bind.
+SELECT (r.ord)::int4 AS ord, m.taken_by::int4 AS place, coalesce(m.reply_calls < 0, false)::bool AS unbound
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
  CROSS JOIN LATERAL (SELECT i.taken_by, i.reply_calls FROM messages i
-                      WHERE i.workflow_id = @id AND i.node = @node AND i.taken_by BETWEEN r.lo AND r.hi AND i.taken_by >= 0 AND (i.rejected OR i.reply_calls < 0)
+                      WHERE i.workflow_id = r.id AND i.node = r.node AND i.taken_by BETWEEN r.lo AND r.hi AND i.taken_by >= 0 AND (i.rejected OR i.reply_calls < 0)
                       ORDER BY i.taken_by OFFSET 0) m
- ORDER BY 1;
+ ORDER BY 2;
 
 -- name: ReadCalls :many
--- Calls at some earlier places and from a place on, with what their nodes say: as many as begin within so many bytes. before counts the bytes.
+-- Calls in some ranges of places, with what their nodes say: of each flow, as many as begin within so many bytes. before counts the bytes.
+-- The smallest and the largest id leave out the partitions of other days.
 -- A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
-       r.notes, r.may_have_run, r.error_codes
-  FROM (SELECT s.*, sum(s.size) OVER (ORDER BY s.place) - s.size AS before
-          FROM (SELECT c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
+       r.notes, r.may_have_run, r.error_codes, (r.ord)::int4 AS ord
+  FROM (SELECT s.*, sum(s.size) OVER (PARTITION BY s.ord ORDER BY s.place) - s.size AS before
+          FROM (SELECT w.ord, c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
                        b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
-                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
+                             ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
-                  FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place >= @place::int4
-                        UNION ALL
-                        SELECT o.place, o.child, o.body, o.notes FROM (SELECT unnest(@earlier::int4[]) AS wanted) e
-                         CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place = e.wanted LIMIT 1) o) c
-                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) j ON true
+                  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) w
+                 CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i
+                                      WHERE i.workflow_id = w.id AND i.node = w.node AND i.place BETWEEN w.lo AND w.hi OFFSET 0) c
+                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
-                                      WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
-                  LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) b ON true
+                                      WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child
+                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
-                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 0 LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true) s) r
- WHERE r.before < @bytes::int8 ORDER BY r.place;
+                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 0
+                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 1
+                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) p ON true) s) r
+ WHERE r.before < @bytes::int8 ORDER BY r.ord, r.place;
 
 -- name: MapMembers :many
 -- The jobs of a batch that has ended, as many as end within so many bytes.

@@ -162,16 +162,18 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
    AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & 134217728 = 0 OFFSET 0);
 
 -- name: ReadMail :many
--- The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
+-- For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body,
-       m.headers
-  FROM mailboxes b
+       (CASE WHEN row_number() OVER (PARTITION BY r.ord, m.signal ORDER BY m.number) = 1
+                  OR sum(m.size) OVER (PARTITION BY r.ord ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body,
+       m.headers, (r.ord)::int4 AS ord
+  FROM (SELECT a.ord, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
+                      WHERE i.workflow_id = r.box AND i.node = r.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT @max_rows) m
- WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = @id::uuid AND x.node = @node::int4), @id::uuid) AND b.node = @node::int4
- ORDER BY m.number;
+ ORDER BY r.ord, m.number;
 
 -- name: MessageFate :many
 -- open: its flow has not ended; that may still lie in the inbox. passed: the flow has begun anew since, or it has

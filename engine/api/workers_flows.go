@@ -21,6 +21,10 @@ type Flows interface {
 	// Read returns a page of a flow's state for a round, beginning with the first selected call.
 	// The lease must still be valid.
 	Read(ctx context.Context, lease LeaseRef, selection model.CallSelection) (*heddlev1.FlowState, error)
+	// ReadGroup reads several flows at once, and returns nil for those that need Read. The caller checks their leases.
+	ReadGroup(ctx context.Context, reads []model.FlowRead) ([]*heddlev1.FlowState, error)
+	// IsLeased reports whether a lease is still valid.
+	IsLeased(lease LeaseRef) bool
 	// KeepsNotes reports whether every engine that may lead stores the notes of flows.
 	KeepsNotes() bool
 	// WorkTogether reports whether every engine that may lead knows what needs FlowState.together.
@@ -51,9 +55,12 @@ func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[hedd
 		return nil, err
 	}
 	res := &heddlev1.ReadCallsResponse{}
-	if m.GetPath() {
+	switch {
+	case m.GetPath():
 		res.Path, err = s.flows.Path(ctx, lease)
-	} else {
+	case len(m.GetOthers()) > 0 && m.GetKnowsSince():
+		res, err = s.readFlowGroup(ctx, lease, m)
+	default:
 		res.State, err = s.readFlowState(ctx, lease, m)
 	}
 	return respond(res, err)
@@ -62,7 +69,7 @@ func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[hedd
 // readFlowState reads a page of a flow's state. It refuses a worker whose SDK does not know Since if
 // the flow has passed one. That worker would run the old branch of the code after the new one.
 func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.FlowState, error) {
-	selection, err := callSelectionOf(m)
+	selection, err := callSelectionOf(firstFlowRead(m))
 	if err != nil {
 		return nil, err
 	}
@@ -75,14 +82,19 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 	}
-	state.MaxBody = announcedMaxBody(s.limits)
-	state.KeepsNotes = s.flows.KeepsNotes()
-	state.Together = s.flows.WorkTogether()
+	s.announceAbilities(state)
 	return state, nil
 }
 
+// announceAbilities adds to a state what the engines accept from a round.
+func (s *workerService) announceAbilities(state *heddlev1.FlowState) {
+	state.MaxBody = announcedMaxBody(s.limits)
+	state.KeepsNotes = s.flows.KeepsNotes()
+	state.Together = s.flows.WorkTogether()
+}
+
 // callSelectionOf checks and converts the places that a request asks for.
-func callSelectionOf(m *heddlev1.ReadCallsRequest) (model.CallSelection, error) {
+func callSelectionOf(m *heddlev1.FlowRead) (model.CallSelection, error) {
 	earlier := m.GetEarlier().GetPlaces()
 	if len(earlier) > 2*flow.Calls {
 		return model.CallSelection{}, wire.Invalid("earlier", "%d places are over the limit of %d", len(earlier), 2*flow.Calls)

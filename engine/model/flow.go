@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // CallSelection says which calls of a flow a round reads. The zero value selects all.
@@ -13,6 +14,12 @@ type CallSelection struct {
 	Earlier []int32 // and those at these lower places, in rising order
 	// KnowsOthers is true if the worker remembers which of the other calls have rejected their messages.
 	KnowsOthers bool
+}
+
+// FlowRead asks for the state of a flow, with some of its calls.
+type FlowRead struct {
+	Job   uid.Job
+	Calls CallSelection
 }
 
 // Round is what a round of a flow asks to store. heddle.v1.Round describes the fields in detail.

@@ -76,7 +76,7 @@ func TestBacklogCostsNoReads(t *testing.T) {
 		put.add(&newMessage{Post: &model.Post{Signal: "s", ID: "new"}, startArgs: []byte(`1`)}, &model.Posted{Run: f.id, Scope: first.String()}, 1)
 		_, sizesErr := q.MailboxSizes(ctx, db.MailboxSizesParams{Ids: ids, Nodes: nodes})
 		putErr := q.PutMessages(ctx, db.PutMessagesParams(put))
-		_, mailErr := q.ReadMail(ctx, db.ReadMailParams{ID: f.id, Node: 1, MaxRows: 10})
+		_, mailErr := q.ReadMail(ctx, db.ReadMailParams{Ords: zero, Ids: ids, Nodes: nodes, MaxRows: 10})
 		_, haveErr := q.HaveMail(ctx, db.HaveMailParams{Ords: zero, Ids: ids, Nodes: nodes, Signals: []string{"s"}, Taken: []int64{oldest}})
 		_, startsErr := q.FirstStarts(ctx, db.FirstStartsParams{Ords: zero, Ids: ids, Taken: []int64{oldest}})
 		takeErr := q.TakeMessages(ctx, db.TakeMessagesParams{Ids: ids, Nodes: nodes, Numbers: []int64{oldest}, Places: zero})

@@ -156,7 +156,7 @@ func TestEveryPayloadOfEveryMessageIsEncodedAndDecoded(t *testing.T) {
 // No interceptor sees the calls of workers. A new way for payloads there needs code in sdk/internal/worker.
 func TestWorkersKnowAllTheirPayloads(t *testing.T) {
 	want := []string{
-		"PollResponse.leases", "ReadCallsResponse.state", "ReadStepsResponse.steps", "ReportRequest.reports",
+		"PollResponse.leases", "ReadCallsResponse.state", "ReadCallsResponse.others", "ReadStepsResponse.steps", "ReportRequest.reports",
 		"StoreCallsRequest.rounds", "StoreStepsRequest.steps", "StoreStepsResponse.earlier",
 	}
 	var got []string

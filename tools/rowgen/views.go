@@ -49,6 +49,7 @@ var views = []view{
 	{name: "PutReplies"},
 	{name: "ReadCalls"},
 	{name: "ReadMail"},
+	{name: "ReadVerdicts"},
 	{name: "StoreStepCalls"},
 	{name: "StoreSteps"},
 	{name: "TakenNames"},

@@ -4,14 +4,12 @@ package flows
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
@@ -26,6 +24,8 @@ import (
 const (
 	// pageBytes is about how much one answer to Read holds, of calls and of mail.
 	pageBytes = 2 << 20
+	// groupBytes is how much one answer to ReadGroup holds at most.
+	groupBytes = 8 << 20
 	// mailOfSignal is how many messages of one signal a round gets.
 	mailOfSignal = 100
 )
@@ -43,7 +43,7 @@ func New(pool *pgxpool.Pool) *Reader { return &Reader{pool: pool, db: db.New(poo
 // the time first, and the mail last: a round that has missed a write then fails its own next one, and no
 // timer wins against an event that came before it.
 func (r *Reader) Read(ctx context.Context, job uid.Job, selection model.CallSelection) (*heddlev1.FlowState, error) {
-	b := &pgx.Batch{}
+	b := newReadBatch()
 	read := queueRead(b, job, selection)
 	if err := r.pool.SendBatch(ctx, b).Close(); err != nil {
 		return nil, fmt.Errorf("read the calls of flow %s: %w", job, err)
@@ -61,90 +61,40 @@ func (r *Reader) Read(ctx context.Context, job uid.Job, selection model.CallSele
 	return state, nil
 }
 
-// queueRead queues the statements of Read. Once they are sent, the function returns the state, without the jobs of its maps.
-func queueRead(b *pgx.Batch, job uid.Job, selection model.CallSelection) func() (*heddlev1.FlowState, error) {
-	var state *heddlev1.FlowState
-	var calls []*heddlev1.Call
-	var mail []*heddlev1.Mail
-	var bytes int64
-	var damaged error
-	b.Queue(db.FlowHeadSQL, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
-		if rows.Next() {
-			head, err := pgx.RowToStructByPos[db.FlowHeadRow](rows)
-			if err != nil {
-				return err
-			}
-			state = stateOf(&head)
-			if head.Forgotten != nil {
-				damaged = json.Unmarshal(head.Forgotten, &state.Forgotten)
-			}
-			if head.Tags != nil && damaged == nil {
-				state.Tags = &heddlev1.FlowTags{}
-				damaged = proto.Unmarshal(head.Tags, state.Tags)
-			}
-		}
-		return rows.Err()
-	})
-	db.ReadCallsQuery.Queue(b, job.Workflow, job.Node, selection.From, selection.Earlier, pageBytes).ForEach(func(row db.ReadCallsView) {
-		c, err := callOf(row, state.GetLife())
-		if err != nil {
-			damaged = err
-		}
-		calls, bytes = append(calls, c), row.Bytes()
-	})
-	verdicts := queueVerdicts(b, job, selection)
-	last, count := map[string]*heddlev1.Mail{}, map[string]int{}
-	db.ReadMailQuery.Queue(b, pageBytes, mailOfSignal+1, job.Workflow, job.Node).ForEach(func(row db.ReadMailView) {
-		signal := row.Signal()
-		count[signal]++
-		if row.BodyIsNull() || count[signal] > mailOfSignal {
-			last[signal].More = true
-			return
-		}
-		headers, err := tables.DecodeHeaders(row.Headers())
-		if err != nil {
-			damaged = err
-		}
-		last[signal] = &heddlev1.Mail{Number: row.Number(), Signal: signal, SentUs: row.SentAt(), Value: row.Body(), Headers: headers}
-		mail = append(mail, last[signal])
-	})
-	return func() (*heddlev1.FlowState, error) {
-		switch {
-		case damaged != nil:
-			return nil, fmt.Errorf("read the calls of flow %s: %w", job, damaged)
-		case state == nil:
-			return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
-		}
-		state.Calls, state.Mail, state.More = calls, mail, bytes >= pageBytes
-		state.Rejected = verdicts.rejected
-		state.Unbound = verdicts.unbound
-		return state, nil
+// ReadGroup is Read for several flows in one round trip. It returns nil for a flow that has to be read alone: one that
+// exceeds its share of groupBytes or needs the jobs of a map, and one for which Read would return an error.
+func (r *Reader) ReadGroup(ctx context.Context, reads []model.FlowRead) ([]*heddlev1.FlowState, error) {
+	if len(reads) == 0 {
+		return nil, nil
 	}
+	b := newReadBatch()
+	pages := queuePages(b, reads, min(groupBytes/len(reads), pageBytes))
+	for i := range pages {
+		pages[i].mustFit = true
+	}
+	if err := r.pool.SendBatch(ctx, b).Close(); err != nil {
+		return nil, fmt.Errorf("read the calls of %d flows: %w", len(reads), err)
+	}
+	states := make([]*heddlev1.FlowState, len(reads))
+	for i := range pages {
+		state, err := pages[i].result()
+		if err == nil && !slices.ContainsFunc(state.GetCalls(), needsMembers) {
+			states[i] = state
+		}
+	}
+	return states, nil
 }
 
-// verdictPlaces has the lists of these names in FlowState.
-type verdictPlaces struct{ rejected, unbound []int32 }
+func newReadBatch() *pgx.Batch {
+	b := &pgx.Batch{}
+	b.Queue(db.UseGenericPlansSQL)
+	return b
+}
 
-// queueVerdicts queues the read of the lists. It must follow that of the calls. Otherwise a worker
-// could cache a call that has its reply, without learning that this was a rejection.
-func queueVerdicts(b *pgx.Batch, job uid.Job, selection model.CallSelection) *verdictPlaces {
-	if !selection.KnowsOthers {
-		selection = model.CallSelection{}
-	}
-	verdicts := &verdictPlaces{}
-	b.Queue(db.ReadVerdictsSQL, selection.Earlier, selection.From, job.Workflow, job.Node).Query(func(rows pgx.Rows) error {
-		var row db.ReadVerdictsRow
-		_, err := pgx.ForEachRow(rows, []any{&row.Place, &row.Unbound}, func() error {
-			if row.Unbound {
-				verdicts.unbound = append(verdicts.unbound, row.Place)
-			} else {
-				verdicts.rejected = append(verdicts.rejected, row.Place)
-			}
-			return nil
-		})
-		return err
-	})
-	return verdicts
+// queueRead queues the statements of Read. Once they are sent, the function returns the state, without the jobs of its maps.
+func queueRead(b *pgx.Batch, job uid.Job, selection model.CallSelection) func() (*heddlev1.FlowState, error) {
+	pages := queuePages(b, []model.FlowRead{{Job: job, Calls: selection}}, pageBytes)
+	return pages[0].result
 }
 
 func stateOf(head *db.FlowHeadRow) *heddlev1.FlowState {

@@ -634,21 +634,24 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) ([]PutRe
 
 const readMail = `-- name: ReadMail :many
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body,
-       m.headers
-  FROM mailboxes b
+       (CASE WHEN row_number() OVER (PARTITION BY r.ord, m.signal ORDER BY m.number) = 1
+                  OR sum(m.size) OVER (PARTITION BY r.ord ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body,
+       m.headers, (r.ord)::int4 AS ord
+  FROM (SELECT a.ord, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest($2::int4[]) AS ord, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
-                      ORDER BY i.signal, i.number LIMIT $2) m
- WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = $3::uuid AND x.node = $4::int4), $3::uuid) AND b.node = $4::int4
- ORDER BY m.number
+                      WHERE i.workflow_id = r.box AND i.node = r.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
+                      ORDER BY i.signal, i.number LIMIT $5) m
+ ORDER BY r.ord, m.number
 `
 
 type ReadMailParams struct {
 	Bytes   int64
+	Ords    []int32
+	Ids     []uid.Workflow
+	Nodes   []int32
 	MaxRows int32
-	ID      uid.Workflow
-	Node    int32
 }
 
 type ReadMailRow struct {
@@ -657,15 +660,17 @@ type ReadMailRow struct {
 	SentAt  pgtype.Timestamptz
 	Body    []byte
 	Headers []byte
+	Ord     int32
 }
 
-// The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
+// For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
 func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailRow, error) {
 	rows, err := q.db.Query(ctx, readMail,
 		arg.Bytes,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
 		arg.MaxRows,
-		arg.ID,
-		arg.Node,
 	)
 	if err != nil {
 		return nil, err
@@ -680,6 +685,7 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 			&i.SentAt,
 			&i.Body,
 			&i.Headers,
+			&i.Ord,
 		); err != nil {
 			return nil, err
 		}

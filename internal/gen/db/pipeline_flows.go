@@ -26,6 +26,7 @@ const (
 	MoveScheduledRunsSQL    = moveScheduledRuns
 	MoveKeysSQL             = moveKeys
 	MarkOverdueSQL          = markOverdue
+	UseGenericPlansSQL      = useGenericPlans
 	FlowHeadSQL             = flowHead
 	ReadVerdictsSQL         = readVerdicts
 	ReadCallsSQL            = readCalls

@@ -755,6 +755,8 @@ func (v ReadCallsView) MayHaveRun() bool           { return v.raw.bool(15) }
 func (v ReadCallsView) MayHaveRunIsNull() bool     { return v.raw[15] == nil }
 func (v ReadCallsView) ErrorCodes() string         { return v.raw.text(16) }
 func (v ReadCallsView) ErrorCodesIsNull() bool     { return v.raw[16] == nil }
+func (v ReadCallsView) Ord() int32                 { return v.raw.int4(17) }
+func (v ReadCallsView) OrdIsNull() bool            { return v.raw[17] == nil }
 
 // ReadMailView is a row of the queries below it.
 type ReadMailView struct{ raw rawRow }
@@ -773,6 +775,20 @@ func (v ReadMailView) BodyNoCopy() []byte    { return v.raw[3] }
 func (v ReadMailView) Headers() []byte       { return v.raw.bytes(4) }
 func (v ReadMailView) HeadersIsNull() bool   { return v.raw[4] == nil }
 func (v ReadMailView) HeadersNoCopy() []byte { return v.raw[4] }
+func (v ReadMailView) Ord() int32            { return v.raw.int4(5) }
+func (v ReadMailView) OrdIsNull() bool       { return v.raw[5] == nil }
+
+// ReadVerdictsView is a row of the queries below it.
+type ReadVerdictsView struct{ raw rawRow }
+
+const ReadVerdictsQuery Query[ReadVerdictsView] = readVerdicts
+
+func (v ReadVerdictsView) Ord() int32          { return v.raw.int4(0) }
+func (v ReadVerdictsView) OrdIsNull() bool     { return v.raw[0] == nil }
+func (v ReadVerdictsView) Place() int32        { return v.raw.int4(1) }
+func (v ReadVerdictsView) PlaceIsNull() bool   { return v.raw[1] == nil }
+func (v ReadVerdictsView) Unbound() bool       { return v.raw.bool(2) }
+func (v ReadVerdictsView) UnboundIsNull() bool { return v.raw[2] == nil }
 
 // StoreStepCallsView is a row of the queries below it.
 type StoreStepCallsView struct{ raw rawRow }

@@ -241,6 +241,7 @@ func (s *scene) hideTogether() {
 				m.Together = false
 			case *heddlev1.ReadCallsResponse:
 				m.State.Together = false
+				m.Others = nil
 			}
 			return res, nil
 		}

@@ -43,8 +43,11 @@ type roundReads struct {
 
 func (r *roundReads) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		res, err := next(ctx, req)
 		asked, reads := req.Any().(*heddlev1.ReadCallsRequest)
+		if reads {
+			asked.Others = nil // as an older engine would drop them, so that each flow is read by a call of its own
+		}
+		res, err := next(ctx, req)
 		if err != nil || !reads || asked.GetPath() {
 			return res, err
 		}

@@ -39,7 +39,11 @@ func (p *place) watchReads(see func(*heddlev1.FlowState), codecs ...heddle.Codec
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			res, err := next(ctx, req)
 			if _, reads := req.Any().(*heddlev1.ReadCallsRequest); reads && err == nil {
-				see(res.Any().(*heddlev1.ReadCallsResponse).GetState())
+				read := res.Any().(*heddlev1.ReadCallsResponse)
+				see(read.GetState())
+				for _, other := range read.GetOthers() {
+					see(other.GetState())
+				}
 			}
 			return res, err
 		}

@@ -136,6 +136,9 @@ func (j *job) readCallsPage(ctx context.Context, req *heddlev1.ReadCallsRequest)
 	req.Session = j.session.id
 	req.Lease = j.heldLease()
 	req.KnowsSince = true
+	if state := j.readInGroup(ctx, req); state != nil {
+		return &heddlev1.ReadCallsResponse{State: state}, nil
+	}
 	return callWithRetries(ctx, j.session.w, "read the calls of the flow", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadCallsResponse], error) {
 		return rpc.API(e).Workers.ReadCalls(ctx, connect.NewRequest(req))
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// groupSender sends what several handlers store at the same time in one request. What arrives while a request is under way goes
+// groupSender sends what several handlers store or read at the same time in one request. What arrives while a request is under way goes
 // with the next one. It tries each request once: a handler that gets no response sends its item by itself, with retries.
 type groupSender[Req, Res any] struct {
 	// send makes the request. It returns a response for each item, or an error.

@@ -72,6 +72,7 @@ type worker struct {
 	callCache       callCache
 	residents       round.Residents
 	stepSender      groupSender[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
+	readSender      groupSender[*heddlev1.FlowRead, *heddlev1.FlowState]
 	roundSender     groupSender[*heddlev1.LeasedRound, *heddlev1.StoredRound]
 	outbox          *outbox.Outbox
 	outage          rpc.OutageLog
@@ -97,6 +98,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	w.reports.init()
 	w.stepSender.send = sendSteps
+	w.readSender.send = sendReads
 	w.roundSender.send = sendRounds
 
 	var loops sync.WaitGroup

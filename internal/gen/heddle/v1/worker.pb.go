@@ -1832,7 +1832,9 @@ type ReadCallsRequest struct {
 	KnowsSince bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
 	// Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
 	// places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
-	Earlier       *Places `protobuf:"bytes,70,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	Earlier *Places `protobuf:"bytes,70,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	// More flows of this session to read in the same call, at most 1,000. An older engine ignores them.
+	Others        []*FlowRead `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1909,18 +1911,141 @@ func (x *ReadCallsRequest) GetEarlier() *Places {
 	return nil
 }
 
+func (x *ReadCallsRequest) GetOthers() []*FlowRead {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+// The fields mean the same as in ReadCallsRequest.
+type FlowRead struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *HeldLease             `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	From          int32                  `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	Earlier       *Places                `protobuf:"bytes,3,opt,name=earlier,proto3" json:"earlier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FlowRead) Reset() {
+	*x = FlowRead{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FlowRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FlowRead) ProtoMessage() {}
+
+func (x *FlowRead) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FlowRead.ProtoReflect.Descriptor instead.
+func (*FlowRead) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *FlowRead) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *FlowRead) GetFrom() int32 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *FlowRead) GetEarlier() *Places {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+type OtherFlowState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index in ReadCallsRequest.others.
+	Read          int32      `protobuf:"varint,1,opt,name=read,proto3" json:"read,omitempty"`
+	State         *FlowState `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OtherFlowState) Reset() {
+	*x = OtherFlowState{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OtherFlowState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OtherFlowState) ProtoMessage() {}
+
+func (x *OtherFlowState) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OtherFlowState.ProtoReflect.Descriptor instead.
+func (*OtherFlowState) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *OtherFlowState) GetRead() int32 {
+	if x != nil {
+		return x.Read
+	}
+	return 0
+}
+
+func (x *OtherFlowState) GetState() *FlowState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 type ReadCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State *FlowState             `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// Unset: the flow or a batch around it has no name.
-	Path          *string `protobuf:"bytes,2,opt,name=path,proto3,oneof" json:"path,omitempty"`
+	Path *string `protobuf:"bytes,2,opt,name=path,proto3,oneof" json:"path,omitempty"`
+	// The engine may leave out any of the other flows, such as a large one. The worker then reads that one alone.
+	Others        []*OtherFlowState `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadCallsResponse) Reset() {
 	*x = ReadCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2057,7 @@ func (x *ReadCallsResponse) String() string {
 func (*ReadCallsResponse) ProtoMessage() {}
 
 func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2070,7 @@ func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCallsResponse.ProtoReflect.Descriptor instead.
 func (*ReadCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadCallsResponse) GetState() *FlowState {
@@ -1962,6 +2087,13 @@ func (x *ReadCallsResponse) GetPath() string {
 	return ""
 }
 
+func (x *ReadCallsResponse) GetOthers() []*OtherFlowState {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
 type StoreCallsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1972,7 +2104,7 @@ type StoreCallsRequest struct {
 
 func (x *StoreCallsRequest) Reset() {
 	*x = StoreCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2116,7 @@ func (x *StoreCallsRequest) String() string {
 func (*StoreCallsRequest) ProtoMessage() {}
 
 func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2129,7 @@ func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsRequest.ProtoReflect.Descriptor instead.
 func (*StoreCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StoreCallsRequest) GetSession() uint64 {
@@ -2024,7 +2156,7 @@ type LeasedRound struct {
 
 func (x *LeasedRound) Reset() {
 	*x = LeasedRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2168,7 @@ func (x *LeasedRound) String() string {
 func (*LeasedRound) ProtoMessage() {}
 
 func (x *LeasedRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2181,7 @@ func (x *LeasedRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedRound.ProtoReflect.Descriptor instead.
 func (*LeasedRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeasedRound) GetLease() *HeldLease {
@@ -2076,7 +2208,7 @@ type StoreCallsResponse struct {
 
 func (x *StoreCallsResponse) Reset() {
 	*x = StoreCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2220,7 @@ func (x *StoreCallsResponse) String() string {
 func (*StoreCallsResponse) ProtoMessage() {}
 
 func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2233,7 @@ func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsResponse.ProtoReflect.Descriptor instead.
 func (*StoreCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StoreCallsResponse) GetRounds() []*StoredRound {
@@ -2129,7 +2261,7 @@ type StoredRound struct {
 
 func (x *StoredRound) Reset() {
 	*x = StoredRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2273,7 @@ func (x *StoredRound) String() string {
 func (*StoredRound) ProtoMessage() {}
 
 func (x *StoredRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2286,7 @@ func (x *StoredRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredRound.ProtoReflect.Descriptor instead.
 func (*StoredRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StoredRound) GetStatus() ReportStatus {
@@ -2210,7 +2342,7 @@ type CancelCallsRequest struct {
 
 func (x *CancelCallsRequest) Reset() {
 	*x = CancelCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2354,7 @@ func (x *CancelCallsRequest) String() string {
 func (*CancelCallsRequest) ProtoMessage() {}
 
 func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2367,7 @@ func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsRequest.ProtoReflect.Descriptor instead.
 func (*CancelCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelCallsRequest) GetSession() uint64 {
@@ -2267,7 +2399,7 @@ type CancelCallsResponse struct {
 
 func (x *CancelCallsResponse) Reset() {
 	*x = CancelCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2411,7 @@ func (x *CancelCallsResponse) String() string {
 func (*CancelCallsResponse) ProtoMessage() {}
 
 func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2424,7 @@ func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsResponse.ProtoReflect.Descriptor instead.
 func (*CancelCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 type TellRequest struct {
@@ -2304,7 +2436,7 @@ type TellRequest struct {
 
 func (x *TellRequest) Reset() {
 	*x = TellRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2448,7 @@ func (x *TellRequest) String() string {
 func (*TellRequest) ProtoMessage() {}
 
 func (x *TellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2461,7 @@ func (x *TellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellRequest.ProtoReflect.Descriptor instead.
 func (*TellRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TellRequest) GetNews() []*JobNews {
@@ -2349,7 +2481,7 @@ type TellResponse struct {
 
 func (x *TellResponse) Reset() {
 	*x = TellResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2493,7 @@ func (x *TellResponse) String() string {
 func (*TellResponse) ProtoMessage() {}
 
 func (x *TellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2506,7 @@ func (x *TellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
 func (*TellResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TellResponse) GetFollowed() [][]byte {
@@ -2404,7 +2536,7 @@ type JobNews struct {
 
 func (x *JobNews) Reset() {
 	*x = JobNews{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2548,7 @@ func (x *JobNews) String() string {
 func (*JobNews) ProtoMessage() {}
 
 func (x *JobNews) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2561,7 @@ func (x *JobNews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNews.ProtoReflect.Descriptor instead.
 func (*JobNews) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JobNews) GetLease() *HeldLease {
@@ -2493,7 +2625,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2637,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2650,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobProgress) GetDone() int64 {
@@ -2557,7 +2689,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2701,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2714,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *LogChunk) GetFirst() int64 {
@@ -2615,7 +2747,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2759,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2772,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogLines) GetLines() []*StoredLine {
@@ -2664,7 +2796,7 @@ type StoredLine struct {
 
 func (x *StoredLine) Reset() {
 	*x = StoredLine{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2676,7 +2808,7 @@ func (x *StoredLine) String() string {
 func (*StoredLine) ProtoMessage() {}
 
 func (x *StoredLine) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2689,7 +2821,7 @@ func (x *StoredLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredLine.ProtoReflect.Descriptor instead.
 func (*StoredLine) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StoredLine) GetNumber() int64 {
@@ -2734,7 +2866,7 @@ type LastResultRequest struct {
 
 func (x *LastResultRequest) Reset() {
 	*x = LastResultRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2878,7 @@ func (x *LastResultRequest) String() string {
 func (*LastResultRequest) ProtoMessage() {}
 
 func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2891,7 @@ func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultRequest.ProtoReflect.Descriptor instead.
 func (*LastResultRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LastResultRequest) GetSession() uint64 {
@@ -2805,7 +2937,7 @@ type LastResultResponse struct {
 
 func (x *LastResultResponse) Reset() {
 	*x = LastResultResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +2949,7 @@ func (x *LastResultResponse) String() string {
 func (*LastResultResponse) ProtoMessage() {}
 
 func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +2962,7 @@ func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultResponse.ProtoReflect.Descriptor instead.
 func (*LastResultResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LastResultResponse) GetScheduled() bool {
@@ -3001,7 +3133,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aearlier\x18\x03 \x03(\v2\x16.heddle.v1.EarlierStepR\aearlier\"9\n" +
 	"\vEarlierStep\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\x05R\x04step\x12\x16\n" +
-	"\x06result\x18\x02 \x01(\fR\x06result\"\xce\x01\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"\xfb\x01\n" +
 	"\x10ReadCallsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
@@ -3009,10 +3141,19 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x04path\x18\x04 \x01(\bR\x04path\x12\x1f\n" +
 	"\vknows_since\x18\x05 \x01(\bR\n" +
 	"knowsSince\x12+\n" +
-	"\aearlier\x18F \x01(\v2\x11.heddle.v1.PlacesR\aearlier\"a\n" +
+	"\aearlier\x18F \x01(\v2\x11.heddle.v1.PlacesR\aearlier\x12+\n" +
+	"\x06others\x18K \x03(\v2\x13.heddle.v1.FlowReadR\x06others\"w\n" +
+	"\bFlowRead\x12*\n" +
+	"\x05lease\x18\x01 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x05R\x04from\x12+\n" +
+	"\aearlier\x18\x03 \x01(\v2\x11.heddle.v1.PlacesR\aearlier\"P\n" +
+	"\x0eOtherFlowState\x12\x12\n" +
+	"\x04read\x18\x01 \x01(\x05R\x04read\x12*\n" +
+	"\x05state\x18\x02 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\"\x94\x01\n" +
 	"\x11ReadCallsResponse\x12*\n" +
 	"\x05state\x18\x01 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\x12\x17\n" +
-	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01B\a\n" +
+	"\x04path\x18\x02 \x01(\tH\x00R\x04path\x88\x01\x01\x121\n" +
+	"\x06others\x18K \x03(\v2\x19.heddle.v1.OtherFlowStateR\x06othersB\a\n" +
 	"\x05_path\"]\n" +
 	"\x11StoreCallsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12.\n" +
@@ -3123,7 +3264,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(Ending)(0),                  // 0: heddle.v1.Ending
 	(ReportStatus)(0),            // 1: heddle.v1.ReportStatus
@@ -3150,49 +3291,51 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*StoreStepsResponse)(nil),   // 22: heddle.v1.StoreStepsResponse
 	(*EarlierStep)(nil),          // 23: heddle.v1.EarlierStep
 	(*ReadCallsRequest)(nil),     // 24: heddle.v1.ReadCallsRequest
-	(*ReadCallsResponse)(nil),    // 25: heddle.v1.ReadCallsResponse
-	(*StoreCallsRequest)(nil),    // 26: heddle.v1.StoreCallsRequest
-	(*LeasedRound)(nil),          // 27: heddle.v1.LeasedRound
-	(*StoreCallsResponse)(nil),   // 28: heddle.v1.StoreCallsResponse
-	(*StoredRound)(nil),          // 29: heddle.v1.StoredRound
-	(*CancelCallsRequest)(nil),   // 30: heddle.v1.CancelCallsRequest
-	(*CancelCallsResponse)(nil),  // 31: heddle.v1.CancelCallsResponse
-	(*TellRequest)(nil),          // 32: heddle.v1.TellRequest
-	(*TellResponse)(nil),         // 33: heddle.v1.TellResponse
-	(*JobNews)(nil),              // 34: heddle.v1.JobNews
-	(*JobProgress)(nil),          // 35: heddle.v1.JobProgress
-	(*LogChunk)(nil),             // 36: heddle.v1.LogChunk
-	(*LogLines)(nil),             // 37: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 38: heddle.v1.StoredLine
-	(*LastResultRequest)(nil),    // 39: heddle.v1.LastResultRequest
-	(*LastResultResponse)(nil),   // 40: heddle.v1.LastResultResponse
-	nil,                          // 41: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 42: google.protobuf.Duration
-	(*JobOptions)(nil),           // 43: heddle.v1.JobOptions
-	(*Graph)(nil),                // 44: heddle.v1.Graph
-	(*Round)(nil),                // 45: heddle.v1.Round
-	(*Places)(nil),               // 46: heddle.v1.Places
-	(*FlowState)(nil),            // 47: heddle.v1.FlowState
+	(*FlowRead)(nil),             // 25: heddle.v1.FlowRead
+	(*OtherFlowState)(nil),       // 26: heddle.v1.OtherFlowState
+	(*ReadCallsResponse)(nil),    // 27: heddle.v1.ReadCallsResponse
+	(*StoreCallsRequest)(nil),    // 28: heddle.v1.StoreCallsRequest
+	(*LeasedRound)(nil),          // 29: heddle.v1.LeasedRound
+	(*StoreCallsResponse)(nil),   // 30: heddle.v1.StoreCallsResponse
+	(*StoredRound)(nil),          // 31: heddle.v1.StoredRound
+	(*CancelCallsRequest)(nil),   // 32: heddle.v1.CancelCallsRequest
+	(*CancelCallsResponse)(nil),  // 33: heddle.v1.CancelCallsResponse
+	(*TellRequest)(nil),          // 34: heddle.v1.TellRequest
+	(*TellResponse)(nil),         // 35: heddle.v1.TellResponse
+	(*JobNews)(nil),              // 36: heddle.v1.JobNews
+	(*JobProgress)(nil),          // 37: heddle.v1.JobProgress
+	(*LogChunk)(nil),             // 38: heddle.v1.LogChunk
+	(*LogLines)(nil),             // 39: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 40: heddle.v1.StoredLine
+	(*LastResultRequest)(nil),    // 41: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 42: heddle.v1.LastResultResponse
+	nil,                          // 43: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 44: google.protobuf.Duration
+	(*JobOptions)(nil),           // 45: heddle.v1.JobOptions
+	(*Graph)(nil),                // 46: heddle.v1.Graph
+	(*Round)(nil),                // 47: heddle.v1.Round
+	(*Places)(nil),               // 48: heddle.v1.Places
+	(*FlowState)(nil),            // 49: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	42, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	44, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
 	4,  // 1: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	42, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	44, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
 	7,  // 3: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	43, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	42, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	45, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	44, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
 	0,  // 6: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	42, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	44, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	45, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	44, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	46, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	47, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
 	8,  // 10: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
 	1,  // 11: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
 	11, // 12: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
 	12, // 13: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	42, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	44, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
 	12, // 15: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
 	12, // 16: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	42, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	44, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
 	12, // 18: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
 	19, // 19: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
 	21, // 20: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
@@ -3202,50 +3345,55 @@ var file_heddle_v1_worker_proto_depIdxs = []int32{
 	11, // 24: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
 	23, // 25: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
 	12, // 26: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	46, // 27: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
-	47, // 28: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	27, // 29: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	12, // 30: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	45, // 31: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	29, // 32: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	1,  // 33: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	41, // 34: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	12, // 35: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	34, // 36: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	12, // 37: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	35, // 38: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	36, // 39: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	38, // 40: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	12, // 41: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	2,  // 42: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 43: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 44: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 45: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 46: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 47: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	39, // 48: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	20, // 49: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 50: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	26, // 51: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	30, // 52: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	32, // 53: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 54: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 55: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 56: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 57: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 58: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 59: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	40, // 60: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	22, // 61: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	25, // 62: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	28, // 63: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	31, // 64: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	33, // 65: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	54, // [54:66] is the sub-list for method output_type
-	42, // [42:54] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	48, // 27: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	25, // 28: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
+	12, // 29: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
+	48, // 30: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
+	49, // 31: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
+	49, // 32: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	26, // 33: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
+	29, // 34: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	12, // 35: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	47, // 36: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	31, // 37: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	1,  // 38: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	43, // 39: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	12, // 40: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	36, // 41: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	12, // 42: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	37, // 43: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	38, // 44: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	40, // 45: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	12, // 46: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	2,  // 47: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	5,  // 48: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	9,  // 49: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	13, // 50: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	15, // 51: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	17, // 52: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	41, // 53: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	20, // 54: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	24, // 55: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	28, // 56: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	32, // 57: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	34, // 58: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	3,  // 59: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	6,  // 60: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	10, // 61: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	14, // 62: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	16, // 63: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	18, // 64: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	42, // 65: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	22, // 66: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	27, // 67: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	30, // 68: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	33, // 69: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	35, // 70: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	59, // [59:71] is the sub-list for method output_type
+	47, // [47:59] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3256,14 +3404,14 @@ func file_heddle_v1_worker_proto_init() {
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
 	file_heddle_v1_worker_proto_msgTypes[6].OneofWrappers = []any{}
-	file_heddle_v1_worker_proto_msgTypes[23].OneofWrappers = []any{}
+	file_heddle_v1_worker_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

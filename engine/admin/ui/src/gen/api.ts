@@ -2974,12 +2974,29 @@ export interface ReadCallsRequest {
    * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
    */
   earlier?: Places;
+  /** More flows of this session to read in the same call, at most 1,000. An older engine ignores them. */
+  others?: FlowRead[];
+}
+
+/** The fields mean the same as in ReadCallsRequest. */
+export interface FlowRead {
+  lease?: HeldLease;
+  from?: number;
+  earlier?: Places;
+}
+
+export interface OtherFlowState {
+  /** The index in ReadCallsRequest.others. */
+  read?: number;
+  state?: FlowState;
 }
 
 export interface ReadCallsResponse {
   state?: FlowState;
   /** Unset: the flow or a batch around it has no name. */
   path?: string;
+  /** The engine may leave out any of the other flows, such as a large one. The worker then reads that one alone. */
+  others?: OtherFlowState[];
 }
 
 export interface StoreCallsRequest {
