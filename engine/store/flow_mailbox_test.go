@@ -79,7 +79,7 @@ func TestBacklogCostsNoReads(t *testing.T) {
 		_, mailErr := q.ReadMail(ctx, db.ReadMailParams{Ords: zero, Ids: ids, Nodes: nodes, MaxRows: 10})
 		_, haveErr := q.HaveMail(ctx, db.HaveMailParams{Ords: zero, Ids: ids, Nodes: nodes, Signals: []string{"s"}, Taken: []int64{oldest}})
 		_, startsErr := q.FirstStarts(ctx, db.FirstStartsParams{Ords: zero, Ids: ids, Taken: []int64{oldest}})
-		takeErr := q.TakeMessages(ctx, db.TakeMessagesParams{Ids: ids, Nodes: nodes, Numbers: []int64{oldest}, Places: zero})
+		takeErr := q.TakeMessages(ctx, db.TakeMessagesParams{Ids: ids, Nodes: nodes, Numbers: []int64{oldest}, Places: zero, StayOpen: []bool{false}})
 		var next handOverParams
 		next.add(f.id, lone("next").ID, messagesToHandOver{askingForStart: true})
 		if err := errors.Join(sizesErr, putErr, mailErr, haveErr, startsErr, takeErr, q.HandOverMailboxes(ctx, db.HandOverMailboxesParams(next))); err != nil {

@@ -47,6 +47,7 @@ var inClear = map[string]string{
 	"MosaicResponse.states":                "states of jobs",
 	"TellResponse.followed":                "ids",
 	"PeerServiceReplaceRequest.submission": "engines pass on what a client has encoded",
+	"FlowTag.value":                        "tags stay in clear",
 	"Field.value":                          "the engine shows forms",
 	"Decision.values_json":                 "the engine checks decisions",
 	"JobFilter.args":                       "the engine searches for it",
@@ -156,7 +157,7 @@ func TestEveryPayloadOfEveryMessageIsEncodedAndDecoded(t *testing.T) {
 // No interceptor sees the calls of workers. A new way for payloads there needs code in sdk/internal/worker.
 func TestWorkersKnowAllTheirPayloads(t *testing.T) {
 	want := []string{
-		"PollResponse.leases", "ReadCallsResponse.state", "ReadCallsResponse.others", "ReadStepsResponse.steps", "ReportRequest.reports",
+		"LastResultResponse.result", "PollResponse.leases", "ReadCallsResponse.others", "ReadCallsResponse.state", "ReadStepsResponse.steps", "ReportRequest.reports",
 		"StoreCallsRequest.rounds", "StoreStepsRequest.steps", "StoreStepsResponse.earlier",
 	}
 	var got []string

@@ -32,7 +32,7 @@ func (w *World) startCrews(t *testing.T, crews int) (stop func()) {
 					continue
 				}
 				_, _ = c.SubmitAfter(t.Context(), rig.Debrief.Job(heddle.None{}), crew.ID())
-				_ = crew.Wait(open)
+				_, _ = crew.Wait(open)
 			}
 		})
 	}
