@@ -452,11 +452,12 @@ SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m
        coalesce(m.reply IS NULL AND m.taken_by < 0 OR newer.number IS NOT NULL, false)::bool AS passed,
        ARRAY(SELECT c.body FROM calls c
               WHERE own.may_pass AND newer.number IS NULL AND c.workflow_id = m.workflow_id AND c.node = m.node AND c.place > m.taken_by
-                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0)::bytea[] AS later_receives
+                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0 ORDER BY c.place)::bytea[] AS later_receives
   FROM messages m
  CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run, m.taken_by >= 0 AND m.reply IS NULL AND NOT m.stays_open AS may_pass OFFSET 0) own
   LEFT JOIN LATERAL (SELECT l.number FROM messages l
-                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by LIMIT 1) newer ON true
+                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by
+                      ORDER BY l.number LIMIT 1) newer ON true
  WHERE m.scope = $1 AND m.signal = $2 AND m.id = $3
 `
 

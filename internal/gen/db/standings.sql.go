@@ -118,8 +118,15 @@ SELECT (r.ord)::int4 AS ord, coalesce(c.child, 0)::int4 AS child, c.body::bytea 
                  FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 20) l
         WHERE l.n = 1 OR l.child IS NULL AND octet_length(l.body) <= 4096
        UNION ALL
-       (SELECT i.child, i.body FROM calls i WHERE r.child > 0 AND i.workflow_id = r.id AND i.node = r.node AND i.child = r.child
-         ORDER BY i.place DESC LIMIT 1)) c
+       (SELECT o.child, o.body
+          FROM (SELECT n.child, n.body
+                  FROM (SELECT j.name FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.child
+                        UNION ALL
+                        SELECT b.name FROM batches b WHERE b.workflow_id = r.id AND b.node = r.child) own
+                 CROSS JOIN LATERAL (SELECT i.child, i.body FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.name = own.name COLLATE "C" LIMIT 1) n
+                UNION ALL
+                (SELECT i.child, i.body FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.child = r.child ORDER BY i.place DESC LIMIT 1)) o
+         WHERE r.child > 0 AND o.child = r.child LIMIT 1)) c
 `
 
 type CallsToStandAtParams struct {
@@ -138,7 +145,7 @@ type CallsToStandAtRow struct {
 // Where open flows stand. The migration that adds the view standings explains its columns and the names of groups.
 // "state = 0 OR attempt > 0" lets a statement use the index of the groups.
 // For each flow, the calls among which is the one that it stands at: the last one, the small ones shortly before it, and
-// that of a node.
+// that of a node. An open node has the name of its call, which saves the walk back to an early one.
 func (q *Queries) CallsToStandAt(ctx context.Context, arg CallsToStandAtParams) ([]CallsToStandAtRow, error) {
 	rows, err := q.db.Query(ctx, callsToStandAt,
 		arg.Ords,
