@@ -56,13 +56,17 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	if c.isTake { // the reply may be meant for an earlier Receive, and must not reach another sender
 		r.ExitStuck("f.Reply was called, but the call %q has taken the last message with Take; use the Reply of that message, or reply to a Receive before the next Take", c.GetName())
 	}
-	c.Reply(encode, rejection)
+	r.replyTo(c, encode, rejection)
 }
 
 // Reply is Round.Reply for the message of the call.
 func (c *Call) Reply(encode func() ([]byte, error), rejection error) {
-	r := c.round
-	r.checkCaller()
+	c.round.checkCaller()
+	c.round.replyTo(c, encode, rejection)
+}
+
+// replyTo is Reply after checkCaller, which is the most expensive part of a replay.
+func (r *Round) replyTo(c *Call, encode func() ([]byte, error), rejection error) {
 	// A halted function gets past Start without starting anything. Its reply would promise work that nobody does.
 	followsSkippedCall := r.hasSkippedCall && !r.undoing && (!c.GetReplied() || r.hasUndoMarker)
 	if c.hasReplied || followsSkippedCall {

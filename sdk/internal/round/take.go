@@ -13,8 +13,8 @@ import (
 
 // Take is Wait for a receive whose message stays open until its reply.
 func (r *Round) Take(key CallKey, events []Event) (winner int, c *Call) {
-	r.checkCaller()
 	if !r.state.GetTogether() {
+		r.checkCaller() // otherwise Wait does
 		r.ExitStuck("the call %q needs engines that know Take; upgrade all engines of the cluster", key.Name)
 	}
 	key.isTake = true
