@@ -78,8 +78,8 @@ func (s *Residents) dropIdle(idle *resident) {
 	}
 }
 
-// take removes the function of a flow, and returns its round, or nil. The caller has to resume or drop it.
-func (s *Residents) take(flow FlowKey) *Round {
+// takeFunction removes the function of a flow, and returns its round, or nil. The caller has to resume or drop it.
+func (s *Residents) takeFunction(flow FlowKey) *Round {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if found := s.byFlow[flow]; found != nil {
@@ -108,7 +108,7 @@ func (s *Residents) Len() int {
 
 // Drop drops the function of a leased flow, if there is one. It does not wait for its deferred functions.
 func (s *Residents) Drop(lease *heddlev1.Lease) {
-	if r := s.take(KeyOf(lease)); r != nil {
+	if r := s.takeFunction(KeyOf(lease)); r != nil {
 		r.drop()
 	}
 }

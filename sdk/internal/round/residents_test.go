@@ -39,7 +39,7 @@ func TestResidentsKeepToTheirBounds(t *testing.T) {
 		wantAlive("one that is too large", 1, 2)
 		put(2, 40)
 		wantAlive("a second one of a flow", 1, 4)
-		residents.take(FlowKey{node: 1})
+		residents.takeFunction(FlowKey{node: 1})
 		<-time.After(2 * time.Minute)
 		wantAlive("the idle time", 1)
 		put(5, 100)

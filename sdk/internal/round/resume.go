@@ -117,7 +117,7 @@ func (r *Round) mustWatch(c *Call) bool {
 // resumeResident lets the waiting function of the attempt's flow continue, and returns its round. It returns nil
 // if the flow has to be replayed. The function has ended then, so it holds nothing that the replay needs.
 func resumeResident(ctx context.Context, a *attempt.Attempt, engine ResidentBackend, rules Rules) (*Round, error) {
-	r := engine.Residents().take(KeyOf(a.Lease))
+	r := engine.Residents().takeFunction(KeyOf(a.Lease))
 	if r == nil {
 		return nil, nil
 	}
