@@ -55,14 +55,18 @@ UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.sta
                        unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
 
--- name: PutReplies :exec
--- A message that is rejected without having been received leaves the mailbox.
-UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+-- name: PutReplies :many
+-- A message that is rejected without having been received leaves the mailbox. Unless its place is -1, the round has
+-- also received the message, and this statement does the work of TakeMessages for it.
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, r.place), reply_calls = nullif(r.calls, 0),
+                      stays_open = CASE WHEN m.taken_by IS NULL THEN r.stays_open ELSE m.stays_open END,
                       error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
   FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@replies::bytea[]) AS reply,
-                       unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls, unnest(@error_codes::text[]) AS error_codes) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL;
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number,
+                       unnest(@replies::bytea[]) AS reply, unnest(@rejected::bool[]) AS rejected, unnest(@calls::int4[]) AS calls,
+                       unnest(@error_codes::text[]) AS error_codes, unnest(@places::int4[]) AS place, unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected OR r.place >= 0) AND m.reply IS NULL
+RETURNING (r.ord)::int4 AS ord, m.scope, m.signal, m.id;
 
 -- name: DropStarts :exec
 -- Of flows that are cancelled: what they leave unread reaches no other run.
@@ -158,16 +162,18 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
    AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & 134217728 = 0 OFFSET 0);
 
 -- name: ReadMail :many
--- The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
+-- For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body,
-       m.headers
-  FROM mailboxes b
+       (CASE WHEN row_number() OVER (PARTITION BY r.ord, m.signal ORDER BY m.number) = 1
+                  OR sum(m.size) OVER (PARTITION BY r.ord ORDER BY m.number) <= @bytes::int8 THEN m.body END)::bytea AS body,
+       m.headers, (r.ord)::int4 AS ord
+  FROM (SELECT a.ord, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
+                      WHERE i.workflow_id = r.box AND i.node = r.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
                       ORDER BY i.signal, i.number LIMIT @max_rows) m
- WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = @id::uuid AND x.node = @node::int4), @id::uuid) AND b.node = @node::int4
- ORDER BY m.number;
+ ORDER BY r.ord, m.number;
 
 -- name: MessageFate :many
 -- open: its flow has not ended; that may still lie in the inbox. passed: the flow has begun anew since, or it has
@@ -178,9 +184,10 @@ SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m
        coalesce(m.reply IS NULL AND m.taken_by < 0 OR newer.number IS NOT NULL, false)::bool AS passed,
        ARRAY(SELECT c.body FROM calls c
               WHERE own.may_pass AND newer.number IS NULL AND c.workflow_id = m.workflow_id AND c.node = m.node AND c.place > m.taken_by
-                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0)::bytea[] AS later_receives
+                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0 ORDER BY c.place)::bytea[] AS later_receives
   FROM messages m
  CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run, m.taken_by >= 0 AND m.reply IS NULL AND NOT m.stays_open AS may_pass OFFSET 0) own
   LEFT JOIN LATERAL (SELECT l.number FROM messages l
-                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by LIMIT 1) newer ON true
+                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by
+                      ORDER BY l.number LIMIT 1) newer ON true
  WHERE m.scope = @scope AND m.signal = @signal AND m.id = @id;

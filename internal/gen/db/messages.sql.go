@@ -452,11 +452,12 @@ SELECT own.run::uuid AS workflow_id, m.taken_by, m.reply, m.rejected, coalesce(m
        coalesce(m.reply IS NULL AND m.taken_by < 0 OR newer.number IS NOT NULL, false)::bool AS passed,
        ARRAY(SELECT c.body FROM calls c
               WHERE own.may_pass AND newer.number IS NULL AND c.workflow_id = m.workflow_id AND c.node = m.node AND c.place > m.taken_by
-                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0)::bytea[] AS later_receives
+                AND position('\x1807'::bytea IN substr(c.body, 1, 256)) > 0 ORDER BY c.place)::bytea[] AS later_receives
   FROM messages m
  CROSS JOIN LATERAL (SELECT heddle_mailbox_run(m.workflow_id) AS run, m.taken_by >= 0 AND m.reply IS NULL AND NOT m.stays_open AS may_pass OFFSET 0) own
   LEFT JOIN LATERAL (SELECT l.number FROM messages l
-                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by LIMIT 1) newer ON true
+                      WHERE own.may_pass AND l.workflow_id = m.workflow_id AND l.node = m.node AND l.number > m.number AND l.taken_by > m.taken_by
+                      ORDER BY l.number LIMIT 1) newer ON true
  WHERE m.scope = $1 AND m.signal = $2 AND m.id = $3
 `
 
@@ -562,16 +563,20 @@ func (q *Queries) PutMessages(ctx context.Context, arg PutMessagesParams) error 
 	return err
 }
 
-const putReplies = `-- name: PutReplies :exec
-UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, -1), reply_calls = nullif(r.calls, 0),
+const putReplies = `-- name: PutReplies :many
+UPDATE messages m SET workflow_id = r.id, reply = r.reply, rejected = r.rejected, taken_by = coalesce(m.taken_by, r.place), reply_calls = nullif(r.calls, 0),
+                      stays_open = CASE WHEN m.taken_by IS NULL THEN r.stays_open ELSE m.stays_open END,
                       error_codes = nullif(r.error_codes, ''), start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.id, a.node, a.number, a.reply, a.rejected, a.calls, a.error_codes, heddle_mailbox(a.id, a.node) AS box
-          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::bytea[]) AS reply,
-                       unnest($5::bool[]) AS rejected, unnest($6::int4[]) AS calls, unnest($7::text[]) AS error_codes) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected) AND m.reply IS NULL
+  FROM (SELECT a.ord, a.id, a.node, a.number, a.reply, a.rejected, a.calls, a.error_codes, a.place, a.stays_open, heddle_mailbox(a.id, a.node) AS box
+          FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int8[]) AS number,
+                       unnest($5::bytea[]) AS reply, unnest($6::bool[]) AS rejected, unnest($7::int4[]) AS calls,
+                       unnest($8::text[]) AS error_codes, unnest($9::int4[]) AS place, unnest($10::bool[]) AS stays_open) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.id, r.box]) AND m.node = r.node AND m.number = r.number AND (m.taken_by IS NOT NULL OR r.rejected OR r.place >= 0) AND m.reply IS NULL
+RETURNING (r.ord)::int4 AS ord, m.scope, m.signal, m.id
 `
 
 type PutRepliesParams struct {
+	Ords       []int32
 	Ids        []uid.Workflow
 	Nodes      []int32
 	Numbers    []int64
@@ -579,11 +584,22 @@ type PutRepliesParams struct {
 	Rejected   []bool
 	Calls      []int32
 	ErrorCodes []string
+	Places     []int32
+	StayOpen   []bool
 }
 
-// A message that is rejected without having been received leaves the mailbox.
-func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
-	_, err := q.db.Exec(ctx, putReplies,
+type PutRepliesRow struct {
+	Ord    int32
+	Scope  string
+	Signal string
+	ID     string
+}
+
+// A message that is rejected without having been received leaves the mailbox. Unless its place is -1, the round has
+// also received the message, and this statement does the work of TakeMessages for it.
+func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) ([]PutRepliesRow, error) {
+	rows, err := q.db.Query(ctx, putReplies,
+		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
 		arg.Numbers,
@@ -591,27 +607,52 @@ func (q *Queries) PutReplies(ctx context.Context, arg PutRepliesParams) error {
 		arg.Rejected,
 		arg.Calls,
 		arg.ErrorCodes,
+		arg.Places,
+		arg.StayOpen,
 	)
-	return err
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []PutRepliesRow
+	for rows.Next() {
+		var i PutRepliesRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.Scope,
+			&i.Signal,
+			&i.ID,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const readMail = `-- name: ReadMail :many
 SELECT m.number, m.signal, m.sent_at,
-       (CASE WHEN row_number() OVER (PARTITION BY m.signal ORDER BY m.number) = 1 OR sum(m.size) OVER (ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body,
-       m.headers
-  FROM mailboxes b
+       (CASE WHEN row_number() OVER (PARTITION BY r.ord, m.signal ORDER BY m.number) = 1
+                  OR sum(m.size) OVER (PARTITION BY r.ord ORDER BY m.number) <= $1::int8 THEN m.body END)::bytea AS body,
+       m.headers, (r.ord)::int4 AS ord
+  FROM (SELECT a.ord, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest($2::int4[]) AS ord, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) a OFFSET 0) r
+  JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
  CROSS JOIN LATERAL (SELECT i.number, i.signal, i.sent_at, i.size + coalesce(octet_length(i.headers), 0) AS size, i.body, i.headers FROM messages i
-                      WHERE i.workflow_id = b.workflow_id AND i.node = b.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
-                      ORDER BY i.signal, i.number LIMIT $2) m
- WHERE b.workflow_id = coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = $3::uuid AND x.node = $4::int4), $3::uuid) AND b.node = $4::int4
- ORDER BY m.number
+                      WHERE i.workflow_id = r.box AND i.node = r.node AND i.taken_by IS NULL AND (i.signal, i.number) >= (b.signal, b.oldest) AND i.signal <= b.signal
+                      ORDER BY i.signal, i.number LIMIT $5) m
+ ORDER BY r.ord, m.number
 `
 
 type ReadMailParams struct {
 	Bytes   int64
+	Ords    []int32
+	Ids     []uid.Workflow
+	Nodes   []int32
 	MaxRows int32
-	ID      uid.Workflow
-	Node    int32
 }
 
 type ReadMailRow struct {
@@ -620,15 +661,17 @@ type ReadMailRow struct {
 	SentAt  pgtype.Timestamptz
 	Body    []byte
 	Headers []byte
+	Ord     int32
 }
 
-// The oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
+// For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.
 func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailRow, error) {
 	rows, err := q.db.Query(ctx, readMail,
 		arg.Bytes,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
 		arg.MaxRows,
-		arg.ID,
-		arg.Node,
 	)
 	if err != nil {
 		return nil, err
@@ -643,6 +686,7 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 			&i.SentAt,
 			&i.Body,
 			&i.Headers,
+			&i.Ord,
 		); err != nil {
 			return nil, err
 		}
