@@ -51,28 +51,31 @@ func claimPlace(f *heddle.Flow, c claim) (claimAnswer, error) {
 	if asked.MayGiveUp {
 		timeIsUp = append(timeIsUp, heddle.Until(f.Now().Add(c.Limit)))
 	}
-	busy := claimAnswer{KeeperKey: c.KeeperKey, Busy: true}
+	grantedOr := func(other heddle.Event) []heddle.Event { return append([]heddle.Event{granted, other}, timeIsUp...) }
+	answerAfter := func(event heddle.Event) claimAnswer {
+		if event != granted {
+			return claimAnswer{KeeperKey: c.KeeperKey, Busy: true}
+		}
+		granted.Receive(f)
+		return claimAnswer{KeeperKey: c.KeeperKey, Ticket: asked.Ticket}
+	}
 	for {
+		// An earlier message may bring the place while this one is delayed. A full line would then be waiting for this claim.
 		told := requested.TellOrStart(f, newKeeper, asked)
-		if asked.MayGiveUp && f.First("in line", told, timeIsUp[0]) != told {
+		if event := f.First("in line", grantedOr(told)...); event != told {
 			told.Cancel()
-			return busy, nil
+			return answerAfter(event), nil
 		}
 		keeperAddress, err := told.Get()
 		if err != nil {
 			return claimAnswer{}, err
 		}
 		keeperEnded := heddle.Await[heddle.None](f, heddle.Ended(keeperAddress))
-		switch f.First("place", append([]heddle.Event{granted, keeperEnded}, timeIsUp...)...) {
-		case granted:
-			granted.Receive(f)
-			return claimAnswer{KeeperKey: c.KeeperKey, Ticket: asked.Ticket}, nil
-		case keeperEnded:
-			if _, err := keeperEnded.Get(); errors.Is(err, heddle.ErrDenied) {
-				return claimAnswer{}, err
-			}
-		default:
-			return busy, nil
+		if event := f.First("place", grantedOr(keeperEnded)...); event != keeperEnded {
+			return answerAfter(event), nil
+		}
+		if _, err := keeperEnded.Get(); errors.Is(err, heddle.ErrDenied) {
+			return claimAnswer{}, err
 		}
 	}
 }

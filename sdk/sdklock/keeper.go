@@ -12,7 +12,7 @@ import (
 // mailbox is the line of the waiting flows. It ends when nobody holds or wants a place.
 
 const (
-	// turnsPerRun is after how many events the keeper begins anew.
+	// turnsPerRun is how many events the keeper handles before it begins anew.
 	turnsPerRun       = 100
 	pauseAfterRefusal = time.Minute
 )
@@ -30,7 +30,7 @@ type request struct {
 	Ticket    string
 	Holder    string
 	Places    int
-	MayGiveUp bool // the claim has a limit of time
+	MayGiveUp bool // the claim has a time limit
 }
 
 // change is a message about a place that has been granted. One of its fields is set.

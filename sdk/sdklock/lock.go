@@ -31,7 +31,7 @@ import (
 // maxPlaces leaves the keeper room to wait for all holders and its signals in one First.
 const maxPlaces = 90
 
-// ErrBusy is what [Lock.AcquireWithin] returns if the flow has got no place in time.
+// ErrBusy is what [Lock.AcquireWithin] returns if the flow does not get a place in time.
 var ErrBusy = errors.New("no place became free in time")
 
 var validName = regexp.MustCompile(`^[\pL\pN._ -]{1,30}$`)
@@ -44,9 +44,10 @@ type Lock struct {
 }
 
 // New returns a lock with 1 to 90 places for each key. The name has up to 30 letters, digits, spaces, dots, dashes
-// and underscores. A flow that asks for a lock with another name or number is stuck.
+// and underscores. If the name or the number is invalid, a flow that asks for the lock is stuck.
 //
-// A release may change the number of places. Each flow waits until there are fewer holders than the number that it has asked with.
+// A release may change the number of places. The new number applies from the turn of the first flow that has asked with it. So a
+// key whose places are all taken gets more only after one has become free.
 func New(name string, places int) Lock { return Lock{name: name, places: places} }
 
 // InQueue returns the lock with its own work in this queue, instead of the default one.

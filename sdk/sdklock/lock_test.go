@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdklock"
@@ -204,6 +205,24 @@ func TestACancelledKeeperOutlivesItsHolders(t *testing.T) {
 	h.wantLog("a")
 	h.tell(a, "release")
 	h.wantLog("a waiter")
+}
+
+// A holder asks again after a retry, or in an undo function. The line cannot move before it has gone on.
+func TestAHolderThatAsksAgainNeedsNoRoomInTheLine(t *testing.T) {
+	h := newHouse(t, 1)
+	visit.Do(h.Engine, func(f *heddle.Flow, name string) error {
+		f.Undo(func() error { return h.visit(f, "undo") })
+		return h.visit(f, name)
+	})
+	a := h.enter("a")
+	const size = 64 << 10
+	for range flow.MaxUnreadBytes / size {
+		if err := sdktest.Post(h.Find(keeperKey), heddle.NewSignal[string]("requested"), strings.Repeat("x", size-len(`""`))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h.tell(a, "fail")
+	h.wantLog("a undo")
 }
 
 // The members of a Map have no paths. There are so many that the keeper begins anew.

@@ -67,6 +67,10 @@ func TestALockThroughCommands(t *testing.T) {
 	s.ok(keeper.Cancel(s.ctx))
 	settles(2, 1)
 
+	// A wait that has never seen its run would look for it for a minute after the delete.
+	s.until("the waits to find their runs", func() bool {
+		return s.count(`SELECT count(*) FROM run_waits JOIN jobs USING (workflow_id, node) WHERE NOT found`) == 0
+	})
 	s.ok(second.ForceCancel(s.ctx))
 	s.ends(second, heddle.Cancelled)
 	s.ok(second.Delete(s.ctx))
