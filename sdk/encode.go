@@ -61,7 +61,7 @@ func newSubmissionWithGraph(ctx context.Context, c *Client, w Work, codecs paylo
 		return nil, err
 	}
 	if wf, ok := w.(*Workflow); ok {
-		graph, err := wf.Group.joinChunks()
+		graph, err := wf.Group.joinChunks(codecs)
 		if err != nil {
 			return nil, err
 		}
@@ -160,8 +160,9 @@ func (j *Job) checkLone() error {
 
 // encode numbers the nodes in the group depth first, and passes the graph to emit
 // in chunks: first all nodes, then all edges. last is true for the last chunk.
-func (g *Group) encode(emit func(chunk *heddlev1.Graph, last bool) error) error {
-	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.builder.nodes)), sign: 1, headers: g.builder.headers}
+// The codecs hash the keys of EndedKey. The arguments are still plain.
+func (g *Group) encode(codecs payload.Chain, emit func(chunk *heddlev1.Graph, last bool) error) error {
+	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.builder.nodes)), sign: 1, headers: g.builder.headers, codecs: codecs}
 	if !g.isWorkflow {
 		e.sign = -1
 	}
@@ -198,6 +199,7 @@ type encoder struct {
 	sign    int32
 	runAt   *timestamppb.Timestamp // WorkflowOptions.RunAt, or nil
 	headers map[string]string      // for all jobs
+	codecs  payload.Chain
 
 	// The jobs of a sequence usually share their options, so those of the last job are checked and encoded only once.
 	lastOptions    *JobOptions
@@ -300,6 +302,10 @@ func (e *encoder) setWork(job *Job, spec *heddlev1.NodeSpec) {
 		return
 	}
 	w := job.wait
+	if key := w.GetEnded().GetUnique(); key != "" && e.codecs != nil {
+		w = proto.CloneOf(w)
+		w.Ended.Unique = e.codecs.UniqueKey(key)
+	}
 	if e.runAt != nil && w.GetFor() != nil { // the wait must not end before it has lasted that long after RunAt
 		w = proto.CloneOf(w)
 		w.Until = timestamppb.New(e.runAt.AsTime().Add(w.GetFor().AsDuration()))
@@ -384,17 +390,17 @@ func outcomeList(set Outcome) []heddlev1.Outcome {
 }
 
 // encodeWhole checks the group's graph, and returns it as one message.
-func (g *Group) encodeWhole() (*heddlev1.Graph, error) {
+func (g *Group) encodeWhole(codecs payload.Chain) (*heddlev1.Graph, error) {
 	if err := errors.Join(g.builder.check(), checkHeaders(g.builder.headers)); err != nil {
 		return nil, invalid(err)
 	}
-	return g.joinChunks()
+	return g.joinChunks(codecs)
 }
 
 // joinChunks encodes the group's graph, and joins the chunks into one message.
-func (g *Group) joinChunks() (*heddlev1.Graph, error) {
+func (g *Group) joinChunks(codecs payload.Chain) (*heddlev1.Graph, error) {
 	graph := &heddlev1.Graph{}
-	err := g.encode(func(chunk *heddlev1.Graph, _ bool) error {
+	err := g.encode(codecs, func(chunk *heddlev1.Graph, _ bool) error {
 		graph.Nodes = append(graph.Nodes, chunk.Nodes...)
 		graph.Edges = append(graph.Edges, chunk.Edges...)
 		return nil

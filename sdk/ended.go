@@ -51,7 +51,8 @@ func Ended(id string, opts ...EndedOptions) Job {
 // as in [Client.Find]. The key is looked up once, when the wait is reached. The wait then stays
 // with that run, also after a retry.
 //
-// The key is used as it is. If a codec hashes the keys of UniqueByArgs, find such a run with Find, and wait for its id.
+// For UniqueByArgs, pass [Job.UniqueKey]. A [UniqueKeyHasher] hashes every key that ends like those, in a colon and
+// 32 hexadecimal digits. If a key of your own does, get its run with Find, and wait for the id.
 func EndedKey(key string, opts ...EndedOptions) Job {
 	err := checkText("unique key", key)
 	if key == "" {

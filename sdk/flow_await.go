@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
@@ -38,7 +39,7 @@ func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[
 // The other run is not a child. [Future.Cancel] only withdraws the wait, and so do Again and the end of the flow.
 //
 // The call is named "await", and numbered if it is repeated, unless the wait has a Name. If a numbered call
-// names another run than in an earlier round, the flow is stuck. So it is if the id is malformed.
+// names another run than in an earlier round, or if the id is malformed, the flow is stuck.
 func Await[R any](f *Flow, ended Job) *Future[R] {
 	return startAwait[R](f, "await", ended)
 }
@@ -54,15 +55,17 @@ func startAwait[R any](f *Flow, defaultName string, ended Job) *Future[R] {
 		f.round.ExitStuck("the call %q was given a text that is not the id of a run or a job; for a unique key, use EndedKey", key.Name)
 	}
 	c := f.round.StartAwait(round.ChildSpec{
-		CallKey:    key,
-		Difference: func(stored []byte) string { return targetDifference(stored, awaited) },
-		BuildNode:  nodeBuilder(f, ended),
+		CallKey: key,
+		Difference: func(stored []byte) string {
+			return targetDifference(stored, awaited, codecsFor(f.round.Context(), nil))
+		},
+		BuildNode: nodeBuilder(f, ended),
 	})
 	return &Future[R]{call: c, readAnswer: func(c *round.Call) (R, error) { return answerOfAwait[R](f, c) }}
 }
 
 // targetDifference says how the arguments of a stored wait differ from a target, or returns "" if they name the same.
-func targetDifference(storedArgs []byte, awaited *heddlev1.Target) string {
+func targetDifference(storedArgs []byte, awaited *heddlev1.Target, codecs payload.Chain) string {
 	var stored struct{ ID, Unique, Path string }
 	if json.Unmarshal(storedArgs, &stored) != nil {
 		return "" // they were erased, so there is nothing to compare
@@ -70,7 +73,7 @@ func targetDifference(storedArgs []byte, awaited *heddlev1.Target) string {
 	switch {
 	case !strings.EqualFold(stored.ID, awaited.GetId()):
 		return "the id of the other run differs"
-	case stored.Unique != awaited.GetUnique():
+	case stored.Unique != awaited.GetUnique() && stored.Unique != codecs.UniqueKey(awaited.GetUnique()): // the wait may be older than the codec
 		return "the unique key of the other run differs"
 	case stored.Path != awaited.GetPath():
 		return "the path in the other run differs"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
@@ -55,7 +56,7 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 			}
 			return add(graph, into)
 		}
-		err := encodeBatch(top, checked)
+		err := encodeBatch(top, codecsFor(ctx, nil), checked)
 		if own := (*sequenceError)(nil); errors.Is(err, ErrInvalid) && !errors.As(err, &own) {
 			return NoRetry(err) // the next attempt would make the same mistake
 		}
@@ -65,9 +66,9 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 
 // encodeBatch passes the nodes in top to add, as round.Fill describes: first one graph with all nodes that were
 // added one by one, and then the jobs of each batch's sequences in parts.
-func encodeBatch(top *Group, add func(graph *heddlev1.Graph, into *int32) error) error {
+func encodeBatch(top *Group, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
 	sequences := detachSequences(top)
-	graph, err := top.encodeWhole()
+	graph, err := top.encodeWhole(codecs)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func encodeBatch(top *Group, add func(graph *heddlev1.Graph, into *int32) error)
 			if item.node.members == nil {
 				continue
 			}
-			if err := encodeSequences(sequences[item.node], index, add); err != nil {
+			if err := encodeSequences(sequences[item.node], index, codecs, add); err != nil {
 				return err
 			}
 			if err := walk(item.node.members); err != nil {
@@ -118,13 +119,14 @@ func detachSequences(top *Group) map[*Node]*Group {
 }
 
 // encodeSequences passes the jobs of a group from detachSequences to add, in parts. into is the index of their batch.
-func encodeSequences(g *Group, into int32, add func(graph *heddlev1.Graph, into *int32) error) error {
+func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
 	e := &encoder{
 		emit:       func(chunk *heddlev1.Graph, _ bool) error { return add(chunk, &into) },
 		chunk:      &heddlev1.Graph{},
 		maxEntries: jobsPerBatchPart,
 		sign:       -1,
 		headers:    g.builder.headers,
+		codecs:     codecs,
 	}
 	if err := e.encodeGroup(g, 0); err != nil {
 		return err

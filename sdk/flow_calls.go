@@ -24,8 +24,7 @@ type Future[R any] struct {
 }
 
 // Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
-// the handler's error. Of the errors that this has wrapped, [errors.Is] finds those from
-// [NewError], and [ErrTimeout].
+// the handler's error. [errors.Is] finds [ErrTimeout] and errors from [NewError] in it, but no others.
 func (x *Future[R]) Get() (R, error) {
 	x.call.Await()
 	return x.readAnswer(x.call)
@@ -133,7 +132,7 @@ func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 		job.opts = &opts
 		g := &Group{builder: &builder{headers: headersForAddedJobs(f.round.Context())}}
 		g.Add(job).cleanup = cleanup
-		return g.encodeWhole()
+		return g.encodeWhole(codecsFor(f.round.Context(), nil))
 	}
 }
 

@@ -27,7 +27,7 @@ type TellOptions struct {
 // flow has one, also without a key or a path. It keeps working after Again.
 func (f *Flow) Address() string { return f.round.Address() }
 
-// Address returns that of a child, for [Signal.TellAt]. The child has a mailbox from then on, even if it has not begun.
+// Address returns the address of a child, for [Signal.TellAt]. The child has a mailbox from then on, even if it has not begun.
 // The address is empty for a Tell, and for a child that a cancel has kept from being started.
 func (x *Future[R]) Address() string { return x.call.NodeAddress() }
 
@@ -150,10 +150,19 @@ func (to *recipient) addTo(ctx context.Context, c *Client, m *heddlev1.PostReque
 	case to.address != "":
 		m.WorkflowId, m.Node, err = parseAddress(to.address)
 	default:
-		m.Unique = codecsFor(ctx, c).UniqueKey(to.key)
+		m.Unique = storedKeyOfFlow(to.key, codecsFor(ctx, c))
 		err = checkRequiredText("the key or address of the flow", to.key)
 	}
 	return err
+}
+
+// storedKeyOfFlow returns the stored form of a flow's unique key. The outbox cannot try both forms, as tryUniqueKey does. But a
+// key of UniqueByArgs begins with the kind, so one such as "order:" and an MD5 sum is the user's own.
+func storedKeyOfFlow(key string, codecs payload.Chain) string {
+	if !strings.HasPrefix(key, flow.Prefix) {
+		return key
+	}
+	return codecs.UniqueKey(key)
 }
 
 // parseAddress reads the id of a run or of a job. For a run, node is 0.

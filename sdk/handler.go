@@ -135,7 +135,7 @@ func Then(ctx context.Context) *Group {
 		g := &Group{builder: &builder{allowsExisting: true, headers: headersForAddedJobs(ctx)}}
 		a.ThenGroup = g
 		a.ThenGraph = func() (*heddlev1.Graph, error) {
-			graph, err := g.encodeWhole()
+			graph, err := g.encodeWhole(a.Codecs)
 			if err != nil {
 				return nil, fmt.Errorf("nodes added with Then: %w", err)
 			}
@@ -172,7 +172,7 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))
 	}
-	graph, err := buildGraph(withHeaders(headersForAddedJobs(ctx), fn))
+	graph, err := buildGraph(a.Codecs, withHeaders(headersForAddedJobs(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}

@@ -118,6 +118,8 @@ func (w *Worker) previewFlow(ctx context.Context, handler HandlerFunc, open *hed
 		return []Finding{{Kind: kind, Type: FindingNoFunction, Text: "would not run here: no function is registered for this kind"}}
 	}
 	withHeaders := func(ctx context.Context, args []byte) ([]byte, error) {
+		attempt.From(ctx).Codecs = w.c.codecs // for the keys of EndedKey
+
 		if w.c.codecs != nil { // measuring a value could write to a store, so the preview leaves sizes unchecked
 			attempt.From(ctx).MeasureStored = func([]byte) int { return 0 }
 		}

@@ -14,6 +14,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -489,7 +490,7 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 	if err != nil {
 		return err
 	}
-	graph, err := buildGraph(withHeaders(c.propagatedHeaders(ctx), fn))
+	graph, err := buildGraph(c.codecs, withHeaders(c.propagatedHeaders(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}
@@ -501,13 +502,13 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 }
 
 // buildGraph returns the graph of the nodes that fn adds to an empty group.
-func buildGraph(fn func(g *Group)) (*heddlev1.Graph, error) {
+func buildGraph(codecs payload.Chain, fn func(g *Group)) (*heddlev1.Graph, error) {
 	if fn == nil {
 		return nil, invalid(errors.New("the function that adds the nodes is nil"))
 	}
 	g := &Group{builder: &builder{allowsExisting: true}}
 	fn(g)
-	return g.encodeWhole()
+	return g.encodeWhole(codecs)
 }
 
 func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) error {

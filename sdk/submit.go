@@ -188,11 +188,11 @@ func (c *Client) buildOrStream(ctx context.Context, w Work) (*submission, error)
 	}
 	// The engine cannot keep a stream until another run has ended, so such a workflow has to be one message.
 	if mayBeDeferred(msg) {
-		return wholeSubmission(wf, msg)
+		return c.wholeSubmission(wf, msg)
 	}
 	s, err := c.encodeOrStream(ctx, wf, msg)
 	if errors.Is(err, ErrRefused) && msg.GetHeaders()[header.Origin] != "" {
-		return wholeSubmission(wf, msg) // it may be a successor, which has to wait too
+		return c.wholeSubmission(wf, msg) // it may be a successor, which has to wait too
 	}
 	return s, err
 }
@@ -203,8 +203,8 @@ func pendingSubmission(msg *heddlev1.Submission) *submission {
 }
 
 // wholeSubmission adds the whole graph of a workflow to its message, however large it is.
-func wholeSubmission(wf *Workflow, msg *heddlev1.Submission) (*submission, error) {
-	graph, err := wf.Group.encodeWhole()
+func (c *Client) wholeSubmission(wf *Workflow, msg *heddlev1.Submission) (*submission, error) {
+	graph, err := wf.Group.encodeWhole(c.codecs)
 	if err != nil {
 		return nil, err
 	}

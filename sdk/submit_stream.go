@@ -39,7 +39,7 @@ func (c *Client) encodeOrStream(ctx context.Context, wf *Workflow, msg *heddlev1
 			stream.cancel()
 		}
 	}()
-	err := wf.Group.encode(func(chunk *heddlev1.Graph, last bool) error {
+	err := wf.Group.encode(c.codecs, func(chunk *heddlev1.Graph, last bool) error {
 		if stream == nil && last {
 			msg.Work = &heddlev1.Submission_Graph{Graph: chunk}
 			return nil
@@ -173,7 +173,7 @@ func (c *Client) restream(ctx context.Context, wf *Workflow, s *submission) erro
 	_, err := call(ctx, c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		stream := openStream(ctx, e, wf, s)
 		defer stream.cancel()
-		err := wf.Group.encode(stream.send)
+		err := wf.Group.encode(c.codecs, stream.send)
 		workErr = nil
 		if isFaultOfWork(err) {
 			workErr = err

@@ -240,7 +240,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		cfg.OnFailure = func(ctx context.Context, f worker.Failure) { w.cfg.OnFailure(w.c.extract(ctx), Failure(f)) }
 	}
 	for kind := range w.handlers {
-		h, err := w.wrappedHandler(kind)
+		h, err := w.wrapHandler(kind, w.handlers[kind])
 		if err != nil {
 			return err
 		}
@@ -266,11 +266,7 @@ func (w *Worker) start(ctx context.Context) error {
 	return nil
 }
 
-// wrappedHandler returns the handler of a kind, with the middleware and then the propagators around it.
-func (w *Worker) wrappedHandler(kind string) (HandlerFunc, error) {
-	return w.wrapHandler(kind, w.handlers[kind])
-}
-
+// wrapHandler returns the handler of a kind, with the middleware and then the propagators around it.
 func (w *Worker) wrapHandler(kind string, h HandlerFunc) (HandlerFunc, error) {
 	for i, wrap := range slices.Backward(w.cfg.Middleware) {
 		h = wrap(h)

@@ -3,6 +3,7 @@ package sdktest
 import (
 	"bytes"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -36,12 +37,16 @@ func (e *Engine) clientCodecs() (codecs []heddle.Codec) {
 	return codecs
 }
 
-// storedUniqueKey returns the key under which a client with the engine's codecs submits a work whose plain key is given.
-func (e *Engine) storedUniqueKey(w heddle.Work, key string) string {
+// hashUniqueKeys gives the plain submission of a work the keys that a client with the engine's codecs would send.
+func (e *Engine) hashUniqueKeys(w heddle.Work, s *heddlev1.Submission) {
 	if job, isJob := w.(heddle.Job); isJob && job.Options().UniqueByArgs {
-		return e.codecChain().UniqueKey(key)
+		s.Unique = e.codecChain().UniqueKey(s.GetUnique())
 	}
-	return key
+	for _, node := range s.GetGraph().GetNodes() {
+		if awaited := node.GetWait().GetEnded(); awaited != nil {
+			awaited.Unique = e.codecChain().UniqueKey(awaited.GetUnique())
+		}
+	}
 }
 
 // storedBytes returns the size that a value would have in a real engine. It fails the test if the codecs lose the value.

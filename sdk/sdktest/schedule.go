@@ -52,7 +52,7 @@ func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	if err := proto.Unmarshal(body, msg); err != nil {
 		e.t.Fatalf("sdktest: read the schedule: %v", err)
 	}
-	msg.Work.Unique = e.storedUniqueKey(s.Work, msg.Work.GetUnique())
+	e.hashUniqueKeys(s.Work, msg.Work)
 	defer e.lock()()
 	rules, err := recur.New(msg, e.now)
 	if err != nil {

@@ -201,7 +201,7 @@ func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
 	if err := proto.Unmarshal(body, s); err != nil {
 		e.t.Fatalf("sdktest: read the submission: %v", err)
 	}
-	s.Unique = e.storedUniqueKey(w, s.GetUnique())
+	e.hashUniqueKeys(w, s)
 	id := s.GetId()
 	s.Id = ""
 	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(s)

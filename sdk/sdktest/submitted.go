@@ -77,7 +77,7 @@ func (e *Engine) WantSubmitted(want heddle.Job) *Run {
 	if err == nil {
 		err = proto.Unmarshal(body, s)
 	}
-	s.Unique = e.storedUniqueKey(want, s.GetUnique())
+	e.hashUniqueKeys(want, s)
 	wanted := jobsOf(s)
 	if err != nil || len(wanted) != 1 {
 		e.t.Fatalf("sdktest: WantSubmitted needs a job or a flow from Kind.Job: %v", err)
