@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -19,7 +20,7 @@ import (
 )
 
 var (
-	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays; 0: as the round says")
+	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays, beside as many basic ones; 0: as the round says")
 	drawnSeed  = flag.Uint64("drawn.seed", 1, "the seed of the first of them")
 )
 
@@ -27,15 +28,21 @@ var (
 func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 	cases := *drawnCases
 	if cases == 0 {
-		cases = rounds.Of[uint64](2000, 20_000)
+		cases = rounds.Of[uint64](1000, 10_000)
 	}
 	failures := 0
 	for seed := *drawnSeed; seed < *drawnSeed+cases && failures < 3; seed++ {
-		if err := playDrawn(t, seed); err != nil {
+		if err := errors.Join(playDrawn(t, seed), playDrawn(t, drawn.BasicSeeds+seed)); err != nil {
 			t.Error(err)
 			failures++
 		}
 	}
+}
+
+// rareCases has the first basic case that needs a rule, for the rules that few cases need. The search begins there.
+var rareCases = map[flow.Rule]uint64{
+	flow.UndosHaveOwnAnswers: 3743, flow.UndosOfFailedRoundsCount: 3554, flow.AgainHasBegun: 1736, flow.RejectionsStand: 2547, flow.RetryUnbindsReplies: 1558,
+	flow.LateWorkKeepsTheClock: 40271, flow.LateCallsAreNotAhead: 18557, flow.StrictStoresStepsFirst: 3229, flow.SinceMakesStrict: 8745,
 }
 
 // The test above would notice the loss of any rule. No other test may run beside this one.
@@ -46,8 +53,8 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	for rule := flow.Rule(1); rule < flow.Rules; rule++ {
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
-			first := uint64(drawn.BasicSeeds + 1)
-			if rule == flow.RejectionsOfTakesStand {
+			first := drawn.BasicSeeds + max(rareCases[rule], 1)
+			if rule == flow.RejectionsOfTakesStand || rule == flow.TagsNeverGoBack {
 				first = 1
 			}
 			for seed := first; seed < first+most; seed++ {

@@ -87,7 +87,7 @@ type author struct {
 	isBasic bool
 }
 
-// BasicSeeds is the first of the seeds whose programs neither use Take nor deal with other runs. Rare meetings of
+// BasicSeeds is the first of the seeds whose programs neither use Take and Tag nor deal with other runs. Rare meetings of
 // steps, undo functions and releases come sooner among them.
 const BasicSeeds = 1_000_000_000
 

@@ -12,9 +12,10 @@ type progress struct {
 	statements int
 }
 
-// tag sets the flow's tag before a statement of the first release.
+// tag sets the flow's tag before a statement of the first release. That makes a round write before each step,
+// which hides what else would, so basic programs set none.
 func (r *round) tag(s *statement) {
-	if s.id > r.c.lastFirstID {
+	if s.id > r.c.lastFirstID || r.c.author.isBasic {
 		return
 	}
 	r.tagged++
