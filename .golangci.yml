@@ -1,4 +1,6 @@
 version: "2"
+run:
+  build-tags: [temporal] # the peer of that name in bench
 linters:
   default: none
   enable:
