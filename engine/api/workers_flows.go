@@ -58,7 +58,7 @@ func (s *workerService) ReadCalls(ctx context.Context, req *connect.Request[hedd
 	switch {
 	case m.GetPath():
 		res.Path, err = s.flows.Path(ctx, lease)
-	case len(m.GetOthers()) > 0 && m.GetKnowsSince():
+	case len(m.GetOthers()) > 0 && m.GetKnowsSince() && m.GetKnowsErrorCodes():
 		res, err = s.readFlowGroup(ctx, lease, m)
 	default:
 		res.State, err = s.readFlowState(ctx, lease, m)

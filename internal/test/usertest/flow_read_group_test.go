@@ -88,7 +88,7 @@ func TestFlowsAreReadTogether(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		res, err := api.ReadCalls(p.ctx, connect.NewRequest(&heddlev1.ReadCallsRequest{
-			Session: session, KnowsSince: true, Lease: first.GetLease(), From: first.GetFrom(), Earlier: first.GetEarlier(), Others: others,
+			Session: session, KnowsSince: true, KnowsErrorCodes: true, Lease: first.GetLease(), From: first.GetFrom(), Earlier: first.GetEarlier(), Others: others,
 		}))
 		if err != nil {
 			t.Fatal(err)

@@ -28,7 +28,8 @@ func (j *job) readInGroup(ctx context.Context, req *heddlev1.ReadCallsRequest) *
 func sendReads(ctx context.Context, e *rpc.Engine, session uint64, reads []*heddlev1.FlowRead) ([]*heddlev1.FlowState, error) {
 	first := reads[0]
 	res, err := rpc.API(e).Workers.ReadCalls(ctx, connect.NewRequest(&heddlev1.ReadCallsRequest{
-		Session: session, KnowsSince: true, Lease: first.GetLease(), From: first.GetFrom(), Earlier: first.GetEarlier(), Others: reads[1:],
+		Session: session, KnowsSince: true, KnowsErrorCodes: true,
+		Lease: first.GetLease(), From: first.GetFrom(), Earlier: first.GetEarlier(), Others: reads[1:],
 	}))
 	if err != nil {
 		return nil, err
