@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -138,11 +139,16 @@ func readResult[R any](ctx context.Context, from resultSource, path string) (R, 
 	case found == nil || found.GetOutcome() == heddlev1.Outcome_OUTCOME_UNSPECIFIED:
 		return zero, fmt.Errorf("result of %q: %w: it has not ended", path, ErrNoResult)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
+		outcome := Outcome(found.GetOutcome())
+		if path == "" && outcome == Skipped {
+			// The job is from SubmitAfter, and its wait says why. If that cannot be read, the outcome has to do.
+			_ = from.results(ctx, target.ShortFormName, first)
+		}
 		why := found.GetError()
 		if why != "" {
 			why = ": " + why
 		}
-		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, Outcome(found.GetOutcome()), why)
+		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, outcome, why)
 		return zero, attempt.WithCodes(err, found.GetErrorCodes())
 	}
 	v, err := decodeResult[R](found.GetResult())

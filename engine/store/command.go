@@ -23,6 +23,9 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 	c := command{
 		name: nameCancel, id: id, node: node, leases: leases, forced: force,
 		prepare: func(cmd *lockedCommand) error {
+			if err := cmd.includeWait(); err != nil {
+				return err
+			}
 			cmd.liftFlowPause()
 			cmd.graph.events = []dag.Event{{Kind: dag.Cancel, Node: cmd.node, Force: force}}
 			return nil

@@ -15,6 +15,9 @@ import (
 func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (model.Effects, error) {
 	c := command{name: nameDismissMark, id: id, node: node}
 	c.prepare = func(cmd *lockedCommand) error {
+		if err := cmd.narrowToFlow(); err != nil {
+			return err
+		}
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err
 		}

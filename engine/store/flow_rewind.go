@@ -25,6 +25,9 @@ func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflo
 	}
 	c := command{name: nameRetry, id: id, node: node, leases: leases}
 	c.prepare = func(cmd *lockedCommand) error {
+		if err := cmd.narrowToFlow(); err != nil {
+			return err
+		}
 		return cmd.planRewind(rewindRequest{Rewind: from, flow: cmd.node, findCall: findByName})
 	}
 	ctx = access.WithNote(ctx, noteFromCall(from.Call, access.Note(ctx)))
@@ -40,6 +43,9 @@ func noteFromCall(call, authorsNote string) string {
 // planRetry adds the event of a retry of the command's node. If that is a call of a flow, what is downstream of it are
 // the later calls. So a retry with downstream then rewinds the flow to that call.
 func (cmd *lockedCommand) planRetry(downstream, fresh bool) error {
+	if err := cmd.includeWait(); err != nil {
+		return err
+	}
 	if err := cmd.loadNodes(cmd.node); err != nil {
 		return err
 	}

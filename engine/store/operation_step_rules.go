@@ -33,9 +33,9 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 		why := refused[g.id]
 		for _, event := range g.events {
 			if why != nil {
-				result.passOver(uid.Job{Workflow: g.id, Node: int32(event.Node)}, why)
+				result.passOver(uid.Job{Workflow: g.id, Node: jobOfEvent(&event)}, why)
 			} else {
-				result.addChanged(g.id, int32(event.Node))
+				result.addChanged(g.id, jobOfEvent(&event))
 			}
 		}
 		if why != nil {
@@ -75,10 +75,15 @@ func (graphs *graphSet) addStepEvents(ctx context.Context, tx *pipelinedTx, writ
 			result.passOver(job, futile[job])
 			continue
 		}
-		g.events = append(g.events, eventOfOperation(op, node))
+		cmd := lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node}
+		if op.Request.GetAction() != heddlev1.Action_ACTION_DISMISS {
+			if err := cmd.includeWait(); err != nil {
+				return err
+			}
+		}
+		g.events = append(g.events, eventOfOperation(op, cmd.node))
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL {
-			cancel := lockedCommand{tx: tx, graph: g, writer: writer, node: node}
-			cancel.liftFlowPause()
+			cmd.liftFlowPause()
 		}
 		if row.before.Batch > dag.Root {
 			batches.add(job.Workflow, row.before.Batch)
@@ -109,6 +114,9 @@ func eventOfOperation(op *model.Operation, node dag.ID) dag.Event {
 	}
 	return dag.Event{Kind: dag.Retry, Node: node, Downstream: op.Request.GetDownstream()}
 }
+
+// jobOfEvent returns the job for which an operation has added an event. Only includeWait makes one for the root.
+func jobOfEvent(event *dag.Event) int32 { return int32(max(event.Node, jobAfterRunNode)) }
 
 // futileJobs returns the jobs for which the rules would allow the operation although it is of no use, with the reasons.
 func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *model.Operation, jobs []uid.Job) (map[uid.Job]error, error) {
@@ -187,7 +195,7 @@ func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, casca
 	g.events = slices.Delete(slices.Clone(events), first, first+1)
 	g.decision = dag.Decision{}
 	g.decided = false
-	return passedOverJob{uid.Job{Workflow: g.id, Node: int32(events[first].Node)}, refusal}, decideErr
+	return passedOverJob{uid.Job{Workflow: g.id, Node: jobOfEvent(&events[first])}, refusal}, decideErr
 }
 
 // writeStep writes the decisions of the graphs that have events. A dry run describes them instead.
