@@ -1835,7 +1835,8 @@ type ReadCallsRequest struct {
 	// Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
 	// places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
 	Earlier *Places `protobuf:"bytes,70,opt,name=earlier,proto3" json:"earlier,omitempty"`
-	// More flows of this session to read in the same call, at most 1,000. An older engine ignores them.
+	// More flows of this session to read in the same call, at most 1,000. They need knows_since and knows_error_codes.
+	// An older engine ignores them.
 	Others        []*FlowRead `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2978,7 +2978,10 @@ export interface ReadCallsRequest {
    * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
    */
   earlier?: Places;
-  /** More flows of this session to read in the same call, at most 1,000. An older engine ignores them. */
+  /**
+   * More flows of this session to read in the same call, at most 1,000. They need knows_since and knows_error_codes.
+   * An older engine ignores them.
+   */
   others?: FlowRead[];
 }
 
