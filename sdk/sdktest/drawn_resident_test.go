@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/drawn"
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // Whenever a drawn program is at rest, it has stored the same in as many writes, whether it is resident or not.
@@ -22,6 +23,7 @@ func TestDrawnFlowsStoreTheSameIfResident(t *testing.T) {
 		play := func(resident bool) *recordingStage {
 			s := &recordingStage{drawnStage: drawnStage{e: New(silent{t}), resident: resident}}
 			s.e.now = now
+			s.e.UseHooks(drawn.SenderConfig(), heddle.WorkerConfig{Name: "drawn"})
 			s.e.AllowStuck()
 			defer s.e.dropResidents()
 			if err := drawn.Play(s, seed, "", now); err != nil {

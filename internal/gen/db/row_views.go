@@ -697,6 +697,20 @@ const OpenMembersQuery Query[OpenMembersView] = openMembers
 func (v OpenMembersView) Node() int32      { return v.raw.int4(0) }
 func (v OpenMembersView) NodeIsNull() bool { return v.raw[0] == nil }
 
+// PutRepliesView is a row of the queries below it.
+type PutRepliesView struct{ raw rawRow }
+
+const PutRepliesQuery Query[PutRepliesView] = putReplies
+
+func (v PutRepliesView) Ord() int32         { return v.raw.int4(0) }
+func (v PutRepliesView) OrdIsNull() bool    { return v.raw[0] == nil }
+func (v PutRepliesView) Scope() string      { return v.raw.text(1) }
+func (v PutRepliesView) ScopeIsNull() bool  { return v.raw[1] == nil }
+func (v PutRepliesView) Signal() string     { return v.raw.text(2) }
+func (v PutRepliesView) SignalIsNull() bool { return v.raw[2] == nil }
+func (v PutRepliesView) ID() string         { return v.raw.text(3) }
+func (v PutRepliesView) IDIsNull() bool     { return v.raw[3] == nil }
+
 // ReadCallsView is a row of the queries below it.
 type ReadCallsView struct{ raw rawRow }
 
@@ -763,6 +777,18 @@ func (v ReadMailView) HeadersIsNull() bool   { return v.raw[4] == nil }
 func (v ReadMailView) HeadersNoCopy() []byte { return v.raw[4] }
 func (v ReadMailView) Ord() int32            { return v.raw.int4(5) }
 func (v ReadMailView) OrdIsNull() bool       { return v.raw[5] == nil }
+
+// ReadVerdictsView is a row of the queries below it.
+type ReadVerdictsView struct{ raw rawRow }
+
+const ReadVerdictsQuery Query[ReadVerdictsView] = readVerdicts
+
+func (v ReadVerdictsView) Ord() int32          { return v.raw.int4(0) }
+func (v ReadVerdictsView) OrdIsNull() bool     { return v.raw[0] == nil }
+func (v ReadVerdictsView) Place() int32        { return v.raw.int4(1) }
+func (v ReadVerdictsView) PlaceIsNull() bool   { return v.raw[1] == nil }
+func (v ReadVerdictsView) Unbound() bool       { return v.raw.bool(2) }
+func (v ReadVerdictsView) UnboundIsNull() bool { return v.raw[2] == nil }
 
 // StoreStepCallsView is a row of the queries below it.
 type StoreStepCallsView struct{ raw rawRow }
