@@ -17,8 +17,8 @@ func firstFlowRead(m *heddlev1.ReadCallsRequest) *heddlev1.FlowRead {
 	return &heddlev1.FlowRead{Lease: m.GetLease(), From: m.GetFrom(), Earlier: m.GetEarlier()}
 }
 
-// readFlowGroup answers a request for several flows. The first one, whose lease it gets, is answered as if it were alone.
-// Each of the others is left out unless its lease is valid and the shared read has all of it.
+// readFlowGroup answers a request for several flows. lease is that of the first one. A flow is left out unless
+// its lease is valid and the shared read has all of it, so that no flow fails or holds up the others.
 func (s *workerService) readFlowGroup(ctx context.Context, lease LeaseRef, m *heddlev1.ReadCallsRequest) (*heddlev1.ReadCallsResponse, error) {
 	reads, requestIndexes, err := s.convertOtherReads(ctx, m)
 	if err != nil {
@@ -47,10 +47,7 @@ func (s *workerService) readFlowGroup(ctx context.Context, lease LeaseRef, m *he
 			res.State = state
 		}
 	}
-	if res.State == nil {
-		res.State, err = s.readFlowState(ctx, lease, m)
-	}
-	return res, err
+	return res, nil
 }
 
 // convertOtherReads checks the other flows of a request. It returns those whose leases are valid, with their indexes.

@@ -37,7 +37,7 @@ func (l *lastSessions) find(flow uid.Job) (session uint64, found bool) {
 	return session, found
 }
 
-// hasAffinity reports whether a job is a flow past its first round, of which a worker keeps nothing. A flow whose last
+// hasAffinity reports whether a job is a flow past its first round. A worker keeps nothing from a first round. A flow whose last
 // attempt has failed is left out, because that may be the fault of the worker or of its release.
 func hasAffinity(row *Row, r *route) bool {
 	return row.Turn > 0 && row.Attempt == 0 && strings.HasPrefix(r.Kind, flowKindPrefix)

@@ -249,3 +249,69 @@ func TestAResidentFlowIsReplayedWhenInDoubt(t *testing.T) {
 	stop()
 	p.until("the deferred functions to run", func() bool { return ended.Load() == begun.Load() })
 }
+
+// A release may add a Receive above an open one. The flow then replies to a message whose call is not the last with a message.
+func TestTheCacheSeesARejectionBelowALateReceive(t *testing.T) {
+	p := open(t)
+	var released atomic.Bool
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		double.Handle(w, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+		longFlow.Do(w, func(f *heddle.Flow, _ heddle.None) error {
+			for range 20 { // so that the calls are cached
+				f.Sleep("early", 0)
+			}
+			f.Reply(item.Receive(f), nil)
+			if released.Load() {
+				longTicket.Receive(f)
+			}
+			longAdd.Receive(f)
+			_, before := double.Run(f, 1)
+			f.Reply(nil, errors.New("too much"))
+			_, after := double.Run(f, 2)
+			return errors.Join(before, after)
+		})
+	})
+	run := p.submit(longFlow.Job(heddle.None{}))
+	p.ok(item.Post(p.ctx, run, "", heddle.PostOptions{Reply: new(string)}))
+	released.Store(true)
+	p.ok(longTicket.Post(p.ctx, run, 0))
+	p.ok(longAdd.Post(p.ctx, run, 0))
+	p.ends(run, heddle.Succeeded)
+}
+
+// A failure may be cached before the function finds ErrTimeout in it. Later rounds must not store that note again.
+func TestTheCacheSeesANoteOnAFinalCall(t *testing.T) {
+	p := open(t)
+	var notes atomic.Int64
+	p.interceptCalls(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			request, _ := req.Any().(*heddlev1.ReportRequest)
+			for _, report := range request.GetReports() {
+				if slices.ContainsFunc(report.GetRound().GetCalls(), func(c *heddlev1.Call) bool { return c.GetNotes().GetFoundTimeout() }) {
+					notes.Add(1)
+				}
+			}
+			return next(ctx, req)
+		}
+	})
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		longFlow.Do(w, func(f *heddle.Flow, _ heddle.None) error {
+			err := heddle.DoStep(f, "slow", func(context.Context) error { return heddle.NoRetry(heddle.ErrTimeout) })
+			for range 20 { // so that the calls are cached
+				f.Sleep("early", 0)
+			}
+			f.Reply(longAdd.Receive(f) > 0, nil)
+			for {
+				longAdd.Receive(f)
+				f.Reply(errors.Is(err, heddle.ErrTimeout), nil)
+			}
+		})
+	})
+	run := p.submit(longFlow.Job(heddle.None{}))
+	for range 10 {
+		p.ok(longAdd.Post(p.ctx, run, 0, heddle.PostOptions{Reply: new(bool)}))
+	}
+	if n := notes.Load(); n < 1 || n > 4 { // a stalled worker may repeat a report
+		t.Errorf("the note was sent %d times", n)
+	}
+}

@@ -100,9 +100,10 @@ func TestFlowsAreReadTogether(t *testing.T) {
 		want.NowUs = got.GetNowUs()
 		return len(want.GetCalls()) > 0 && len(want.GetRejected()) == 1 && proto.Equal(got, want)
 	}
-	for n, first := range reads[:flows] {
+	want := []int32{0, 1, 2, 6}
+	for n, first := range reads {
 		res := read(first, reads...)
-		if !isAsAlone(first, res.GetState()) {
+		if state := res.GetState(); (state != nil) != slices.Contains(want, int32(n)) || state != nil && !isAsAlone(first, state) {
 			t.Errorf("flow %d differs as the first of a group", n)
 		}
 		var answered []int32
@@ -112,7 +113,7 @@ func TestFlowsAreReadTogether(t *testing.T) {
 				t.Errorf("read %d differs behind flow %d", other.GetRead(), n)
 			}
 		}
-		if want := []int32{0, 1, 2, 6}; !slices.Equal(answered, want) {
+		if !slices.Equal(answered, want) {
 			t.Errorf("the reads %v are answered, want %v", answered, want)
 		}
 	}

@@ -94,8 +94,8 @@ func (p *place) interceptCalls(intercept connect.UnaryInterceptorFunc) {
 }
 
 // These are the counts in bench/README.md. The log is in Postgres, so its entries are among the commits.
+// The test is not parallel, because it needs runs that are too short to meet background work.
 func TestRoundTripsOfOneCaller(t *testing.T) {
-	t.Parallel()
 	log := &tripLog{}
 	p := openWith(t, func(cfg *engine.Config) {
 		cfg.Ephemeral = false

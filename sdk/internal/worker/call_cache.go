@@ -76,10 +76,15 @@ func unitePlaces(a, b []int32) []int32 {
 // extendedBy returns what can be cached of a complete state of the same history.
 func (k *cachedCalls) extendedBy(state *heddlev1.FlowState) cachedCalls {
 	next := cachedCalls{life: state.GetLife(), era: state.GetEra(), writes: state.GetWrites(), bytes: k.bytes}
-	hasLaterMessage := false
+	// The function may make a late call before calls with lower places, so late calls and others each have a last message.
+	hasLaterMessage := map[bool]bool{} // by whether its call is late
 	for place, call := range slices.Backward(state.GetCalls()) {
-		mayGetReply := call.GetMessage() != 0 && !call.GetReplied() && !hasLaterMessage
-		hasLaterMessage = hasLaterMessage || call.GetMessage() != 0
+		mayGetReply := false
+		if call.GetMessage() != 0 {
+			isLate := call.GetNotes().GetLate()
+			mayGetReply = !call.GetReplied() && !hasLaterMessage[isLate]
+			hasLaterMessage[isLate] = true
+		}
 		if !k.has(int32(place)) {
 			if mayGetReply || !isFinal(call, state.GetKeepsNotes()) {
 				continue
@@ -114,7 +119,22 @@ func (c *callCache) remove(key round.FlowKey) cachedCalls {
 	return k
 }
 
-// isFinal reports whether no round will change a call. A call that another SDK has stored may still get its notes.
+// removeIfChanged takes a flow out of the cache if a write changes one of its cached calls after all. That is rare:
+// for example, the function may find ErrTimeout in an old error.
+func (c *callCache) removeIfChanged(lease *heddlev1.Lease, written []*heddlev1.Call) {
+	if len(written) == 0 {
+		return
+	}
+	key := round.KeyOf(lease)
+	c.mu.Lock()
+	cached := c.flows[key]
+	c.mu.Unlock()
+	if slices.ContainsFunc(written, func(call *heddlev1.Call) bool { return cached.has(call.GetPlace()) }) {
+		c.remove(key)
+	}
+}
+
+// isFinal reports whether no round is expected to change a call. A call that another SDK has stored may still get its notes.
 func isFinal(c *heddlev1.Call, keepsNotes bool) bool {
 	lacksArgsGaps := c.GetPlace() == 0 && c.GetNotes().GetArgsGaps() == nil
 	lacksMessageGaps := c.GetMessage() != 0 && c.GetNotes().GetMessageGaps() == nil

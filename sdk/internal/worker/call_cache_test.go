@@ -45,6 +45,18 @@ func TestCallCacheKeepsFinalCalls(t *testing.T) {
 	}
 }
 
+// Another worker may store the reply, and this one would not notice.
+func TestCallCacheLeavesOutTheMessageBeforeALateOne(t *testing.T) {
+	state := &heddlev1.FlowState{}
+	for _, isLate := range []bool{false, false, true, true} {
+		state.Calls = append(state.Calls, &heddlev1.Call{Outcome: succeeded, Message: 1, Notes: &heddlev1.CallNotes{Late: isLate}})
+	}
+	cached := new(cachedCalls).extendedBy(state)
+	if got, want := cached.placesToRead(), []int32{1, 2}; !slices.Equal(got, want) {
+		t.Errorf("the next round reads %v, want %v", got, want)
+	}
+}
+
 func TestCallCacheNoticesAnotherHistory(t *testing.T) {
 	for name, change := range map[string]func(*heddlev1.FlowState){
 		"the same":     func(*heddlev1.FlowState) {},

@@ -159,6 +159,7 @@ func (j *job) NowUs() int64 { return j.engineNowUs + time.Since(j.engineNowAt).M
 
 // StoreCalls implements attempt.FlowBackend.
 func (j *job) StoreCalls(ctx context.Context, changes *heddlev1.Round) (*heddlev1.StoredRound, error) {
+	j.session.w.callCache.removeIfChanged(j.Lease, changes.GetCalls())
 	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
 	if j.codec != nil {

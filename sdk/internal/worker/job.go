@@ -139,6 +139,7 @@ func (j *job) handleOutput(output attempt.Output) {
 	if report != nil && j.codec != nil {
 		report = j.codec.encodeReport(report)
 	}
+	j.session.w.callCache.removeIfChanged(j.Lease, round.GetCalls())
 	if j.Lease.GetFlow() && report.GetEnding() != heddlev1.Ending_ENDING_PARKED {
 		j.Residents().Drop(j.Lease) // middleware or a codec may have failed a round whose function is waiting
 	}

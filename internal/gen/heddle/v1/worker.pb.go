@@ -2047,7 +2047,7 @@ type ReadCallsResponse struct {
 	State *FlowState             `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	// Unset: the flow or a batch around it has no name.
 	Path *string `protobuf:"bytes,2,opt,name=path,proto3,oneof" json:"path,omitempty"`
-	// The engine may leave out any of the other flows, such as a large one. The worker then reads that one alone.
+	// Of several flows, the engine may leave out any, even the first. The worker then reads that one alone.
 	Others        []*OtherFlowState `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -3002,7 +3002,7 @@ export interface ReadCallsResponse {
   state?: FlowState;
   /** Unset: the flow or a batch around it has no name. */
   path?: string;
-  /** The engine may leave out any of the other flows, such as a large one. The worker then reads that one alone. */
+  /** Of several flows, the engine may leave out any, even the first. The worker then reads that one alone. */
   others?: OtherFlowState[];
 }
 
