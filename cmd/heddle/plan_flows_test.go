@@ -38,7 +38,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"retry RUN --from label --fresh", 2, `without --fresh`},
 		}, "label:3 pay:1"},
 		"again while it waits": {"waiting", []line{
-			{"retry RUN/pay --downstream", 1, `--from CALL`},
+			{"retry RUN/pay --downstream", 1, `--from CALL.*RetryFlowsFrom`},
 			{"retry workflow:RUN kind:flow:sell --from pay -y", 0, `(?s)retried 1 flow.*made again: "pay".*would never undo it`},
 			{"cancel RUN", 0, ``}, // it has registered its undo function anew
 		}, "pay:2 refund:1"},

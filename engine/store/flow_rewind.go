@@ -111,7 +111,7 @@ func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) ([
 	case !node.Flow:
 		return nil, fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, request.Call)
 	case isOpen && !request.EvenOpen:
-		return nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" does", model.ErrRefused)
+		return nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" and Client.RetryFlowsFrom do", model.ErrRefused)
 	}
 	calls, err := cmd.readCalls(request.flow)
 	if err != nil {
