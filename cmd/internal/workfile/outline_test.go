@@ -47,7 +47,8 @@ func TestAnEditOfAnyKeyIsADifference(t *testing.T) {
 		"entry timeout": job("timeout: «1s|2s»"), "entry deadline": job("deadline: «1s|2s»"), "entry retry": job("«|retry: {attempts: 1}»"),
 		"entry ask": entry("ask: «Go|Stop»"), "entry text": entry("ask: Go, text: !file t.txt"), "entry form": entry("ask: Go, form: {«a|b»: text}"),
 		"entry within": entry("signal: s, within: «1h|2h»"), "entry signal": entry("signal: «a|b»"), "entry sleep": entry("sleep: «3d|4d»"),
-		"entry run": entry("run: «a|b».yaml"), "entry inputs": entry("run: a.yaml, inputs: {i: «1|2»}"), "entry skip-bad-rows": entry("run: a.yaml«|, skip-bad-rows: true»"),
+		"entry ended": entry("ended: {unique: k, path: «a|b»}"),
+		"entry run":   entry("run: «a|b».yaml"), "entry inputs": entry("run: a.yaml, inputs: {i: «1|2»}"), "entry skip-bad-rows": entry("run: a.yaml«|, skip-bad-rows: true»"),
 
 		"each empty": each("«|empty: ok»"), "each file": job("each: «p|q».csv"), "each id": each("id: «id|n»"), "each sheet": each("«|sheet: s»"), "each delimiter": each("«|delimiter: ','»"),
 		"each encoding": each("«|encoding: utf-8»"), "each header-row": each("«|header-row: 1»"), "each ragged": each("«|ragged: true»"),
