@@ -39,10 +39,11 @@ func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 	}
 }
 
-// rareCases has the first basic case that needs a rule, for the rules that few cases need. The search begins there.
+// rareCases has the first case that needs a rule, for the rules that few cases need. The search begins there.
 var rareCases = map[flow.Rule]uint64{
 	flow.UndosHaveOwnAnswers: 3743, flow.UndosOfFailedRoundsCount: 3554, flow.AgainHasBegun: 1736, flow.RejectionsStand: 2547, flow.RetryUnbindsReplies: 1558,
 	flow.LateWorkKeepsTheClock: 40271, flow.LateCallsAreNotAhead: 18557, flow.StrictStoresStepsFirst: 3229, flow.SinceMakesStrict: 8745,
+	flow.RejectionsOfTakesStand: 4120,
 }
 
 // The test above would notice the loss of any rule. No other test may run beside this one.
@@ -53,9 +54,9 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	for rule := flow.Rule(1); rule < flow.Rules; rule++ {
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
-			first := drawn.BasicSeeds + max(rareCases[rule], 1)
-			if rule == flow.RejectionsOfTakesStand || rule == flow.TagsNeverGoBack {
-				first = 1
+			first := max(rareCases[rule], 1)
+			if rule != flow.RejectionsOfTakesStand && rule != flow.TagsNeverGoBack {
+				first += drawn.BasicSeeds
 			}
 			for seed := first; seed < first+most; seed++ {
 				if playDrawn(t, seed) == nil {
