@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 // auditedLines are the lines of the recipes above which the second release adds a call.
 var auditedLines = []string{
 	"ship = Ship.Start(", "if _, err := Charge.Run(", "change, ok := Changed.ReceiveWithin(", "if _, err := Book.Run(",
-	"_, err := Index.Run(", "_, err := Upload.Run(", "return heddle.DoStep(", "results, err := Tool.Map(",
+	"_, err := Index.Run(", "_, err := Upload.Run(", "_, err := Series.Detach(", "results, err := Tool.Map(",
 }
 
 // The printed recipes run on an engine while their workers are killed, and replaced by those of a second release.
