@@ -32,7 +32,7 @@ func (w *World) startCrews(t *testing.T, crews int) (stop func()) {
 					continue
 				}
 				_, _ = c.SubmitAfter(t.Context(), rig.Debrief.Job(heddle.None{}), crew.ID())
-				_, _ = crew.Wait(open)
+				awaitCrew(open, crew)
 			}
 		})
 	}
@@ -43,6 +43,16 @@ func (w *World) startCrews(t *testing.T, crews int) (stop func()) {
 	})
 	t.Cleanup(stop)
 	return stop
+}
+
+// awaitCrew returns when the next crew is due. A run of minutes does not wait for one that has lost a worker, or it would play only a few.
+func awaitCrew(ctx context.Context, crew *heddle.Run) {
+	if *minutes > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+	}
+	_, _ = crew.Wait(ctx)
 }
 
 // crewFaults are queries that must count nothing once all work has ended.
@@ -111,7 +121,7 @@ func checkShifts(t *testing.T, shifts []rig.Shift) {
 		}
 		holders := 0
 		for _, other := range shifts {
-			if other.Places == shift.Places && !other.Began.After(shift.Began) && other.Ended.After(shift.Began) {
+			if other.Key == shift.Key && !other.Began.After(shift.Began) && other.Ended.After(shift.Began) {
 				holders++
 			}
 		}

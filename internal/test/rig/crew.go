@@ -3,7 +3,7 @@ package rig
 import (
 	"context"
 	"errors"
-	"strconv"
+	"fmt"
 	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -29,11 +29,15 @@ var (
 	soonAgain = heddle.JobOptions{Retry: &heddle.Retry{Backoff: heddle.Fixed, Initial: 100 * time.Millisecond}}
 )
 
-type memberArgs struct{ Number, Places int }
+type memberArgs struct {
+	Number, Places int
+	Key            string
+}
 
 // Shift is what a member of a Crew publishes. It had a place from Began until Ended, by the clock of the machine.
 type Shift struct {
 	Orders       []int
+	Key          string
 	Places       int
 	Began, Ended time.Time
 }
@@ -46,8 +50,10 @@ func handleCrew(w *heddle.Worker) {
 }
 
 func leadCrew(f *heddle.Flow, places int) (members []string, err error) {
+	// The key changes with the time, so that a keeper whose worker was killed does not hold up all later crews.
+	key := fmt.Sprint(places, " at ", f.Now().Truncate(5*time.Second).Unix())
 	for number := range CrewSize {
-		id, err := crewMember.Detach(f, memberArgs{number, places})
+		id, err := crewMember.Detach(f, memberArgs{number, places, key})
 		if err != nil {
 			return nil, err
 		}
@@ -66,12 +72,12 @@ func leadCrew(f *heddle.Flow, places int) (members []string, err error) {
 
 // workShift gives up its place in one of three ways: by Release, by a failure, or by its success.
 func workShift(f *heddle.Flow, member memberArgs) error {
-	shift := Shift{Places: member.Places}
+	shift := Shift{Key: member.Key, Places: member.Places}
 	f.Publish(&shift)
 	for range OrdersPerMember {
 		shift.Orders = append(shift.Orders, orders.Receive(f))
 	}
-	place, err := sdklock.New("shifts", member.Places).Acquire(f, strconv.Itoa(member.Places))
+	place, err := sdklock.New("shifts", member.Places).Acquire(f, member.Key)
 	if err != nil {
 		return err
 	}
