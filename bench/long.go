@@ -140,7 +140,7 @@ func askModel(toolResult int) string {
 // checksum is what an agent passes to its tool. It makes the result depend on every byte of every state.
 func checksum(state string) int { return int(crc32.ChecksumIEEE([]byte(state))) }
 
-// runCounter measures one sender, who waits for each reply before the next message.
+// runCounter measures a single sender that waits for each reply before it sends again.
 func runCounter(ctx context.Context, c longCaller, flow longFlow, m *meter) error {
 	// Any sort of call might make later ones slower, so the earlier calls are of three sorts.
 	// At least one is a message, whose reply shows that the flow is ready.

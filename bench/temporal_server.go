@@ -119,7 +119,7 @@ func (s *temporalServer) await(ctx context.Context, connect func() error) error 
 	}
 }
 
-// stop kills the server, since nobody needs its data.
+// stop kills the server. Its data is temporary, so it needs no clean shutdown.
 func (s *temporalServer) stop() {
 	if s.exited != nil {
 		_ = s.cmd.Process.Kill() // it may have ended

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// A slow label holds up no other sender, and Again leaves nobody without a reply.
+// A slow label does not delay other senders, and every sender gets a reply before Again.
 func TestLabelDesk(t *testing.T) {
 	e := sdktest.New(t)
 	e.CheckFlows()

@@ -82,7 +82,7 @@ func TestReportAfterTwoImports(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := checked(t)
 			DailyReport.Handle(e, dailyReport)
-			sdktest.Stub(e, NoReport, none)
+			sdktest.Stub(e, NoReport, none) // the recipe leaves this handler to the reader; the test checks whether it runs
 			ImportFile.Handle(e, func(_ context.Context, file string) (int, error) {
 				if file == "stock" && c.stockFails {
 					return 0, heddle.NoRetry(errors.New("the file is empty"))

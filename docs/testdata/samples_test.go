@@ -335,7 +335,8 @@ func TestSampleMultiHistoryReplay(t *testing.T) {
 // The model answers only when the page shows the chat so far.
 func TestABrowserFollowsTheAgent(t *testing.T) {
 	if skipsNode {
-		t.Skip("node is not installed") // the long tests, which CI runs, fail instead
+		// "make test" must work without Node. "make test-all", which CI runs, never skips this test.
+		t.Skip("node is not installed")
 	}
 	ctx, c := connectWith(t)
 	token := must(startAgent(ctx, c, "why?"))

@@ -14,7 +14,7 @@ import (
 )
 
 // confineTarget writes into the target of a wait which runs the caller may read. The leader checks that when it finds the
-// run, which need not exist yet. It accepts nil, which stands for any other node.
+// run, which need not exist yet. It does nothing if t is nil, as it is for all other nodes.
 //
 // As with Results, a worker may name the id of any run whose jobs it could take. A key can be guessed, so it only leads
 // to the runs that Find would return.
