@@ -18,14 +18,7 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	r := newRing(t, nil, "a", "b", "c")
-	old := r.configs["b"]
-	old.features, old.Version = fsm.Features(), "0.9"
-	old.features[fsm.Abilities] = fsm.AbilitiesRunOnCreate - 1
-	r.configs["b"] = old
-	r.start("a", "b", "c")
-	r.voters("a", "b", "c")
-	r.known("a", "b", "c")
+	r := ringWithMemberBelow(t, fsm.AbilitiesRunOnCreate)
 	const refusal = "engine b (version 0.9) does not support "
 	s := heddle.Schedule{Name: "s", Cron: "@daily", RunOnCreate: true, Work: heddle.NewKind[int, int]("k").Job(1)}
 	for _, id := range []string{"a", "b", "c"} {
@@ -62,4 +55,18 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 			}
 		}
 	}
+}
+
+// ringWithMemberBelow starts the engines a, b and c. Engine b has version 0.9, and lacks this level of abilities.
+func ringWithMemberBelow(t *testing.T, level uint64) *ring {
+	t.Helper()
+	r := newRing(t, nil, "a", "b", "c")
+	old := r.configs["b"]
+	old.features, old.Version = fsm.Features(), "0.9"
+	old.features[fsm.Abilities] = level - 1
+	r.configs["b"] = old
+	r.start("a", "b", "c")
+	r.voters("a", "b", "c")
+	r.known("a", "b", "c")
+	return r
 }

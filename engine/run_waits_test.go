@@ -16,14 +16,7 @@ import (
 func TestRunWaitsWithAnOldMember(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
-	r := newRing(t, nil, "a", "b", "c")
-	old := r.configs["b"]
-	old.features, old.Version = fsm.Features(), "0.9"
-	old.features[fsm.Abilities] = fsm.AbilitiesTogether - 1
-	r.configs["b"] = old
-	r.start("a", "b", "c")
-	r.voters("a", "b", "c")
-	r.known("a", "b", "c")
+	r := ringWithMemberBelow(t, fsm.AbilitiesTogether)
 	r.uses("a", fsm.FeatureSchedules, 1)
 
 	const refusal = "engine b (version 0.9) does not support waits for other runs"
