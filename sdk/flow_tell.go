@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
@@ -13,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
@@ -167,16 +167,12 @@ func storedKeyOfFlow(key string, codecs payload.Chain) string {
 
 // parseAddress reads the id of a run or of a job. For a run, node is 0.
 func parseAddress(address string) (run string, node int32, err error) {
-	run, number, hasNode := strings.Cut(address, "/")
-	id, err := uuid.Parse(run)
-	var n uint64
-	if err == nil && hasNode {
-		n, err = strconv.ParseUint(number, 10, 31)
-	}
-	if err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 {
+	job, ok := target.ParseID(address)
+	id := uuid.UUID(job.Workflow)
+	if !ok || id.Version() != 7 || id.Variant() != uuid.RFC4122 {
 		return "", 0, invalid(fmt.Errorf("%.80q is not an address; pass the id of a run, or the Address of a flow", address))
 	}
-	return id.String(), int32(n), nil
+	return id.String(), job.Node, nil
 }
 
 // checkRequiredText returns an error unless the engine takes a text as a name or a key.
