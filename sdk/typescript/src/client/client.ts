@@ -1,0 +1,284 @@
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { type Codec, CodecChain } from "../codec/chain.js";
+import { HeddleError, InvalidError, messageOf, NotFoundError, withLocation } from "../errors.js";
+import { KindService } from "../gen/heddle/v1/kind_pb.js";
+import { LimitService } from "../gen/heddle/v1/limit_pb.js";
+import { ScheduleService } from "../gen/heddle/v1/schedule_pb.js";
+import { type LeaseRefSchema, type Submission, SubmissionSchema, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
+import { Job } from "../kinds/job.js";
+import type { Kind } from "../kinds/kind.js";
+import { checkHeaders, optionsProto } from "../kinds/options.js";
+import { keyRulesProto } from "../kinds/unique.js";
+import { Connection } from "../rpc/connection.js";
+import type { WrapTransport } from "../rpc/engine.js";
+import { type ConnectionOptions, connectionSettings } from "../rpc/settings.js";
+import { checkKeys, checkList, checkRequiredText, invalid } from "../values/check.js";
+import { defaultLogger, type Logger } from "../values/logger.js";
+import { uuidV7 } from "../values/uuid.js";
+import { type Limit, limitRequest } from "./limit.js";
+import { aroundSubmit, type ClientMiddleware } from "./middleware.js";
+import { type RawClient, rawClient } from "./raw.js";
+import { type CallOptions, Run, type Submitted } from "./run.js";
+import { type Schedule, scheduleProto } from "./schedule.js";
+import { checkedId, submissionOf, type Work } from "./submission.js";
+import { Submitter } from "./submitter.js";
+import { submitInTransaction, type Transaction } from "./transaction.js";
+import { Waiter } from "./waiter.js";
+
+/** The settings of a client. */
+export interface ClientOptions extends ConnectionOptions {
+  /** Encode the payloads of the client and its workers, in this order. Plain payloads stay readable. */
+  codecs?: readonly Codec[];
+  /** Wraps what the client sends, the first one outermost. */
+  middleware?: readonly ClientMiddleware[];
+  /** The log of the client and its workers. Default: standard error. */
+  logger?: Logger;
+  /** The engines' schema in Postgres, for calls with `tx`. Default "heddle". */
+  schema?: string;
+}
+
+/** The settings of one submission. */
+export interface SubmitOptions extends CallOptions {
+  /** The work starts if and only if this transaction commits. Commit before you wait for the run. */
+  tx?: Transaction;
+  /** The id of the run, from `newRunId`. Submitting the same work with the same id again changes nothing. */
+  id?: string;
+}
+
+/** Some of the work of `submitMany` has failed. The rest was submitted. */
+export class SubmitManyError extends HeddleError {
+  /** What has become of each, in their order. */
+  readonly results: readonly PromiseSettledResult<Run>[];
+
+  /** @internal */
+  constructor(results: PromiseSettledResult<Run>[]) {
+    const failed = results.filter((result) => result.status === "rejected");
+    const cause: unknown = failed[0]?.reason;
+    super(`${failed.length} of ${results.length} submissions have failed, the first with: ${messageOf(cause)}`, { cause });
+    this.results = results;
+  }
+}
+
+/** Returns a client. It does not connect yet, so the engines may start later. One for each process is enough. */
+export function createClient(options: ClientOptions = {}): Client {
+  return createClientWith(options);
+}
+
+/** Is {@link createClient} for the test engine, which has to see the calls. */
+export function createClientWith(options: ClientOptions, wrapTransport?: WrapTransport): Client {
+  checkKeys("createClient", options, ["engine", "token", "tls", "retryFor", "codecs", "middleware", "logger", "schema"]);
+  const { logger = defaultLogger, middleware = [], schema = "heddle" } = options;
+  checkRequiredText("schema", schema, 63);
+  checkList("middleware", middleware, 100, (field, each) => {
+    const { submit, message }: ClientMiddleware = Object(each);
+    if (!submit && !message) throw invalid(field, each, "must have a method submit or message");
+  });
+  if (Object.keys(defaultLogger).some((level) => typeof logger?.[level as keyof Logger] !== "function")) {
+    throw new InvalidError("logger: must have the methods debug, info, warn and error");
+  }
+  const connection = new Connection(connectionSettings(options), logger, wrapTransport);
+  const senders = { submitter: new Submitter(connection), waiter: new Waiter(connection, logger) };
+  return new Client({ connection, codecs: new CodecChain(options.codecs), logger, middleware, schema, ...senders });
+}
+
+// What a client shares with those that it gives to handlers.
+interface Parts {
+  connection: Connection;
+  codecs: CodecChain;
+  logger: Logger;
+  middleware: readonly ClientMiddleware[];
+  schema: string;
+  submitter: Submitter;
+  waiter: Waiter;
+  raw?: RawClient;
+}
+
+// The job whose handler uses a client.
+interface RunningHandler {
+  runId: string;
+  lease: MessageInitShape<typeof LeaseRefSchema> | undefined;
+}
+
+/** Submits and controls work. Create one with {@link createClient}. While it is idle, it does not keep the process alive. */
+export class Client {
+  /** @internal */
+  readonly codecs: CodecChain;
+  /** @internal */
+  readonly logger: Logger;
+  /** @internal */
+  readonly middleware: readonly ClientMiddleware[];
+  /** @internal */
+  readonly schema: string;
+  /** @internal */
+  readonly waiter: Waiter;
+  /** @internal */
+  readonly handler: RunningHandler | undefined;
+  readonly #parts: Parts;
+
+  /** @internal */
+  constructor(parts: Parts, handler?: RunningHandler) {
+    this.codecs = parts.codecs;
+    this.logger = parts.logger;
+    this.middleware = parts.middleware;
+    this.schema = parts.schema;
+    this.waiter = parts.waiter;
+    this.handler = handler;
+    this.#parts = parts;
+  }
+
+  /** @internal This is a getter, so that a client which is logged does not show its token. */
+  get connection(): Connection {
+    return this.#parts.connection;
+  }
+
+  /** The whole API, for what the client has no method for. It applies neither codecs nor middleware. */
+  get raw(): RawClient {
+    return (this.#parts.raw ??= rawClient(this.connection));
+  }
+
+  /**
+   * Stores a job, a flow or a workflow, completely or not at all. Concurrent calls share requests, and a lost answer submits nothing
+   * twice. After an UnavailableError or an abort, the run may exist anyway; with `id` or a unique key, you can safely submit again.
+   */
+  async submit<R = void>(work: Work<R>, options: SubmitOptions = {}): Promise<Run<R>> {
+    checkKeys("options of submit", options, ["tx", "id", "signal"]);
+    const id = options.id === undefined ? uuidV7() : checkedId(options.id);
+    return this.#throughMiddleware(work, submissionOf(work, this.codecs, id), options);
+  }
+
+  /**
+   * Submits several pieces of work, each as a run of its own, and returns the runs in the same order. If the engine refuses some,
+   * it throws a SubmitManyError. In a transaction, all are written or none.
+   */
+  async submitMany<R = void>(works: Iterable<Work<R>>, options: Omit<SubmitOptions, "id"> = {}): Promise<Run<R>[]> {
+    checkKeys("options of submitMany", options, ["tx", "signal"]);
+    if (!works?.[Symbol.iterator]) throw new InvalidError("submitMany: pass an array; for one job or workflow, use submit");
+    const all = [...works].map((work, i) => ({ work, plain: withLocation(`work ${i}`, () => submissionOf(work, this.codecs, uuidV7())) }));
+    if (options.tx !== undefined) return this.#writeMany(options.tx, all, options.signal);
+    const runs = all.map(({ work, plain }) => this.#throughMiddleware(work, plain, options));
+    const results = await Promise.allSettled(runs);
+    if (results.some(({ status }) => status === "rejected")) throw new SubmitManyError(results);
+    return Promise.all(runs);
+  }
+
+  /** Returns the handle of the run with this id. It does not call an engine. */
+  run<R = unknown>(id: string): Run<R> {
+    checkRequiredText("id of the run", id);
+    return new Run(this, id);
+  }
+
+  /** Returns the run that holds a unique key, or else the newest one that had it. It throws a NotFoundError if there is none. */
+  async find<R = unknown>(key: string, options?: CallOptions): Promise<Run<R>> {
+    checkRequiredText("key", key);
+    const found = await this.withStoredKey(key, (unique) => this.connection.ask("find", WorkflowService.method.find, { unique }, options));
+    return new Run(this, found.workflowId);
+  }
+
+  /** Stores the defaults of a kind in the engines. They then apply to its jobs from any language, from HTTP and from SQL. */
+  async putKind<A, R>(kind: Kind<A, R>, options?: CallOptions): Promise<void> {
+    if (!kind?.wireName) throw invalid("kind", kind, "must be what job or flow has returned");
+    const { queue, priority, key, tenant, uses, uniqueByArgs, runAt } = kind.defaults;
+    if (runAt) throw invalid(`kind "${kind.name}": runAt`, runAt, "cannot be stored; give it to each job");
+    const defaults = {
+      kind: kind.wireName, queue, priority, key, tenant, uses: uses?.slice(), options: optionsProto(kind.defaults),
+      uniqueByArgs, ...keyRulesProto(kind.defaults),
+    };
+    await this.connection.ask(`put kind ${kind.name}`, KindService.method.put, { defaults }, options);
+  }
+
+  /** Creates or changes a schedule. A program may do so at every start: edits by operators stay until it puts something else. */
+  async putSchedule(schedule: Schedule, options?: CallOptions): Promise<void> {
+    const request = { schedule: await scheduleProto(schedule, this.codecs) };
+    const answer = await this.connection.ask(`put schedule ${schedule.name}`, ScheduleService.method.put, request, options);
+    for (const warning of answer.schedule?.warnings ?? []) this.#warnOfSchedule(schedule.name, warning);
+  }
+
+  /** Puts these schedules and deletes the owner's others, all or nothing. The owner is a name such as that of your program. */
+  async applySchedules(owner: string, schedules: readonly Schedule[], options?: CallOptions): Promise<void> {
+    checkRequiredText("owner", owner);
+    const request = { owner, schedules: await Promise.all(schedules.map((schedule) => scheduleProto(schedule, this.codecs))) };
+    const { warnings, deleted } = await this.connection.ask(`apply schedules of ${owner}`, ScheduleService.method.apply, request, options);
+    for (const { name, text } of warnings) this.#warnOfSchedule(name, text);
+    if (deleted.length > 0) this.logger.info("deleted schedules that their owner no longer lists", { owner, schedules: deleted });
+  }
+
+  /** Starts a run of a schedule now, even if another one is still going or the schedule is paused. */
+  async triggerSchedule(name: string, options?: CallOptions): Promise<Run> {
+    const request = { name, workflowId: uuidV7() };
+    return this.run((await this.connection.ask(`trigger schedule ${name}`, ScheduleService.method.trigger, request, options)).workflowId);
+  }
+
+  /** Removes a schedule. Runs that have started go on. */
+  deleteSchedule(name: string, options?: CallOptions): Promise<void> {
+    return this.connection.remove(`delete schedule ${name}`, (engine, call) => engine.api(ScheduleService).delete({ name }, call), options);
+  }
+
+  /** Creates or replaces the limit with this `match`. A program may do so at every start, as with a schedule. */
+  async putLimit(limit: Limit, options?: CallOptions): Promise<void> {
+    const { kept } = await this.connection.ask("put limit", LimitService.method.put, limitRequest(limit), options);
+    if (kept) this.logger.warn("somebody has changed a limit, and their change stays; set overwrite to undo it", { match: limit.match });
+  }
+
+  /** Removes the limit with this `match`. */
+  deleteLimit(match: string, options?: CallOptions): Promise<void> {
+    return this.connection.remove(`delete limit ${match}`, (engine, call) => engine.api(LimitService).delete({ match }, call), options);
+  }
+
+  /** Closes idle connections. Calls in progress continue. A process can end without it. */
+  close(): void {
+    this.connection.close();
+  }
+
+  /** @internal Returns the client for a handler. With the lease, the engine can refuse a wait for the handler's own batch. */
+  forRun(runId: string, lease?: RunningHandler["lease"]): Client {
+    return new Client(this.#parts, { runId, lease });
+  }
+
+  /** @internal Calls `use` with a key as the codecs store it. A run may be older than the codecs, so it then tries the key as it is. */
+  async withStoredKey<T>(key: string, use: (stored: string) => Promise<T>): Promise<T> {
+    const stored = this.codecs.uniqueKey(key);
+    try {
+      return await use(stored);
+    } catch (error) {
+      if (stored !== key && error instanceof NotFoundError) return use(key);
+      throw error;
+    }
+  }
+
+  // Passes work through the middleware and the codecs. It then goes to the engine, into the transaction, or into `collected`.
+  async #throughMiddleware<R>(work: Work<R>, plain: Submission, { tx, signal }: SubmitOptions, collected?: Submission[]): Promise<Run<R>> {
+    const outgoing = { name: work instanceof Job ? work.kind : work.name, work, headers: plain.headers };
+    const run = await aroundSubmit(this.middleware, outgoing, async () => {
+      checkHeaders("headers", plain.headers);
+      // With this header, work under the key of the handler's own run starts after that run, and does not join it.
+      if (this.handler && plain.unique && tx === undefined) plain.headers["heddle-submitted-by"] = this.handler.runId;
+      const submission = await this.codecs.encodeMessage(SubmissionSchema, plain);
+      signal?.throwIfAborted();
+      if (tx === undefined) return this.#send(work, submission, signal);
+      if (collected) collected.push(submission);
+      else await submitInTransaction(tx, this.schema, [submission]);
+      return new Run(this, plain.id, { work });
+    });
+    if (!(run instanceof Run)) throw new InvalidError("middleware: submit must return the run that next() gives it");
+    return run as Run<R>;
+  }
+
+  async #send<R>(work: Work<R>, submission: Submission, signal: AbortSignal | undefined): Promise<Run<R>> {
+    const began = performance.now();
+    const { id, submitted, open } = await this.#parts.submitter.submit(submission, signal);
+    return new Run(this, id, { work, submitted: (submitted || "created") as Submitted, openSince: open ? began : undefined });
+  }
+
+  // Nothing is written until all the work has passed the middleware and the codecs.
+  async #writeMany<R>(tx: Transaction, all: { work: Work<R>; plain: Submission }[], signal: AbortSignal | undefined): Promise<Run<R>[]> {
+    const collected: Submission[] = [];
+    const runs: Run<R>[] = [];
+    for (const { work, plain } of all) runs.push(await this.#throughMiddleware(work, plain, { tx, signal }, collected));
+    await submitInTransaction(tx, this.schema, collected);
+    return runs;
+  }
+
+  #warnOfSchedule(schedule: string, warning: string): void {
+    this.logger.warn("a schedule may not do what you expect", { schedule, warning });
+  }
+}

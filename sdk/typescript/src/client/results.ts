@@ -1,0 +1,125 @@
+// Reads the results of jobs that have ended.
+import { InvalidError, NoResultError, NotFoundError, OutcomeError } from "../errors.js";
+import { Outcome as OutcomeProto } from "../gen/heddle/v1/common_pb.js";
+import { type Result, type ResultsResponse, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
+import type { Kind } from "../kinds/kind.js";
+import { toHeddleError } from "../rpc/failures.js";
+import { startsWith } from "../values/bytes.js";
+import { durationProto } from "../values/duration.js";
+import { type Outcome, outcomeOf } from "../values/outcome.js";
+import type { JobContext } from "../worker/context.js";
+import type { Client } from "./client.js";
+import { type CallOptions, clientOf, type Run } from "./run.js";
+
+/** A member of a batch that has ended. It has a `value` unless it has an `error`. */
+export type Member<A, R> = {
+  /** Its number in the workflow. */
+  readonly node: number;
+  readonly name: string;
+  readonly outcome: Outcome;
+  /** Its arguments, so that a report can name the jobs that have failed. */
+  readonly args: A;
+} & ({ readonly value: R; readonly error?: undefined } | { readonly value?: undefined; readonly error: OutcomeError | NoResultError });
+
+/** Where results are read. Paths are looked up from `node` outwards, and 0 is the root. */
+export interface ResultSource {
+  client: Client;
+  runId: string;
+  node: number;
+  signal: AbortSignal | undefined;
+}
+
+// The path of a job that was submitted alone, even after nodes were added to its run.
+const loneJobPath = "/";
+
+/** Returns the source for a running handler. */
+export function sourceOfHandler(context: JobContext): ResultSource {
+  if (!context?.runId) throw new InvalidError("pass the context of a handler first; with a run, use resultOf or resultsOf");
+  return context;
+}
+
+/** Returns the source for the root of a run. */
+export function sourceOfRun(run: Run, options: CallOptions | undefined): ResultSource {
+  return { client: clientOf(run), runId: run.id, node: 0, signal: options?.signal };
+}
+
+/** Returns the plain payload of the result of one job that has succeeded. For a flow that has begun anew, it is that of the last run. */
+export async function readOneResult(source: ResultSource, path: string): Promise<Uint8Array> {
+  const { client, runId, signal } = source;
+  const result = await findResult(source, path);
+  if (!result?.outcome) throw new NoResultError(`result of "${path}": it has not ended`);
+  if (result.outcome !== OutcomeProto.SUCCEEDED) {
+    const end = `the job ended as ${outcomeOf(result.outcome)}${result.error && `: ${result.error}`}`;
+    throw new NoResultError(`result of "${path}": ${end}`, { codes: result.errorCodes });
+  }
+  if (path === "" && startsWith(result.result, '{"heddle_continued_by":')) {
+    const request = { workflowId: runId, timeout: durationProto(0.001) };
+    const { continuedBy } = await client.connection.ask("result", WorkflowService.method.wait, request, { signal });
+    if (continuedBy) return readOneResult({ client, runId: continuedBy, node: 0, signal }, path);
+  }
+  return client.codecs.decode(result.result);
+}
+
+async function findResult(source: ResultSource, path: string): Promise<Result | undefined> {
+  let found: Result | undefined;
+  for await (const page of readPages(source, path)) {
+    found ??= page.results[0];
+    if (!page.batch) continue;
+    const isBatch = new InvalidError(`result of "${path}": it is a batch; use results or resultsOf`);
+    if (path !== "") throw isBatch;
+    return findResult(source, loneJobPath).catch((error: unknown) => Promise.reject(error instanceof NotFoundError ? isBatch : error));
+  }
+  return found;
+}
+
+/** Iterates over the members of a batch that had ended when the iteration began. */
+export async function* readMembers<A, R>(source: ResultSource, path: string, kind: Kind<A, R>): AsyncGenerator<Member<A, R>> {
+  const { codecs } = source.client;
+  for await (const page of readPages(source, path)) {
+    if (!page.batch) throw new InvalidError(`results of "${path}": it is a job; use result or resultOf`);
+    for (const result of page.results) {
+      const args = await codecs.decode(result.args);
+      yield {
+        node: result.node,
+        name: result.name,
+        outcome: outcomeOf(result.outcome),
+        get args() {
+          return kind.readArgs(args);
+        },
+        ...(await valueOrError(source, result, kind)),
+      };
+    }
+  }
+}
+
+async function valueOrError<A, R>({ client, runId }: ResultSource, result: Result, kind: Kind<A, R>) {
+  const outcome = outcomeOf(result.outcome);
+  if (outcome !== "succeeded") return { error: new OutcomeError({ runId, outcome, reason: result.error, codes: result.errorCodes }) };
+  try {
+    return { value: kind.readResult(await client.codecs.decode(result.result)) };
+  } catch (error) {
+    if (error instanceof NoResultError) return { error }; // One lost result must not hide those of the other members.
+    throw error;
+  }
+}
+
+// A stream is only repeated until its first page has come, because a second one would begin at the start again.
+async function* readPages({ client, runId, node, signal }: ResultSource, path: string): AsyncGenerator<ResultsResponse> {
+  const operation = `results of "${path}"`;
+  async function* request() {
+    yield { workflowId: runId, fromNode: node, path };
+  }
+  const { pages, first } = await client.connection.call(operation, async ({ transport }, { timeoutMs }) => {
+    const { message } = await transport.stream(WorkflowService.method.results, signal, timeoutMs, undefined, request());
+    const pages = message[Symbol.asyncIterator]();
+    return { pages, first: await pages.next() };
+  }, { signal });
+  try {
+    for (let page = first; !page.done; page = await pages.next()) yield page.value;
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw toHeddleError(operation, error);
+  } finally {
+    await pages.return?.();
+  }
+}

@@ -1,0 +1,216 @@
+import { create, type DescMessage, type DescMethodUnary, type MessageInitShape } from "@bufbuild/protobuf";
+import { InvalidError, OutcomeError, RefusedError } from "../errors.js";
+import { ApprovalService } from "../gen/heddle/v1/approval_pb.js";
+import { GraphSchema, State } from "../gen/heddle/v1/common_pb.js";
+import { ProgressService } from "../gen/heddle/v1/progress_pb.js";
+import { type WaitResponse, WaitResponseSchema, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
+import { buildGraph, type Group } from "../graph/graph.js";
+import { Job } from "../kinds/job.js";
+import type { Decision } from "../kinds/question.js";
+import { type CallSettings, longPollMs } from "../rpc/connection.js";
+import { asBuffer } from "../values/bytes.js";
+import { checkKeys, checkRequiredText, invalid } from "../values/check.js";
+import { durationProto } from "../values/duration.js";
+import { decodeValue, encodeValue, stringify } from "../values/json.js";
+import { type Outcome, stateOf } from "../values/outcome.js";
+import { decodeResult } from "../values/result.js";
+import { readPayload, type Schema } from "../values/schema.js";
+import { uuidV7 } from "../values/uuid.js";
+import type { Client } from "./client.js";
+import { readOneResult, sourceOfRun } from "./results.js";
+import { type RunStatus, statusOf } from "./status.js";
+import type { Work } from "./submission.js";
+
+/** What every call to an engine takes. */
+export interface CallOptions {
+  /** Ends the call, which then throws the signal's reason. For a time limit, pass `AbortSignal.timeout(ms)`. */
+  signal?: AbortSignal;
+}
+
+/** The options of a call that is about a run, or about one of its nodes. */
+export interface PathOptions extends CallOptions {
+  /** The names that lead from the root to a node, such as "emails/render". Default: the run itself. */
+  path?: string;
+}
+
+/** The options for reading what a flow has published. */
+export interface PublishedOptions<T> extends PathOptions {
+  /** Checks the state. */
+  schema?: Schema<T>;
+}
+
+/** How a submission has come to its run. With "waits", the run starts after the one that holds its unique key. */
+export type Submitted = "created" | "joined" | "replaced" | "waits";
+
+const methods = WorkflowService.method;
+
+/** The handle of submitted work with the result R. Its calls throw a NotFoundError for a run or a path that does not exist. */
+export class Run<R = unknown> {
+  /** A UUID. `client.run(id)` returns the handle again. */
+  readonly id: string;
+  /** Is set if the handle comes from a submission outside a transaction. */
+  readonly submitted: Submitted | undefined;
+  readonly #client: Client;
+  readonly #job: Job<R> | undefined;
+  // When the submission began, if its answer said that the run is open. The first wait can then share a request with others.
+  #openSince: number | undefined;
+
+  /** @internal */
+  constructor(client: Client, id: string, origin: { work?: Work<R>; submitted?: Submitted; openSince?: number } = {}) {
+    this.id = id;
+    this.submitted = origin.submitted;
+    this.#client = client;
+    this.#job = origin.work instanceof Job ? origin.work : undefined;
+    this.#openSince = origin.openSince;
+  }
+
+  /** @internal This is a getter, so that a run which is logged or turned into JSON does not show the client's token. */
+  get client(): Client {
+    return this.#client;
+  }
+
+  /** Waits until the run or a node has ended, and returns its outcome. It keeps waiting while engines restart. */
+  async wait(options: PathOptions = {}): Promise<Outcome> {
+    checkKeys("options", options, ["path", "signal"]);
+    return stateOf((await this.#waitForEnd(options, false)).state) as Outcome;
+  }
+
+  /** Waits until the run has ended, and returns its result. It throws an OutcomeError unless it has succeeded. A workflow has none. */
+  async result(options: CallOptions = {}): Promise<R> {
+    checkKeys("options", options, ["signal"]);
+    const end = await this.#waitForEnd(options, true);
+    const outcome = stateOf(end.state) as Outcome;
+    if (outcome !== "succeeded") {
+      throw new OutcomeError({ runId: end.continuedBy || this.id, outcome, reason: end.error, codes: end.errorCodes });
+    }
+    const payload = await this.#client.codecs.decode(end.result);
+    return this.#job ? this.#job.readResult(payload) : (decodeResult(payload) as R);
+  }
+
+  /** Returns where the run stands now. */
+  async status(options?: CallOptions): Promise<RunStatus> {
+    return statusOf((await this.#ask(methods.get, {}, options)).workflow!);
+  }
+
+  /** Cancels the run or a node, unless it has ended. `force` also skips cleanup jobs and the undo functions of flows. */
+  async cancel(options: PathOptions & { force?: boolean; note?: string } = {}): Promise<void> {
+    checkKeys("options", options, ["path", "force", "note", "signal"]);
+    await this.#ask(methods.cancel, options, options);
+  }
+
+  /**
+   * Lets failed and cancelled jobs run again, and returns how many. `downstream` also repeats what has run after them, and
+   * `fresh` forgets their steps. After an UnavailableError, they may or may not run again.
+   */
+  async retry(options: PathOptions & { downstream?: boolean; fresh?: boolean; note?: string } = {}): Promise<number> {
+    checkKeys("options", options, ["path", "downstream", "fresh", "note", "signal"]);
+    return (await this.#ask(methods.retry, options, { signal: options.signal, onceOnly: true })).jobs;
+  }
+
+  /** Marks a failed or cancelled job as succeeded, with a result if you like. It also replaces an answer that a flow cannot read. */
+  async dismiss(options: PathOptions & { result?: unknown; note?: string } = {}): Promise<void> {
+    checkKeys("options", options, ["path", "result", "note", "signal"]);
+    const result = await this.#client.codecs.encode(encodeValue(options.result));
+    await this.#ask(methods.dismiss, { ...options, result }, { signal: options.signal, onceOnly: true });
+  }
+
+  /** Ends the hold of a failed node that has `holdOnFailure`. */
+  async giveUp(path: string, options?: CallOptions): Promise<void> {
+    await this.#ask(methods.giveUp, { path }, options);
+  }
+
+  /** Adds nodes to the workflow, or to the batch at the path. They are added once, even if an answer gets lost. */
+  async append(build: (group: Group) => unknown, options: PathOptions = {}): Promise<void> {
+    checkKeys("options", options, ["path", "signal"]);
+    const { codecs } = this.#client;
+    const graph = await codecs.encodeMessage(GraphSchema, buildGraph(build, codecs));
+    if (graph.nodes.length > 0) await this.#ask(methods.append, { batch: options.path, graph, key: `append/${uuidV7()}` }, options);
+  }
+
+  /** Lets an open workflow or batch end once its members have ended. */
+  async seal(options: PathOptions = {}): Promise<void> {
+    checkKeys("options", options, ["path", "signal"]);
+    await this.#ask(methods.seal, options, options);
+  }
+
+  /** Says yes to the approval at a path. Set `by` if you pass on somebody's decision. It throws a RefusedError after a no. */
+  async approve(path: string, options: CallOptions & Partial<Omit<Decision, "at">> = {}): Promise<void> {
+    checkKeys("options", options, ["by", "note", "values", "signal"]);
+    const decision = { by: options.by, note: options.note, valuesJson: stringify(options.values) };
+    checkWaitEnded(`approve ${path}`, await this.#ask(ApprovalService.method.decide, { path, decision }, options), "succeeded");
+  }
+
+  /** Says no to the approval at a path, or fails a node that waits for a signal. It throws a RefusedError if that has succeeded. */
+  async reject(path: string, reason: string, options?: CallOptions): Promise<void> {
+    checkRequiredText("reason", reason, Infinity);
+    checkWaitEnded(`reject ${path}`, await this.#ask(methods.signal, { path, reject: reason }, options), "failed");
+  }
+
+  /** Returns who has said yes to the approval at a path. It throws a NoResultError if nobody has. */
+  async decision(path: string, options?: CallOptions): Promise<Decision> {
+    return decodeValue(await readOneResult(sourceOfRun(this, options), path)) as Decision;
+  }
+
+  /** Returns a link by which the person `by` can decide once, without an account. The engines need --public-url. */
+  async approvalLink(path: string, by: string, options?: CallOptions): Promise<string> {
+    checkRequiredText("by", by);
+    return (await this.#ask(ApprovalService.method.link, { path, by }, options)).url;
+  }
+
+  /** Returns the state that a flow has published, or undefined if there is none yet. It needs no worker. */
+  async published<T = unknown>(options: PublishedOptions<T> = {}): Promise<T | undefined> {
+    checkKeys("options", options, ["path", "schema", "signal"]);
+    const answer = await this.#ask(methods.published, options, options);
+    return answer.published ? this.#readState(answer.state, options) : undefined;
+  }
+
+  /** Yields the published state, and each new one until the flow has ended. It may skip states, but never the last one. */
+  async *watchPublished<T = unknown>(options: PublishedOptions<T> = {}): AsyncIterable<T> {
+    checkKeys("options", options, ["path", "schema", "signal"]);
+    let last: { workflowId: string; seen?: string; state: Uint8Array } = { workflowId: this.id, state: new Uint8Array() };
+    for (;;) {
+      const request = { workflowId: last.workflowId, path: options.path, seen: last.seen, wait: durationProto(longPollMs) };
+      const answer = await this.#ask(ProgressService.method.published, request, options);
+      if (answer.published && !asBuffer(answer.state).equals(last.state)) yield this.#readState(answer.state, options);
+      if (answer.outcome) return;
+      last = answer;
+    }
+  }
+
+  async #readState<T>(state: Uint8Array, { schema }: PublishedOptions<T>): Promise<T> {
+    return readPayload(schema, await this.#client.codecs.decode(state), "published state");
+  }
+
+  async #waitForEnd({ path, signal }: PathOptions, needsResult: boolean): Promise<WaitResponse> {
+    const { handler, waiter } = this.#client;
+    if (!path && handler?.runId === this.id) throw new RefusedError("wait: a handler cannot wait for its own run; add a continuation");
+    if (!path && this.#openSince !== undefined) {
+      const end = await waiter.wait(this.id, this.#openSince, signal);
+      this.#openSince = undefined;
+      if (end && (end.hasResult || !needsResult)) return create(WaitResponseSchema, { state: State.SUCCEEDED, result: end.result });
+    }
+    for (;;) {
+      const answer = await this.#ask(methods.wait, { path, lease: handler?.lease, timeout: durationProto(longPollMs) }, { signal });
+      if (answer.refused) throw new InvalidError(`wait: the work was refused after its transaction had committed: ${answer.error}`);
+      if (answer.ended) return answer;
+    }
+  }
+
+  // Calls a method whose request has the id of the run. Properties that are not fields of the request are ignored.
+  #ask<I extends DescMessage, O extends DescMessage>(method: DescMethodUnary<I, O>, fields: MessageInitShape<I>, settings?: CallSettings) {
+    return this.#client.connection.ask(method.localName, method, { workflowId: this.id, ...fields }, settings);
+  }
+}
+
+/** Returns the client of what the user has passed as a run. */
+export function clientOf(run: Run): Client {
+  if (!(run instanceof Run)) throw invalid("run", run, "must be a run; await client.submit, or use client.run(id)");
+  return run.client;
+}
+
+/** Throws if a wait has ended in another way than the caller wants. One that is still blocked keeps the answer for later. */
+export function checkWaitEnded(operation: string, answer: { state: State; error: string }, wanted: Outcome): void {
+  const state = stateOf(answer.state);
+  if (state === wanted || state === "blocked") return;
+  throw new RefusedError(`${operation}: the node has already ended as ${state}${answer.error && `: ${answer.error}`}`);
+}

@@ -1,0 +1,48 @@
+import { create } from "@bufbuild/protobuf";
+import type { CodecChain } from "../codec/chain.js";
+import { InvalidError } from "../errors.js";
+import { type Submission, SubmissionSchema } from "../gen/heddle/v1/workflow_pb.js";
+import { batchProto, encodeGraph } from "../graph/encode.js";
+import { Workflow } from "../graph/graph.js";
+import { Job } from "../kinds/job.js";
+import { hasKeyRules, keyRulesProto, type UniqueOptions } from "../kinds/unique.js";
+import { invalid } from "../values/check.js";
+import { timeProto } from "../values/duration.js";
+
+/** What can be submitted: a job or a flow on its own, or a workflow. */
+export type Work<R = unknown> = Job<R> | Workflow;
+
+/** Returns the message for some work, with plain arguments. The codecs only hash unique keys. */
+export function submissionOf(work: Work, codecs: CodecChain, id = ""): Submission {
+  if (work instanceof Job) {
+    const { uniqueKey, options } = work;
+    const unique = uniqueKey && options.uniqueByArgs ? codecs.uniqueKey(uniqueKey) : uniqueKey;
+    // A job that turns off the uniqueByArgs of its kind also drops the options that belong to it.
+    const rules = !unique && options.uniqueByArgs === false ? {} : options;
+    return create(SubmissionSchema, { id, work: { case: work.isFlow ? "flow" : "job", value: work.spec() }, ...keyFields(unique, rules) });
+  }
+  if (!(work instanceof Workflow)) throw new InvalidError("work: pass a job, as in Kind.job(args), or a workflow");
+  const { name, options } = work;
+  return create(SubmissionSchema, {
+    id,
+    name,
+    work: { case: "graph", value: encodeGraph(work, { codecs }) },
+    root: batchProto(options),
+    runAt: options.runAt && timeProto(options.runAt),
+    headers: { ...options.headers },
+    tags: options.tags?.slice(),
+    ...keyFields(options.unique, options),
+  });
+}
+
+function keyFields(unique: string | undefined, options: UniqueOptions) {
+  if (unique) return { unique, ...keyRulesProto(options) };
+  if (hasKeyRules(options)) throw new InvalidError("uniqueFor, onConflict and freeOnFailure need a key; set unique");
+  return undefined;
+}
+
+/** Returns an id that the user has chosen, in the form that engines take. */
+export function checkedId(id: string): string {
+  if (/^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i.test(id)) return id.toLowerCase();
+  throw invalid("id", id, "must be a UUID of version 7, as newRunId returns; for a key of your own, use the option unique");
+}

@@ -1,0 +1,90 @@
+// Submits and posts inside the user's transaction, through the functions heddle_submit and heddle_post.
+import { clone, toJsonString } from "@bufbuild/protobuf";
+import { InvalidError, messageOf, RefusedError } from "../errors.js";
+import { type PostRequest, PostRequestSchema, type Submission, SubmissionSchema } from "../gen/heddle/v1/workflow_pb.js";
+import { asBuffer } from "../values/bytes.js";
+
+type Execute = (sql: string, parameters: string[]) => PromiseLike<unknown>;
+
+/**
+ * An open transaction in the engines' database: a client of `pg` after BEGIN, or what `sql.begin` of `postgres` passes.
+ * For any other library, pass a function that runs a statement with the parameter `$1` in your transaction.
+ */
+export type Transaction = { query: Execute } | { unsafe: Execute } | Execute;
+
+const maxStatementLength = 4 << 20;
+
+/** Writes submissions whose payloads are encoded, in as few statements as their size allows. */
+export async function submitInTransaction(tx: Transaction, schema: string, submissions: Submission[]): Promise<void> {
+  // The cast to text keeps drivers from encoding the JSON a second time.
+  const sql = `SELECT count(${quoteName(schema)}.heddle_submit(value)) FROM jsonb_array_elements($1::text::jsonb)`;
+  let items = "";
+  for (const submission of submissions) {
+    items += (items && ",") + toJsonString(SubmissionSchema, withTextArgs(submission));
+    if (items.length < maxStatementLength && submission !== submissions.at(-1)) continue;
+    await execute(tx, sql, `[${items}]`);
+    items = "";
+  }
+}
+
+/** Writes a message whose payloads are encoded. */
+export async function postInTransaction(tx: Transaction, schema: string, request: PostRequest): Promise<void> {
+  const start = request.start && withTextArgs(request.start);
+  const message = { ...request, start, value: new Uint8Array(), valueJson: asBuffer(request.value).toString() };
+  await execute(tx, `SELECT ${quoteName(schema)}.heddle_post($1::text::jsonb)::text`, toJsonString(PostRequestSchema, message));
+}
+
+// Arguments go as text, because jsonb would reorder their keys, refuse "\u0000", and put spaces into the stored form of codecs.
+function withTextArgs(submission: Submission): Submission {
+  const copy = clone(SubmissionSchema, submission);
+  for (const work of copy.work.case === "graph" ? copy.work.value.nodes.map(({ node }) => node) : [copy.work]) {
+    if (work.case !== "job" && work.case !== "flow") continue;
+    work.value.argsJson = asBuffer(work.value.args).toString();
+    work.value.args = new Uint8Array();
+  }
+  return copy;
+}
+
+function quoteName(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}
+
+async function execute(tx: Transaction, sql: string, parameter: string): Promise<void> {
+  const executor = executorOf(tx);
+  try {
+    const running = executor(sql, [parameter]);
+    if (typeof running?.then !== "function") throw new InvalidError("tx: it must run the statement, and return a promise for its end");
+    await running;
+  } catch (error) {
+    throw translated(error);
+  }
+}
+
+function executorOf(tx: Transaction): Execute {
+  const members: Record<string, unknown> = Object(tx);
+  // A pool would commit the work at once, whatever becomes of the caller's transaction.
+  if ("idleCount" in members || ("unsafe" in members && "reserve" in members)) {
+    throw new InvalidError("tx: this is a pool; pass the connection on which your transaction runs");
+  }
+  for (const method of [members.unsafe, members.query]) {
+    if (typeof method === "function") return method.bind(tx);
+  }
+  if (typeof tx === "function") return tx;
+  throw new InvalidError("tx: pass a client of pg, a transaction of postgres, or a function (sql, parameters) that runs a statement");
+}
+
+// Other errors stay the driver's own, so that callers still recognize a serialization failure, for example.
+function translated(error: unknown): unknown {
+  const options = { cause: error };
+  switch ((error as { code?: unknown } | undefined)?.code) {
+    case "22023": // invalid_parameter_value
+      return new InvalidError(messageOf(error), options);
+    case "55000": // object_not_in_prerequisite_state
+      return new RefusedError(messageOf(error), options);
+    case "3F000": // invalid_schema_name
+    case "42883": // undefined_function
+      return new RefusedError(`${messageOf(error)}; use the engines' database, and check the option schema of createClient`, options);
+    default:
+      return error;
+  }
+}

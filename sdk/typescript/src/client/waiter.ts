@@ -1,0 +1,109 @@
+import { setImmediate } from "node:timers";
+import { JobService } from "../gen/heddle/v1/queue_pb.js";
+import { type RunEnd, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
+import { unlessAborted } from "../rpc/abort.js";
+import { type Connection, longPollMs } from "../rpc/connection.js";
+import { durationProto } from "../values/duration.js";
+import type { Logger } from "../values/logger.js";
+import { uuidBytes, uuidText } from "../values/uuid.js";
+
+const maxRunsPerRequest = 1000;
+// The first request is short, so that a missing worker is soon logged.
+const firstPollMs = 3000;
+const explainEveryMs = 60_000;
+
+interface RunWait {
+  workflowId: Uint8Array;
+  submittedAt: number;
+  canAbort: boolean;
+  resolve(end: RunEnd | undefined): void;
+  group: Group;
+}
+
+// The waits of one request. The request is aborted when all their callers have given up.
+interface Group {
+  waits: Set<RunWait>;
+  request?: AbortController;
+}
+
+/** Waits for runs that this client has submitted, many in one request. It only saves requests: it never reports a failure. */
+export class Waiter {
+  readonly #connection: Connection;
+  readonly #logger: Logger;
+  #collecting: Group | undefined;
+  #explainedAt = -Infinity;
+
+  constructor(connection: Connection, logger: Logger) {
+    this.#connection = connection;
+    this.#logger = logger;
+  }
+
+  /** Returns the end of a run that succeeds. In any other case it returns undefined, and the caller has to ask with Wait. */
+  wait(runId: string, submittedAt: number, signal: AbortSignal | undefined): Promise<RunEnd | undefined> {
+    let wait: RunWait;
+    const end = new Promise<RunEnd | undefined>((resolve) => {
+      wait = { workflowId: uuidBytes(runId), submittedAt, canAbort: signal !== undefined, resolve, group: this.#nextGroup() };
+      wait.group.waits.add(wait);
+    });
+    return unlessAborted(end, signal, () => {
+      wait.group.waits.delete(wait);
+      if (wait.group.waits.size === 0) wait.group.request?.abort();
+    });
+  }
+
+  // Returns a group with room, which is sent at the end of this turn of the event loop.
+  #nextGroup(): Group {
+    if (this.#collecting && this.#collecting.waits.size < maxRunsPerRequest) return this.#collecting;
+    const group: Group = { waits: new Set() };
+    this.#collecting = group;
+    setImmediate(() => {
+      if (this.#collecting === group) this.#collecting = undefined;
+      if (group.waits.size > 0) void this.#send(group);
+    });
+    return group;
+  }
+
+  // The engine answers when some of the runs have ended. The waits for the others go into the next group.
+  async #send(group: Group): Promise<void> {
+    const waits = [...group.waits];
+    if (waits.every((wait) => wait.canAbort)) group.request = new AbortController();
+    const ends = await this.#ask(waits, group.request?.signal);
+    if (!ends) return waits.forEach((wait) => wait.resolve(undefined));
+    if (ends.length === 0) void this.#warnOfMissingWorker(waits[0]!);
+    for (const end of ends) {
+      const wait = waits[end.place];
+      if (wait && group.waits.delete(wait)) wait.resolve(end.succeeded ? end : undefined);
+    }
+    for (const wait of group.waits) {
+      wait.group = this.#nextGroup();
+      wait.group.waits.add(wait);
+    }
+  }
+
+  async #ask(waits: RunWait[], signal: AbortSignal | undefined): Promise<RunEnd[] | undefined> {
+    const now = performance.now();
+    const pollMs = waits.some((wait) => now - wait.submittedAt < firstPollMs) ? firstPollMs : longPollMs;
+    const runs = waits.map(({ workflowId, submittedAt }) => ({ workflowId, ageUs: BigInt(Math.ceil((now - submittedAt) * 1000)) }));
+    const request = { runs, timeout: durationProto(pollMs) };
+    try {
+      const settings = { signal, timeoutMs: pollMs + 10_000, retryForMs: 0 };
+      return (await this.#connection.ask("wait", WorkflowService.method.waitMany, request, settings)).ends;
+    } catch {
+      return undefined; // Wait will report the error if it lasts.
+    }
+  }
+
+  // A caller without a time limit would otherwise never learn why it hangs.
+  async #warnOfMissingWorker(wait: RunWait): Promise<void> {
+    if (performance.now() - this.#explainedAt < explainEveryMs) return;
+    this.#explainedAt = performance.now();
+    const id = uuidText(wait.workflowId);
+    try {
+      const { reasons } = await this.#connection.ask("explain", JobService.method.explain, { id }, { retryForMs: 0 });
+      const reason = reasons.find(({ code }) => code.startsWith("no worker"));
+      if (reason) this.#logger.warn("waiting for a job that no worker takes", { run: id, reason: reason.text });
+    } catch {
+      // The warning is only a help, and the token may not allow the question.
+    }
+  }
+}

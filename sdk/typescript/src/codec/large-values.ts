@@ -1,0 +1,88 @@
+import { createHash } from "node:crypto";
+import { InvalidError } from "../errors.js";
+import { asBuffer } from "../values/bytes.js";
+import { checkInteger, checkKeys, checkNumber } from "../values/check.js";
+import { type Duration, toMillis } from "../values/duration.js";
+import type { Codec } from "./chain.js";
+import { largeValuesName } from "./stored-form.js";
+
+/** Keeps large values, as a bucket of S3 does. A name has 64 hexadecimal digits, and always stands for the same value. */
+export interface ValueStore {
+  /** Stores a value durably. It also succeeds if the name exists. */
+  put(name: string, value: Uint8Array, options: { signal: AbortSignal }): Promise<unknown>;
+  /** Returns a value, and throws if there is none. */
+  get(name: string, options: { signal: AbortSignal }): Promise<Uint8Array>;
+}
+
+/** The settings of {@link largeValues}. */
+export interface LargeValuesOptions {
+  store: ValueStore;
+  /** The size above which a value goes to the store. Default 128 KiB. With Infinity, the codec only reads. */
+  thresholdBytes?: number;
+  /** How much is kept in memory, because a flow reads its values again in each round. Default 64 MiB. */
+  cacheBytes?: number;
+  /** When the signal of a call to the store aborts. Default one minute. */
+  timeout?: Duration;
+}
+
+/** Returns the codec that keeps large payloads in your store, as Go's `sdkcodec.LargeValues` does. List it last. */
+export function largeValues(options: LargeValuesOptions): Codec {
+  checkKeys("largeValues", options, ["store", "thresholdBytes", "cacheBytes", "timeout"]);
+  const { store, thresholdBytes = 128 << 10, cacheBytes = 64 << 20, timeout = "1m" } = options;
+  if (!store?.put || !store.get) throw new InvalidError("largeValues: store must have the methods put and get");
+  const timeoutMs = Math.ceil(toMillis(timeout, "timeout"));
+  checkInteger("timeout", timeoutMs, 1);
+  checkNumber("thresholdBytes", thresholdBytes, 0, Infinity);
+  checkNumber("cacheBytes", cacheBytes, 0, Infinity);
+  const cache = new ValueCache(cacheBytes);
+  return {
+    name: largeValuesName,
+    async encode(value) {
+      if (value.length <= thresholdBytes) return undefined;
+      const name = nameOf(value);
+      await store.put(name, value, { signal: AbortSignal.timeout(timeoutMs) });
+      cache.keep(name, value);
+      return Buffer.from(name);
+    },
+    async decode(encoded) {
+      const name = asBuffer(encoded).toString();
+      // Whoever submits a job must not be able to choose a path in the store.
+      if (!/^[0-9a-f]{64}$/.test(name)) throw new Error("its name is damaged");
+      let value = cache.get(name);
+      if (!value) {
+        value = await store.get(name, { signal: AbortSignal.timeout(timeoutMs) });
+        if (nameOf(value) !== name) throw new Error(`the store has returned other bytes for ${name}; restore the value there`);
+      }
+      cache.keep(name, value);
+      return value;
+    },
+  };
+}
+
+function nameOf(value: Uint8Array): string {
+  return createHash("sha256").update(value).digest("hex");
+}
+
+// Keeps the values that were used last. A Map iterates in the order of insertion, so the oldest comes first.
+class ValueCache {
+  readonly #values = new Map<string, Uint8Array>();
+  #freeBytes: number;
+
+  constructor(maxBytes: number) {
+    this.#freeBytes = maxBytes;
+  }
+
+  get(name: string): Uint8Array | undefined {
+    return this.#values.get(name);
+  }
+
+  keep(name: string, value: Uint8Array): void {
+    if (!this.#values.delete(name)) this.#freeBytes -= value.length;
+    this.#values.set(name, value);
+    for (const [oldName, oldValue] of this.#values) {
+      if (this.#freeBytes >= 0) break;
+      this.#values.delete(oldName);
+      this.#freeBytes += oldValue.length;
+    }
+  }
+}

@@ -1,0 +1,63 @@
+// The errors by which a handler says what should happen to its job next.
+import { causesOf, HeddleError, messageOf } from "./errors.js";
+import { Ending } from "./gen/heddle/v1/worker_pb.js";
+import { type Duration, toMillis } from "./values/duration.js";
+
+/** An error that overrides the retry policy. {@link noRetry} and its like return one. */
+export class ControlError extends HeddleError {
+  /** @internal */
+  readonly ending: Ending;
+  /** When the job runs again, if the error says so. */
+  readonly delayMs?: number;
+  /** The resource that has turned the job away. */
+  readonly throttled?: string;
+
+  /** @internal */
+  constructor(message: string, control: { ending: Ending; delayMs?: number; throttled?: string; cause?: unknown }) {
+    super(message, control);
+    this.ending = control.ending;
+    this.delayMs = control.delayMs;
+    this.throttled = control.throttled;
+  }
+}
+
+/** Wraps an error or a text. Throw the result to fail the job for good, whatever its retry policy says. */
+export function noRetry(error: unknown): ControlError {
+  return new ControlError(messageOf(error), { ending: Ending.FAILED_NO_RETRY, cause: error });
+}
+
+/** Wraps an error or a text. Throw the result to have the next attempt start after this delay. The attempt counts. */
+export function retryAfter(error: unknown, delay: Duration): ControlError {
+  // On the wire, a delay of zero would leave the choice to the retry policy.
+  return new ControlError(messageOf(error), { ending: Ending.FAILED, delayMs: delayMillis(delay) || 0.001, cause: error });
+}
+
+/** Throw the result to have the job run again after a delay. The attempt does not count. */
+export function snooze(delay: Duration): ControlError {
+  const delayMs = delayMillis(delay);
+  return new ControlError(`snoozed for ${delayMs / 1000}s`, { ending: Ending.SNOOZED, delayMs });
+}
+
+/**
+ * Throw the result when a provider turns requests away. The attempt does not count. If the job `uses` the resource,
+ * no job that uses it starts before the delay is over. The default delay is a minute.
+ */
+export function throttled(resource: string, delay: Duration = 0): ControlError {
+  const delayMs = delayMillis(delay) || 60_000;
+  return new ControlError(`${resource} is throttled for ${delayMs / 1000}s`, { ending: Ending.SNOOZED, delayMs, throttled: resource });
+}
+
+/** Throw the result to end the job as cancelled. */
+export function cancelSelf(reason = ""): ControlError {
+  return new ControlError(reason || "cancelled by its handler", { ending: Ending.CANCELLED });
+}
+
+/** Returns the outermost ControlError among an error and its causes. */
+export function controlOf(error: unknown): ControlError | undefined {
+  return causesOf(error).find((each) => each instanceof ControlError);
+}
+
+// A delay that was computed from a time in the past counts as zero.
+function delayMillis(delay: Duration): number {
+  return typeof delay === "number" && delay < 0 ? 0 : toMillis(delay, "delay");
+}

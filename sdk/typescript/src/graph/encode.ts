@@ -1,0 +1,68 @@
+import { create } from "@bufbuild/protobuf";
+import type { CodecChain } from "../codec/chain.js";
+import { InvalidError } from "../errors.js";
+import {
+  type BatchSpec, BatchSpecSchema, EdgeSchema, type Graph, GraphSchema, type NodeSpec, NodeSpecSchema, ParentRefSchema,
+} from "../gen/heddle/v1/common_pb.js";
+import { Job } from "../kinds/job.js";
+import { checkInteger, invalid } from "../values/check.js";
+import { outcomeBits } from "../values/outcome.js";
+import type { BatchOptions, GraphNode, Nodes } from "./graph.js";
+import { Wait } from "./waits.js";
+
+/** Returns the message of a graph, with plain arguments. Nodes are numbered depth first: from 1, or down from -1 if appended. */
+export function encodeGraph(root: Nodes, { isAppended = false, codecs }: { isAppended?: boolean; codecs?: CodecChain }): Graph {
+  const graph = create(GraphSchema);
+  const encoded = new Map<GraphNode, { number: number; spec: NodeSpec }>();
+
+  function addMembers(members: Nodes, container: number): void {
+    for (const node of members.list) {
+      const spec = create(NodeSpecSchema, { name: node.name, container, node: contentProto(node, codecs), ...node.rules });
+      graph.nodes.push(spec);
+      const number = isAppended ? -graph.nodes.length : graph.nodes.length;
+      encoded.set(node, { number, spec });
+      if ("members" in node.content) addMembers(node.content.members, number);
+    }
+  }
+  addMembers(root, 0);
+
+  for (const [node, child] of encoded) {
+    for (const { parent, bits } of node.conditions) {
+      child.spec.parents++;
+      if (typeof parent === "string") {
+        if (!isAppended) throw invalid("parent", parent, "existing only works for nodes that are added to a submitted workflow");
+        child.spec.after.push(create(ParentRefSchema, { path: parent, on: Object.values(outcomeBits).filter((bit) => bits & bit) }));
+        continue;
+      }
+      const from = encoded.get(parent);
+      if (!from) throw new InvalidError(`a parent of node ${node.name || child.number} is in another graph; use existing or ended`);
+      from.spec.children++;
+      graph.edges.push(create(EdgeSchema, { parent: from.number, child: child.number, on: bits }));
+    }
+  }
+  return graph;
+}
+
+function contentProto({ content }: GraphNode, codecs: CodecChain | undefined): NodeSpec["node"] {
+  if (content instanceof Job) return { case: content.isFlow ? "flow" : "job", value: content.spec() };
+  if (!(content instanceof Wait)) return { case: "batch", value: batchProto(content.options) };
+  const wait = content.spec();
+  if (wait.ended?.unique && codecs) wait.ended = { ...wait.ended, unique: codecs.uniqueKey(wait.ended.unique) };
+  return { case: "wait", value: wait };
+}
+
+/** Returns the settings of a batch or a workflow as they are sent. */
+export function batchProto({ tolerance = 0, open, priority }: BatchOptions): BatchSpec {
+  return create(BatchSpecSchema, { ...toleranceProto(tolerance), open, priority });
+}
+
+/** Checks a tolerance, and returns it as the fields of a BatchSpec. */
+export function toleranceProto(tolerance: unknown): { toleranceCount?: number; tolerancePercent?: number } {
+  if (typeof tolerance === "number") {
+    checkInteger("tolerance", tolerance, 0);
+    return { toleranceCount: tolerance };
+  }
+  const percent = Number(/^([\d.]+)%$/.exec(String(tolerance))?.[1]);
+  if (!(percent <= 100)) throw invalid("tolerance", tolerance, 'must be a number of members, or a share from "0%" to "100%"');
+  return { tolerancePercent: percent };
+}

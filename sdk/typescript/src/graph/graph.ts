@@ -1,0 +1,231 @@
+// What users build graphs with. A mistake throws at the line that makes it, except for a cycle, which the engine finds.
+import type { CodecChain } from "../codec/chain.js";
+import { InvalidError, withLocation } from "../errors.js";
+import type { Graph } from "../gen/heddle/v1/common_pb.js";
+import { Job } from "../kinds/job.js";
+import { jobChecks, type JobOptions } from "../kinds/options.js";
+import { hasKeyRules, uniqueChecks, type UniqueOptions } from "../kinds/unique.js";
+import { checkBoolean, checkFields, checkInteger, checkKeys, checkName, type Checks, choose, invalid } from "../values/check.js";
+import { type Duration, durationProto, timeProto, toMillis } from "../values/duration.js";
+import { type Outcome, outcomeBits } from "../values/outcome.js";
+import { encodeGraph, toleranceProto } from "./encode.js";
+import { Wait } from "./waits.js";
+
+/** The settings of a batch. */
+export interface BatchOptions {
+  /** How many direct members may fail or be cancelled without failing the batch: a number, or a share such as "5%". Default none. */
+  tolerance?: number | `${number}%`;
+  /** Keeps the batch from ending until `run.seal` is called. */
+  open?: boolean;
+  /** The priority of members that have none of their own, 1 to 4. */
+  priority?: number;
+}
+
+/** The settings of a workflow. `runAt` and `headers` apply to all its jobs, and `tags` only to the workflow. */
+export interface WorkflowOptions extends BatchOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags"> {}
+
+/** What a node can wait for: the success of another node, or a condition from its `on`. */
+export type Parent = GraphNode | Condition;
+
+const { priority, runAt, headers, tags } = jobChecks;
+const batchChecks: Checks<BatchOptions> = { tolerance: (_, value) => toleranceProto(value), open: checkBoolean, priority };
+const workflowChecks: Checks<WorkflowOptions> = { ...batchChecks, ...uniqueChecks, runAt, headers, tags };
+
+/** Returns an empty workflow. People see its name, and can filter by it. */
+export function workflow(name: string, options: WorkflowOptions = {}): Workflow {
+  checkName("workflow", name);
+  withLocation(`workflow "${name}"`, () => checkFields("options", options, workflowChecks));
+  return new Workflow(name, options);
+}
+
+/** Names a node that is already in the workflow, as a parent of nodes that are added later. Default outcome: "succeeded". */
+export function existing(path: string, ...outcomes: (Outcome | "always")[]): Condition {
+  if (typeof path !== "string" || path === "") throw invalid("path", path, "must name a node");
+  return new Condition(path, outcomes.length > 0 ? outcomes : ["succeeded"]);
+}
+
+/** Returns the message for the nodes that `build` adds to a running workflow. Their arguments are still plain. */
+export function buildGraph(build: (group: Group) => unknown, codecs?: CodecChain): Graph {
+  const group = new Nodes();
+  const returned = build(group);
+  if (returned instanceof Promise) {
+    returned.catch(() => {}); // Nobody waits for it, so a rejection would end the process.
+    throw new InvalidError("the function that adds nodes must not be async; await what it needs before");
+  }
+  return encodeGraph(group, { isAppended: true, codecs });
+}
+
+/** Something that takes nodes: a workflow, a batch, or what is added to one of them later. */
+export interface Group {
+  /** Adds a job, a flow or a wait. */
+  add(work: Job | Wait): GraphNode;
+  /** Adds several jobs or flows. */
+  addAll(jobs: Iterable<Job>): this;
+  /** Adds a batch. Its name is unique in this group, or empty. */
+  batch(name: string, options?: BatchOptions): Batch;
+  /** Adds a node that waits for a while after its parents have ended, or until a time. */
+  sleep(time: Duration | Date, options?: { name?: string }): GraphNode;
+}
+
+/** The direct members of a workflow or a batch. */
+export class Nodes implements Group {
+  /** @internal */
+  readonly list: GraphNode[] = [];
+  readonly #names = new Set<string>();
+
+  add(work: Job | Wait): GraphNode {
+    if (work instanceof Wait) return this.#push(new GraphNode(work.name, work));
+    if (!(work instanceof Job)) throw new InvalidError("add: pass a job, as in Kind.job(args), or a wait");
+    if (work.options.unique || work.options.uniqueByArgs || (hasKeyRules(work.options) && work.options.uniqueByArgs !== false)) {
+      throw new InvalidError(`job of kind "${work.kind}": a node of a graph cannot have a unique key; give one to the workflow`);
+    }
+    return this.#push(new GraphNode(work.options.name ?? "", work));
+  }
+
+  addAll(jobs: Iterable<Job>): this {
+    for (const job of jobs) this.add(job);
+    return this;
+  }
+
+  batch(name: string, options: BatchOptions = {}): Batch {
+    checkName("batch", name);
+    withLocation(`batch "${name}"`, () => checkFields("options", options, batchChecks));
+    return this.#push(new Batch(name, { options, members: new Nodes() }));
+  }
+
+  sleep(time: Duration | Date, options: { name?: string } = {}): GraphNode {
+    checkKeys("options", options, ["name"]);
+    if (time instanceof Date) return this.add(new Wait({ until: timeProto(time, "sleep") }, options.name));
+    const millis = toMillis(time, "sleep");
+    if (millis === 0) throw invalid("sleep", time, "must be longer than 0");
+    return this.add(new Wait({ for: durationProto(millis) }, options.name));
+  }
+
+  #push<N extends GraphNode>(node: N): N {
+    if (this.#names.has(node.name)) throw new InvalidError(`two nodes are named "${node.name}"; names must be unique within a batch`);
+    if (node.name) this.#names.add(node.name);
+    this.list.push(node);
+    return node;
+  }
+}
+
+/** A graph of jobs and batches under construction. Create one with {@link workflow}. */
+export class Workflow extends Nodes {
+  readonly name: string;
+  readonly options: Readonly<WorkflowOptions>;
+
+  /** @internal */
+  constructor(name: string, options: WorkflowOptions) {
+    super();
+    this.name = name;
+    this.options = { ...options };
+  }
+}
+
+/** Some outcomes of a node, for which another node can wait. */
+export class Condition {
+  /** The node, or the path of one that is already in the workflow. */
+  readonly parent: GraphNode | string;
+  /** @internal The sum of the bits of the outcomes. */
+  readonly bits: number = 0;
+
+  /** @internal */
+  constructor(parent: GraphNode | string, outcomes: (Outcome | "always")[]) {
+    if (outcomes.length === 0) throw new InvalidError('on: name at least one outcome, such as "failed"');
+    this.parent = parent;
+    for (const outcome of outcomes) this.bits |= choose("outcome", outcome, { ...outcomeBits, always: 15 });
+  }
+}
+
+interface BatchContent {
+  options: BatchOptions;
+  members: Nodes;
+}
+
+/** A job, wait or batch in a graph under construction. */
+export class GraphNode {
+  /** Is empty if the node has none. */
+  readonly name: string;
+  /** @internal */
+  readonly content: Job | Wait | BatchContent;
+  /** @internal */
+  readonly conditions: Condition[] = [];
+  /** @internal The fields of its message that the methods below set. A join of 0 means all parents. */
+  readonly rules = { join: 0, cleanup: false, hold: false };
+
+  /** @internal */
+  constructor(name: string, content: Job | Wait | BatchContent) {
+    this.name = name;
+    this.content = content;
+  }
+
+  /** Makes the node wait for all of these parents. Further calls add parents. */
+  after(...parents: Parent[]): this {
+    return this.#addParents(0, parents);
+  }
+
+  /** Makes the node wait for any one of these parents. */
+  afterAny(...parents: Parent[]): this {
+    return this.afterAtLeast(1, ...parents);
+  }
+
+  /** Makes the node wait for at least `count` of these parents. */
+  afterAtLeast(count: number, ...parents: Parent[]): this {
+    if (parents.length === 0) throw new InvalidError("afterAny and afterAtLeast need at least one parent");
+    checkInteger("afterAtLeast", count, 1, parents.length);
+    return this.#addParents(count, parents);
+  }
+
+  /** Returns the condition that the node ends with one of these outcomes. */
+  on(...outcomes: (Outcome | "always")[]): Condition {
+    return new Condition(this, outcomes);
+  }
+
+  /** Lets the node run when its edges fire, even if the batches around it were cancelled. */
+  cleanup(): this {
+    this.rules.cleanup = true;
+    return this;
+  }
+
+  /** If the node fails, what waits for it stays blocked until somebody retries the node or gives it up. */
+  holdOnFailure(): this {
+    this.rules.hold = true;
+    return this;
+  }
+
+  #addParents(join: number, parents: Parent[]): this {
+    if (this.conditions.length > 0 && (join !== this.rules.join || join > 1)) {
+      throw new InvalidError("a node can use after, afterAny or one afterAtLeast; to combine two, put an empty batch in between");
+    }
+    this.rules.join = join;
+    for (const parent of parents) {
+      const condition = parent instanceof GraphNode ? parent.on("succeeded") : parent;
+      if (!(condition instanceof Condition)) throw invalid("parent", parent, "must be what add, batch, on or existing has returned");
+      this.conditions.push(condition);
+    }
+    return this;
+  }
+}
+
+/** A node that groups other nodes. They can start once it has started, and it ends when all of them have ended. */
+export class Batch extends GraphNode implements Group {
+  /** @internal */
+  declare readonly content: BatchContent;
+
+  add(work: Job | Wait): GraphNode {
+    return this.content.members.add(work);
+  }
+
+  addAll(jobs: Iterable<Job>): this {
+    this.content.members.addAll(jobs);
+    return this;
+  }
+
+  batch(name: string, options?: BatchOptions): Batch {
+    return this.content.members.batch(name, options);
+  }
+
+  sleep(time: Duration | Date, options?: { name?: string }): GraphNode {
+    return this.content.members.sleep(time, options);
+  }
+}

@@ -1,0 +1,38 @@
+// The public API of the package. What is exported here has to stay in later releases.
+export { type Client, type ClientOptions, createClient, SubmitManyError, type SubmitOptions } from "./client/client.js";
+export type { Limit } from "./client/limit.js";
+export type { PostOptions, RequestOptions } from "./client/messages.js";
+export type { ClientMiddleware, OutgoingMessage, OutgoingWork } from "./client/middleware.js";
+export type { RawClient } from "./client/raw.js";
+export type { Member } from "./client/results.js";
+export type { CallOptions, PathOptions, PublishedOptions, Run, Submitted } from "./client/run.js";
+export type { Schedule } from "./client/schedule.js";
+export type { Counts, RunStatus } from "./client/status.js";
+export type { Work } from "./client/submission.js";
+export type { Transaction } from "./client/transaction.js";
+export type { Codec } from "./codec/chain.js";
+export { encryption } from "./codec/encryption.js";
+export { largeValues, type LargeValuesOptions, type ValueStore } from "./codec/large-values.js";
+export { cancelSelf, ControlError, noRetry, retryAfter, snooze, throttled } from "./control.js";
+export {
+  AlreadyExistsError, CancelledError, CodecError, CodedError, DeniedError, type ErrorType, errorType, HeddleError, InvalidError,
+  LeaseLostError, NoResultError, NotFoundError, OutcomeError, OverloadedError, RefusedError, RejectedError, ShutdownError,
+  TimeoutError, UnavailableError, UndecidedError,
+} from "./errors.js";
+export { existing, workflow } from "./graph/graph.js";
+export type { Batch, BatchOptions, Condition, GraphNode, Group, Parent, Workflow, WorkflowOptions } from "./graph/graph.js";
+export { approval, ended, type Wait, type WaitOptions } from "./graph/waits.js";
+export type { FlowHandler, Handler, JobHandler } from "./kinds/handler.js";
+export type { Job } from "./kinds/job.js";
+export { flow, type FlowKind, type FlowKindOptions, job, type JobKind, type Kind, type KindOptions } from "./kinds/kind.js";
+export type { JobOptions } from "./kinds/options.js";
+export type { Decision, FormField, Question } from "./kinds/question.js";
+export type { Retry } from "./kinds/retry.js";
+export { type Signal, signal, type SignalOptions } from "./kinds/signal.js";
+export type { UniqueOptions } from "./kinds/unique.js";
+export type { TlsOptions } from "./rpc/settings.js";
+export type { Duration } from "./values/duration.js";
+export type { Logger } from "./values/logger.js";
+export type { Outcome, State } from "./values/outcome.js";
+export type { Schema } from "./values/schema.js";
+export { uuidV7 as newRunId } from "./values/uuid.js";

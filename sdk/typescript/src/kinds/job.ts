@@ -1,0 +1,66 @@
+import { create } from "@bufbuild/protobuf";
+import { type JobSpec, JobSpecSchema } from "../gen/heddle/v1/common_pb.js";
+import { timeProto } from "../values/duration.js";
+import { decodeValue } from "../values/json.js";
+import { argsKey } from "./args-key.js";
+import { type JobOptions, optionsProto } from "./options.js";
+
+// What a job needs to know of its kind.
+interface KindOfJob<R> {
+  readonly name: string;
+  readonly wireName: string;
+  readonly isFlow: boolean;
+  readResult(payload: Uint8Array): R;
+}
+
+/** A job or a flow with its arguments, ready to be submitted, scheduled or added to a graph. It can be used many times. */
+export class Job<R = unknown> {
+  /** The name of its kind. For a flow, that is "flow:" and the name. */
+  readonly kind: string;
+  /** Its options, merged with the defaults of its kind. */
+  readonly options: Readonly<JobOptions>;
+  /** @internal The name of its kind, without "flow:". */
+  readonly name: string;
+  /** @internal */
+  readonly isFlow: boolean;
+  /** @internal The arguments as plain JSON. */
+  readonly args: Uint8Array;
+  // This is protected, so that the published declarations still use R.
+  protected readonly declaration: KindOfJob<R>;
+
+  /** @internal */
+  constructor(kind: KindOfJob<R>, args: Uint8Array, options: JobOptions) {
+    this.kind = kind.wireName;
+    this.name = kind.name;
+    this.isFlow = kind.isFlow;
+    this.args = args;
+    this.options = options;
+    this.declaration = kind;
+  }
+
+  /** The key by which `client.find` finds its run: the one that `uniqueByArgs` makes, or else `unique`. */
+  get uniqueKey(): string | undefined {
+    return this.options.uniqueByArgs ? argsKey(this.kind, decodeValue(this.args)) : this.options.unique;
+  }
+
+  /** @internal Returns a new message for the job, with plain arguments. */
+  spec(): JobSpec {
+    const { queue, priority, key, tenant, uses, runAt } = this.options;
+    return create(JobSpecSchema, {
+      kind: this.name,
+      args: this.args,
+      queue,
+      priority,
+      key,
+      tenant,
+      uses: uses?.slice(),
+      runAt: runAt && timeProto(runAt),
+      options: optionsProto(this.options),
+    });
+  }
+
+  /** @internal */
+  readResult(payload: Uint8Array): R {
+    return this.declaration.readResult(payload);
+  }
+}

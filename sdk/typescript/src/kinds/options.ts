@@ -1,0 +1,114 @@
+import { create } from "@bufbuild/protobuf";
+import { InvalidError } from "../errors.js";
+import { type JobOptions as JobOptionsProto, JobOptionsSchema } from "../gen/heddle/v1/common_pb.js";
+import {
+  checkBoolean, checkFields, checkInteger, checkList, checkName, checkRequiredText, type Checks, checkText, invalid,
+} from "../values/check.js";
+import { checkJobDuration, type Duration, optionalDuration, timeProto } from "../values/duration.js";
+import { mergeRetry, type Retry, retryProto } from "./retry.js";
+import { uniqueChecks, type UniqueOptions } from "./unique.js";
+
+export { type Retry, retryProto };
+
+/** The settings of a job. What is left out comes from its kind, then from the kind's stored defaults, then from the engine. */
+export interface JobOptions extends UniqueOptions {
+  /** The name of the node in a graph, or of the call in a flow. It has no "/". */
+  name?: string;
+  /** Where the job waits. Default "default". You do not have to create queues. */
+  queue?: string;
+  /** From 1 (first) to 4. Default: that of the nearest batch that has one, then the workflow's, then 2. */
+  priority?: number;
+  /** Who the job is for, such as a customer. The keys of a queue share its workers fairly. */
+  key?: string;
+  /** Stands above the key, if your customers have customers of their own. */
+  tenant?: string;
+  /** Up to four scarce things that the job uses, such as "smtp/gmail.com". They are added to those of the kind. */
+  uses?: readonly string[];
+  /** The earliest start, by the engine's clock. */
+  runAt?: Date;
+  /** How long the job waits after it was submitted, or after its parents have ended. */
+  delay?: Duration;
+  /** Limits one attempt. Default: no limit, as with 0. */
+  timeout?: Duration;
+  /** How long a handler may go without reporting progress. */
+  heartbeatTimeout?: Duration;
+  /** How long the job may wait in its queue once it is due. */
+  waitTimeout?: Duration;
+  /** Limits all attempts together, from when the job is first due. */
+  deadline?: Duration;
+  /** How often and when a failed job runs again. */
+  retry?: Retry;
+  /** Labels to filter by. They are added to those of the kind. */
+  tags?: readonly string[];
+  /** Text that is passed to the handler. Codecs do not encode it. */
+  headers?: Readonly<Record<string, string>>;
+  /** Makes the unique key from the kind and the values of the arguments, as Go's `UniqueByValues` does. */
+  uniqueByArgs?: boolean;
+}
+
+/** The check of each option. */
+export const jobChecks: Checks<JobOptions> = {
+  name: checkName,
+  queue: checkText,
+  priority: (field, value) => checkInteger(field, value, 1, 4),
+  key: checkText,
+  tenant: checkText,
+  uses: (field, value) => checkList(field, value, 4, checkRequiredText),
+  runAt: (field, value) => timeProto(value, field),
+  delay: checkJobDuration,
+  timeout: checkJobDuration,
+  heartbeatTimeout: checkJobDuration,
+  waitTimeout: checkJobDuration,
+  deadline: checkJobDuration,
+  retry: () => {}, // mergeRetry checks it together with the policy of the kind.
+  tags: (field, value) => checkList(field, value, 50, checkRequiredText),
+  headers: checkHeaders,
+  uniqueByArgs: checkBoolean,
+  ...uniqueChecks,
+};
+
+/** Throws unless a value can be the headers of a job or a message. It quotes no header's value, which may be a secret. */
+export function checkHeaders(field: string, headers: unknown): void {
+  if (typeof headers !== "object" || headers === null || Symbol.iterator in headers || Object.keys(headers).length > 64) {
+    throw new InvalidError(`${field}: must be a plain object with at most 64 keys`);
+  }
+  for (const [name, value] of Object.entries(headers)) {
+    checkRequiredText("header", name);
+    if (typeof value !== "string" || Buffer.byteLength(value) > 8192 || value.includes("\0")) {
+      throw invalid("header", name, "its value must be a string of at most 8 KiB without zero bytes");
+    }
+  }
+}
+
+/** Checks options, and lays them over others that have been checked. Tags, uses and headers are combined. */
+export function mergeOptions(base: JobOptions, over: JobOptions | undefined): JobOptions {
+  if (over === undefined) return base;
+  checkFields("options", over, jobChecks);
+  if (over.unique && over.uniqueByArgs) throw invalid("unique", over.unique, "set unique or uniqueByArgs, not both");
+  const isSet = ([, value]: [string, unknown]) => value !== undefined && value !== "";
+  const merged: JobOptions = { ...base, ...Object.fromEntries(Object.entries(over).filter(isSet)) };
+  if (over.unique) delete merged.uniqueByArgs;
+  if (over.retry !== undefined) merged.retry = mergeRetry(base.retry, over.retry);
+  if (over.headers) merged.headers = { ...base.headers, ...over.headers };
+  for (const field of ["tags", "uses"] as const) {
+    if (!over[field]) continue;
+    merged[field] = [...new Set([...(base[field] ?? []), ...over[field]])];
+    jobChecks[field](field, merged[field]);
+  }
+  return merged;
+}
+
+/** Returns the options that are not fields of JobSpec itself, or undefined if none of them is set. */
+export function optionsProto(options: JobOptions): JobOptionsProto | undefined {
+  const fields = {
+    retry: options.retry && retryProto(options.retry),
+    timeout: optionalDuration(options.timeout),
+    heartbeatTimeout: optionalDuration(options.heartbeatTimeout),
+    waitTimeout: optionalDuration(options.waitTimeout),
+    deadline: optionalDuration(options.deadline),
+    delay: optionalDuration(options.delay),
+    headers: options.headers && { ...options.headers },
+    tags: options.tags?.slice(),
+  };
+  return Object.values(fields).some(Boolean) ? create(JobOptionsSchema, fields) : undefined;
+}

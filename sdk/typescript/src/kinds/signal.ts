@@ -1,0 +1,109 @@
+import type { Client } from "../client/client.js";
+import { postMessage, type PostOptions, type Recipient, type RequestOptions, requestReply, sendSignal } from "../client/messages.js";
+import { readOneResult, sourceOfHandler, sourceOfRun } from "../client/results.js";
+import type { CallOptions, Run } from "../client/run.js";
+import { limitedWait, type Wait, type WaitOptions } from "../graph/waits.js";
+import { checkFields, checkRequiredText } from "../values/check.js";
+import { decodeResult } from "../values/result.js";
+import { checkSchema, readPayload, type Schema, writePayload } from "../values/schema.js";
+import type { JobContext } from "../worker/context.js";
+import type { Job } from "./job.js";
+
+/** The validators of a signal. */
+export interface SignalOptions<T, Reply> {
+  /** Checks the value where it is sent, and where it is received. */
+  value?: Schema<T>;
+  /** Checks a flow's reply where it is read. */
+  reply?: Schema<Reply>;
+}
+
+/** Declares a type of event that flows and graphs wait for, with the value T. A flow may answer it with a Reply. */
+export function signal<T = void, Reply = unknown>(name: string, options: SignalOptions<T, Reply> = {}): Signal<T, Reply> {
+  return new Signal(name, options);
+}
+
+/** A type of event, such as a payment. Declare one with {@link signal}. */
+export class Signal<T = unknown, Reply = unknown> {
+  /** Is stored with every message and wait, so do not change it while there are some. */
+  readonly name: string;
+  readonly #schemas: SignalOptions<T, Reply>;
+
+  /** @internal */
+  constructor(name: string, options: SignalOptions<T, Reply>) {
+    checkRequiredText("signal", name);
+    checkFields(`signal "${name}"`, options, { value: checkSchema, reply: checkSchema });
+    this.name = name;
+    this.#schemas = options;
+  }
+
+  /** Puts a message into the mailbox of a flow. It throws a RefusedError if the flow has ended. */
+  async post(run: Run, value: T, options?: PostOptions): Promise<void> {
+    await postMessage({ run }, this.name, this.writeValue(value), options);
+  }
+
+  /** Posts to the run that holds a unique key. It throws a NotFoundError if no run does. */
+  async postTo(client: Client, key: string, value: T, options?: PostOptions): Promise<void> {
+    await postMessage({ client, key }, this.name, this.writeValue(value), options);
+  }
+
+  /** Posts to the run that holds the unique key of a flow, and starts the flow if no run does. */
+  postOrStart<R>(client: Client, flow: Job<R>, value: T, options?: RequestOptions & { tx?: undefined }): Promise<Run<R>>;
+  /** Does the same if a transaction commits. Which run gets the message is not known before that. */
+  postOrStart(client: Client, flow: Job, value: T, options: PostOptions): Promise<void>;
+  async postOrStart(client: Client, flow: Job, value: T, options?: PostOptions): Promise<Run | void> {
+    return postMessage({ client, start: flow }, this.name, this.writeValue(value), options);
+  }
+
+  /**
+   * Posts a message and waits for the flow's reply. It throws a RejectedError if the flow rejects the message,
+   * and a NoResultError if the flow goes on or ends without a reply.
+   */
+  request(run: Run, value: T, options?: RequestOptions): Promise<Reply> {
+    return this.#request({ run }, value, options);
+  }
+
+  /** Is {@link postTo}, and waits for the reply as {@link request} does. */
+  requestTo(client: Client, key: string, value: T, options?: RequestOptions): Promise<Reply> {
+    return this.#request({ client, key }, value, options);
+  }
+
+  /** Is {@link postOrStart}, and waits for the reply as {@link request} does. */
+  requestOrStart(client: Client, flow: Job, value: T, options?: RequestOptions): Promise<Reply> {
+    return this.#request({ client, start: flow }, value, options);
+  }
+
+  /** Returns a node for a graph that waits for the signal. Give it a name, by which {@link send} finds it. */
+  wait(options?: WaitOptions): Wait {
+    return limitedWait({ signal: this.name }, options);
+  }
+
+  /** Ends the wait at a path of a graph, now or once it is reached. It returns false if the wait has taken another value. */
+  async send(run: Run, path: string, value: T, options?: CallOptions): Promise<boolean> {
+    return sendSignal(run, path, this.name, this.writeValue(value), options);
+  }
+
+  /** In a handler, returns what was sent to a wait of its workflow. */
+  async result(context: JobContext, path: string): Promise<T> {
+    return this.readValue(await readOneResult(sourceOfHandler(context), path));
+  }
+
+  /** Returns what was sent to a wait of any run. */
+  async resultOf(run: Run, path: string, options?: CallOptions): Promise<T> {
+    return this.readValue(await readOneResult(sourceOfRun(run, options), path));
+  }
+
+  /** @internal Returns the value in a plain payload. */
+  readValue(payload: Uint8Array): T {
+    return readPayload(this.#schemas.value, payload, `value of signal "${this.name}"`);
+  }
+
+  /** @internal Returns the plain payload for a value. */
+  writeValue(value: T): Uint8Array {
+    return writePayload(this.#schemas.value, value, `value of signal "${this.name}"`);
+  }
+
+  async #request(to: Recipient, value: T, options: RequestOptions | undefined): Promise<Reply> {
+    const reply = await requestReply(to, this.name, this.writeValue(value), options);
+    return readPayload(this.#schemas.reply, reply, `reply to signal "${this.name}"`, decodeResult);
+  }
+}

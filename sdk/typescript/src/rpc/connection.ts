@@ -1,0 +1,139 @@
+import { clearTimeout, setTimeout } from "node:timers";
+import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import { messageOf, NotFoundError, RefusedError } from "../errors.js";
+import { ClusterService } from "../gen/heddle/v1/cluster_pb.js";
+import type { Logger } from "../values/logger.js";
+import { unlessAborted } from "./abort.js";
+import type { Engine, WrapTransport } from "./engine.js";
+import { Engines } from "./engines.js";
+import { canRetry, isMisconfigured, toHeddleError } from "./failures.js";
+import { Retries } from "./retries.js";
+import type { ConnectionSettings } from "./settings.js";
+
+export type { ConnectionSettings };
+
+/** How long one request waits at the engine. Some load balancers give up a call after 30 seconds. */
+export const longPollMs = 25_000;
+
+const defaultTimeoutMs = longPollMs + 10_000;
+const logOutageAfterMs = 1000;
+
+/** How one call is made and repeated. */
+export interface CallSettings {
+  /** The call is repeated only if the engine has surely done nothing. */
+  onceOnly?: boolean;
+  /** Ends the call, which then throws the signal's reason. */
+  signal?: AbortSignal;
+  /** Bounds each try. The default allows for a long poll, and 0 sets no limit. */
+  timeoutMs?: number;
+  /** Replaces the client's `retryFor`. */
+  retryForMs?: number;
+}
+
+/** Makes one try of a call. It passes `options` on to the method of the service. */
+export type Try<T> = (engine: Engine, options: { signal: AbortSignal | undefined; timeoutMs: number }) => Promise<T>;
+
+/** Makes calls to a cluster, and repeats them where that is safe. It applies no codecs. */
+export class Connection {
+  readonly settings: ConnectionSettings;
+  readonly engines: Engines;
+  readonly #logger: Logger | undefined;
+  #outageIsLogged = false;
+  #knownAbilities = 0;
+
+  constructor(settings: ConnectionSettings, logger?: Logger, wrapTransport?: WrapTransport) {
+    this.settings = settings;
+    this.engines = new Engines(settings, wrapTransport);
+    this.#logger = logger;
+  }
+
+  /** Tries a call at one engine after the other. The time for that counts from the first failure. `operation` names it in errors. */
+  async call<T>(operation: string, tryOnce: Try<T>, settings: CallSettings = {}): Promise<T> {
+    const { signal, onceOnly, timeoutMs = defaultTimeoutMs, retryForMs = this.settings.retryForMs } = settings;
+    const retries = new Retries();
+    const misconfigured = new Set<Engine>();
+    let firstFailureAt: number | undefined;
+    for (;;) {
+      const engine = this.engines.current;
+      try {
+        const answer = await tryOnce(engine, { signal, timeoutMs });
+        this.#noteAnswer(engine);
+        return answer;
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (canRetry(error)) {
+          this.engines.avoidUnreached(engine, error);
+          this.engines.switchFrom(engine);
+        }
+        if (isMisconfigured(error)) misconfigured.add(engine);
+        firstFailureAt ??= performance.now();
+        const failingMs = performance.now() - firstFailureAt;
+        const isHopeless = failingMs >= retryForMs || misconfigured.size >= this.engines.count;
+        if (isHopeless || !canRetry(error, onceOnly)) throw toHeddleError(operation, error);
+        if (failingMs >= logOutageAfterMs) this.#noteOutage(error);
+        await pause(Math.min(retries.nextPause(this.engines.count, error), retryForMs - failingMs), signal);
+      }
+    }
+  }
+
+  /** Is {@link call} for a request that is the same in every try. */
+  async ask<I extends DescMessage, O extends DescMessage>(
+    operation: string,
+    method: DescMethodUnary<I, O>,
+    request: MessageInitShape<I>,
+    settings?: CallSettings,
+  ): Promise<MessageShape<O>> {
+    const response = await this.call(
+      operation,
+      (engine, { signal, timeoutMs }) => engine.transport.unary(method, signal, timeoutMs, undefined, request),
+      settings,
+    );
+    return response.message;
+  }
+
+  /** Makes a call that removes something. If only the answer to an earlier try may have been lost, "not found" means success. */
+  async remove(operation: string, tryOnce: Try<unknown>, settings?: CallSettings): Promise<void> {
+    let mayBeDone = false;
+    const tryAndNote: Try<unknown> = (engine, options) =>
+      tryOnce(engine, options).catch((error: unknown) => {
+        mayBeDone ||= canRetry(error) && !canRetry(error, true);
+        throw error;
+      });
+    try {
+      await this.call(operation, tryAndNote, settings);
+    } catch (error) {
+      if (!(mayBeDone && error instanceof NotFoundError)) throw error;
+    }
+  }
+
+  /** Throws a RefusedError if an engine of the cluster is below a level of abilities. `what` names the feature that needs it. */
+  async requireAbility(level: number, what: string, signal?: AbortSignal): Promise<void> {
+    if (level <= this.#knownAbilities) return;
+    const { members } = await this.ask(what, ClusterService.method.status, { here: true }, { signal });
+    const old = members.find((member) => member.version !== "" && (member.features.abilities ?? 0) < level);
+    if (old) throw new RefusedError(`engine ${old.id} (version ${old.version}) does not support ${what}; upgrade it`);
+    this.#knownAbilities = level;
+  }
+
+  /** Closes idle connections. Calls in progress continue. */
+  close(): void {
+    this.engines.closeIdle();
+  }
+
+  #noteAnswer(engine: Engine): void {
+    engine.noteReached();
+    if (this.#outageIsLogged) this.#logger?.info("an engine answers again", { engine: engine.address });
+    this.#outageIsLogged = false;
+  }
+
+  #noteOutage(error: unknown): void {
+    if (!this.#outageIsLogged) this.#logger?.warn("no engine takes the call; trying again", { error: messageOf(error) });
+    this.#outageIsLogged = true;
+  }
+}
+
+function pause(millis: number, signal: AbortSignal | undefined): Promise<void> {
+  let timer: NodeJS.Timeout;
+  const over = new Promise<void>((resolve) => (timer = setTimeout(resolve, millis)));
+  return unlessAborted(over, signal, () => clearTimeout(timer));
+}

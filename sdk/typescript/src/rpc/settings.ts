@@ -1,0 +1,84 @@
+import { readFileSync } from "node:fs";
+import { createSecureContext } from "node:tls";
+import { InvalidError, messageOf } from "../errors.js";
+import { checkKeys, invalid } from "../values/check.js";
+import { type Duration, toMillis } from "../values/duration.js";
+
+/** The settings of https addresses. Certificates and keys are the content of PEM files. */
+export interface TlsOptions {
+  /** The authorities to trust in place of Node's own. Default: the content of the file in HEDDLE_TLS_CA, if that is set. */
+  ca?: string | Uint8Array;
+  /** The client's certificate, for a proxy that asks for one. */
+  cert?: string | Uint8Array;
+  /** The key of that certificate. */
+  key?: string | Uint8Array;
+  /** The name that the engine's certificate must have. Default: the host of its address. */
+  servername?: string;
+}
+
+/** How to reach the engines. */
+export interface ConnectionOptions {
+  /** The URL of an engine, or those of several engines of a cluster. Default: HEDDLE_ENGINE, or else http://127.0.0.1:7400. */
+  engine?: string | readonly string[];
+  /** Is sent as a bearer token. Default: HEDDLE_TOKEN. */
+  token?: string;
+  tls?: TlsOptions;
+  /** How long a call is repeated while no engine answers. Default 30 seconds; 0 turns that off. */
+  retryFor?: Duration;
+}
+
+/** Checked options with their defaults. They are plain data, so a thread can get a copy. */
+export interface ConnectionSettings {
+  addresses: string[];
+  token: string;
+  tls: Partial<Record<keyof TlsOptions, string>>;
+  retryForMs: number;
+}
+
+/** Checks the options, and takes what they leave out from the environment. */
+export function connectionSettings(options: ConnectionOptions): ConnectionSettings {
+  const engine = options.engine ?? (process.env.HEDDLE_ENGINE || "http://127.0.0.1:7400");
+  const field = options.engine === undefined ? "HEDDLE_ENGINE" : "engine";
+  const addresses = String(engine).split(",").map((address) => checkedAddress(field, address.trim()));
+  const token = String(options.token ?? process.env.HEDDLE_TOKEN ?? "").trim();
+  if (/[^ -~]/.test(token)) throw new InvalidError("token: contains a line break or a character that is not ASCII; copy it again");
+  return { addresses, token, tls: tlsSettings(options.tls ?? {}), retryForMs: toMillis(options.retryFor ?? "30s", "retryFor") };
+}
+
+/** Reports whether a text can be the address of an engine. */
+export function isEngineUrl(address: string): boolean {
+  return /^https?:\/\/[^?#]+$/i.test(address) && URL.canParse(address);
+}
+
+function checkedAddress(field: string, address: string): string {
+  if (/^(\w+:\/\/)?[^/]*@/.test(address)) throw new InvalidError(`${field}: the URL must have no user or password; use a token`);
+  if (!isEngineUrl(address)) throw invalid(field, address, "must be a URL such as http://127.0.0.1:7400");
+  return new URL(address).href;
+}
+
+function tlsSettings(options: TlsOptions): ConnectionSettings["tls"] {
+  checkKeys("tls", options, ["ca", "cert", "key", "servername"]);
+  const settings: ConnectionSettings["tls"] = options.servername ? { servername: options.servername } : {};
+  const files = { ...options, ca: options.ca ?? caFromEnvironment() };
+  for (const field of ["ca", "cert", "key"] as const) {
+    const content = files[field];
+    if (content === undefined) continue;
+    const text = Buffer.from(content).toString().trimStart();
+    if (!text.includes("-----BEGIN ")) throw new InvalidError(`tls.${field}: must be the content of a PEM file, and not its path`);
+    settings[field] = text;
+  }
+  try {
+    if (settings.cert || settings.key) createSecureContext(settings);
+  } catch (error) {
+    throw new InvalidError(`tls: the certificate or its key cannot be used: ${messageOf(error)}`);
+  }
+  return settings;
+}
+
+function caFromEnvironment(): Buffer | undefined {
+  try {
+    return process.env.HEDDLE_TLS_CA ? readFileSync(process.env.HEDDLE_TLS_CA) : undefined;
+  } catch (error) {
+    throw new InvalidError(`HEDDLE_TLS_CA: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,32 @@
+// A result that cannot be stored is replaced by a stand-in. Failing the job would only repeat work that is done.
+import { messageOf, NoResultError } from "../errors.js";
+import { startsWith } from "./bytes.js";
+import { decodeValue, encodeValue } from "./json.js";
+
+/** Returns the stand-in for a result that cannot be stored. */
+export function lostResult(why: string): Uint8Array {
+  return encodeValue({ heddle_no_result: why });
+}
+
+/** Returns the reason in a stand-in, or undefined for any other result. */
+export function whyLost(result: Uint8Array): string | undefined {
+  if (!startsWith(result, '{"heddle_no_result":"')) return undefined;
+  return (decodeValue(result) as { heddle_no_result: string }).heddle_no_result;
+}
+
+/** Returns the payload for a result. If JSON cannot hold it, it calls `onLost` and returns a stand-in. */
+export function encodeResult(value: unknown, onLost?: (why: string) => void): Uint8Array {
+  try {
+    return encodeValue(value);
+  } catch (error) {
+    onLost?.(messageOf(error));
+    return lostResult(`the result cannot be encoded: ${messageOf(error)}`);
+  }
+}
+
+/** Returns the value of a result, and throws a NoResultError for a stand-in. */
+export function decodeResult(result: Uint8Array): unknown {
+  const why = whyLost(result);
+  if (why !== undefined) throw new NoResultError(`the job succeeded, but its result was lost: ${why}`);
+  return decodeValue(result);
+}
