@@ -42,6 +42,9 @@ func (r flowReader) KeepsNotes() bool { return r.leader.KeepsFlowNotes() }
 // WorkTogether implements api.Flows.
 func (r flowReader) WorkTogether() bool { return r.leader.FlowsWorkTogether() }
 
+// ServesAnyLanguage implements api.Flows.
+func (r flowReader) ServesAnyLanguage() bool { return r.leader.ServesAnyLanguage() }
+
 // RequireRunWaits implements api.Flows.
 func (r flowReader) RequireRunWaits(ctx context.Context) error { return r.leader.RequireRunWaits(ctx) }
 

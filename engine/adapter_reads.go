@@ -92,8 +92,8 @@ func (r viewReader) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) 
 }
 
 // Results implements api.Reader.
-func (r viewReader) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (bool, error) {
-	return lead.Find(ctx, r.leader, id, func() (bool, error) { return r.Views.Results(ctx, id, from, path, send) })
+func (r viewReader) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, after dag.ID, send func([]*heddlev1.Result) error) (bool, error) {
+	return lead.Find(ctx, r.leader, id, func() (bool, error) { return r.Views.Results(ctx, id, from, path, after, send) })
 }
 
 // Resolve implements api.Reader.

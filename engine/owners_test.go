@@ -100,7 +100,7 @@ func TestWorkersAreKeptToTheirWork(t *testing.T) {
 	mailer.may(h, true)
 	other.may(h, false)
 
-	other.gets("permission_denied", "WorkerService/Tell", `{"news": [`+newsOf+`, `+newsOf+`]}`, h.lease, "forged", its.lease, "its own")
+	other.gets(`"reasons":[{"text":"permission_denied`, "WorkerService/Tell", `{"news": [`+newsOf+`, `+newsOf+`]}`, h.lease, "forged", its.lease, "its own")
 	ada.gets(`"note":"mailer"`, "ProgressService/Get", `{"workflowId": %q, "path": "mail"}`, h.workflow)
 	mailer.gets("followed", "WorkerService/Tell", `{}`)
 	other.gets("{}", "WorkerService/Tell", `{}`)

@@ -196,7 +196,7 @@ func requestAbout(method string, run teamRun) string {
 
 // passesForForeignWork lists by hand what a restricted caller is not refused, although its request is about another team.
 func passesForForeignWork(method string, caller access.Caller) bool {
-	if slices.Contains([]string{"WorkerService/Poll", "WorkflowService/Results", "ApprovalService/Link"}, method) {
+	if slices.Contains([]string{"WorkerService/Poll", "WorkflowService/Results", "WorkflowService/ListResults", "ApprovalService/Link"}, method) {
 		return caller.Role == access.SubmittingWorker && caller.Scope.IsZero() // like any worker without a scope
 	}
 	if method == "WorkflowService/FindIds" || method == "QueueService/List" { // these leave it out

@@ -74,12 +74,12 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 
 -- name: CallsInTheWay :many
 -- For each call that a round writes: what is stored at its place, which place has its name, and how many calls its flow has.
-SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body,
+SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body, old.notes,
        coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
        coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place,
                unnest(@names::text[]) AS name) r
-  LEFT JOIN LATERAL (SELECT c.child, c.body FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true;
+  LEFT JOIN LATERAL (SELECT c.child, c.body, c.notes FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true;
 
 -- name: PutCalls :exec
 INSERT INTO calls AS c (workflow_id, node, place, child, body, name, notes)

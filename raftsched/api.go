@@ -32,6 +32,8 @@ type Worker struct {
 	Version string
 	Slots   int   // how many jobs it runs at once, or 0 if it does not say
 	At      int64 // the current time in microseconds of the database's clock, or 0 if it is not known
+	// TTL is how long the session may go without a heartbeat. It counts only if it is longer than Config.SessionTTL.
+	TTL time.Duration
 }
 
 // PollRequest is a worker's request for jobs.
@@ -70,6 +72,8 @@ type Commands struct {
 	Cancel []HeldLease // cancel these jobs, and report their ends
 	Lost   []HeldLease // these leases are gone: stop their jobs, and drop the results
 	Drain  bool        // take no more jobs, and stop when the running ones have ended
+	// TTL is how long the session may go without a heartbeat.
+	TTL time.Duration
 }
 
 // Admission says what may be done with a report under a lease.

@@ -24,7 +24,7 @@ func (l *loop) handleHeartbeat(hb *Heartbeat, w *waitingHeartbeat) {
 		return
 	}
 	s.lastHeartbeat = l.now
-	s.expiresAt = l.now.Add(l.cfg.SessionTTL)
+	s.expiresAt = l.now.Add(s.ttl)
 	l.respondToHeartbeat(s) // an older one may still be waiting
 	s.needsRenumbering = s.needsRenumbering || hb.CommandsSeen > s.maxSentCommand
 	if !s.needsRenumbering {
@@ -117,7 +117,7 @@ func (l *loop) respondToHeartbeat(s *session) {
 	if s.waitingHeartbeat == nil {
 		return
 	}
-	c := Commands{Epoch: l.reign.epoch.Load(), Number: s.lastCommand, Drain: s.drainCommand != 0}
+	c := Commands{Epoch: l.reign.epoch.Load(), Number: s.lastCommand, Drain: s.drainCommand != 0, TTL: s.ttl}
 	for h, number := range s.cancels {
 		if number > s.seenCommand {
 			c.Cancel = append(c.Cancel, h)

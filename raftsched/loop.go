@@ -193,7 +193,7 @@ func (l *loop) beginDispatching() {
 	l.node.state.read(func(s *fsm.State) { sessions = s.Sessions() })
 	for _, se := range sessions {
 		s := l.ensureSession(se)
-		s.expiresAt = l.now.Add(l.cfg.SessionTTL)
+		s.expiresAt = l.now.Add(s.ttl)
 		s.closing = se.Closing || s.graceful
 	}
 	l.nextSessionCheck = l.now

@@ -12,6 +12,7 @@ type session struct {
 	id      uint64
 	worker  string
 	process string
+	ttl     time.Duration // how long it may go without a heartbeat
 
 	// closing is set once the session begins to end. It then gets no more grants or commands.
 	closing bool
@@ -68,12 +69,14 @@ func (l *loop) ensureSession(logged fsm.Session) *session {
 		return s
 	}
 	base := commandBase(l.reign.epoch.Load())
+	ttl := max(logged.TTL, l.cfg.SessionTTL)
 	s := &session{
 		id:             logged.ID,
 		worker:         logged.Worker,
 		process:        logged.Process,
 		closing:        logged.Closing,
-		expiresAt:      l.now.Add(l.cfg.SessionTTL),
+		ttl:            ttl,
+		expiresAt:      l.now.Add(ttl),
 		polls:          map[uint64]*waitingPoll{},
 		cancels:        map[HeldLease]uint64{},
 		lostLeases:     map[HeldLease]uint64{},
@@ -125,7 +128,7 @@ const minTicksPerTTL = 10
 // heard no heartbeats, so healthy workers would otherwise be lost.
 func (l *loop) extendSessionsAfterStall() {
 	for _, s := range l.sessions {
-		if soon := l.now.Add(l.cfg.SessionTTL / 3); s.expiresAt.Before(soon) {
+		if soon := l.now.Add(s.ttl / 3); s.expiresAt.Before(soon) {
 			s.expiresAt = soon
 		}
 	}

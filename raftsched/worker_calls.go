@@ -17,9 +17,9 @@ func (n *Node) OpenSession(ctx context.Context, w Worker) (session, epoch uint64
 	if err != nil {
 		return 0, 0, err
 	}
-	open := fsm.OpenSession{Worker: w.Name, Process: w.Process, Version: w.Version, Slots: int32(min(max(w.Slots, 0), math.MaxInt32)), At: w.At}
+	open := fsm.OpenSession{Worker: w.Name, Process: w.Process, Version: fsm.WithTTL(w.Version, w.TTL), Slots: int32(min(max(w.Slots, 0), math.MaxInt32)), At: w.At}
 	res, err := r.commitOnLoop(ctx, open, func(l *loop, res *fsm.Result) {
-		l.ensureSession(fsm.Session{ID: res.Session, Worker: w.Name, Process: w.Process})
+		l.ensureSession(fsm.Session{ID: res.Session, Worker: w.Name, Process: w.Process, TTL: w.TTL})
 	})
 	if err != nil {
 		return 0, 0, err
@@ -123,7 +123,7 @@ func (n *Node) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, erro
 }
 
 // Heartbeat renews a session, and compares the leases that its worker names with the log. It then waits for
-// commands, for hb.Wait but at most a third of the TTL.
+// commands, for hb.Wait but at most a third of Config.SessionTTL.
 func (n *Node) Heartbeat(ctx context.Context, hb Heartbeat) (Commands, error) {
 	r, err := n.activeReign()
 	if err != nil {

@@ -83,6 +83,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		connect.WithInterceptors(outerInterceptors...),
 		connect.WithInterceptors(errorInterceptor{config.Logger}, joinedRunInterceptor{}, reach),
 		connect.WithReadMaxBytes(config.MaxRequest),
+		connect.WithCodec(binaryCodec{}),
 		connect.WithCodec(strictJSONCodec{"json"}),
 		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
 	)

@@ -115,29 +115,41 @@ func (g reachGuard) checkRequest(ctx context.Context, method methodInfo, request
 
 // checkRuns refuses a restricted caller unless it may call a method with this permission on all of the runs.
 func (g reachGuard) checkRuns(ctx context.Context, required permission, runs ...uid.Workflow) error {
+	refusals, err := g.refusalsOfRuns(ctx, required, runs)
+	if len(refusals) > 0 {
+		return refusals[refusals.indexes()[0]]
+	}
+	return err
+}
+
+// refusalsOfRuns returns on which of the runs the caller may not call a method with this permission, and why.
+func (g reachGuard) refusalsOfRuns(ctx context.Context, required permission, runs []uid.Workflow) (itemFaults, error) {
 	by := restrictionOf(ctx)
 	if by == nil {
-		return nil
+		return nil, nil
 	}
 	var claims []model.Claim
-	for _, run := range runs {
+	var runIndexes []int // for each claim
+	for i, run := range runs {
 		// A worker without a scope could take a job of any run.
 		if required.workersToo && by.RunsJobs && (len(by.Queues) == 0 || g.owners != nil && g.owners.Remembers(by.Caller, run)) {
 			continue
 		}
 		claims = append(claims, model.Claim{By: by, Run: run, NeedsScope: !required.submittersToo, AsHandler: required.workersToo})
+		runIndexes = append(runIndexes, i)
 	}
 	answers, err := g.decideAfterImport(ctx, claims)
+	refusals := itemFaults{}
 	for i, answer := range answers {
 		switch answer {
 		case model.InReach:
 		case model.NoSuchRun: // the handler must not look again, since somebody else may create the run meanwhile
-			return fmt.Errorf("%w: workflow %s", model.ErrNotFound, claims[i].Run)
+			refusals[runIndexes[i]] = fmt.Errorf("%w: workflow %s", model.ErrNotFound, claims[i].Run)
 		default:
-			return by.DenyRun(claims[i].Run)
+			refusals[runIndexes[i]] = by.DenyRun(claims[i].Run)
 		}
 	}
-	return err
+	return refusals, err
 }
 
 // decideAfterImport decides claims. If that depends on a run which is still in the inbox, it imports the run first.

@@ -73,8 +73,8 @@ func (g ownershipGuard) checkWorkflow(ctx context.Context, method string, id uid
 }
 
 // filterNews returns the news about workflows in which the caller has worked, and reuses the slice
-// for them. If it leaves any out, refusal says why. err is set only if the check itself fails.
-func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allowed []model.News, refusal, err error) {
+// for them. If it leaves any out, refusals says why. err is set only if the check itself fails.
+func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allowed []model.News, refusals itemFaults, err error) {
 	name, isGuarded := g.guardedCaller(ctx)
 	if !isGuarded {
 		return news, nil, nil
@@ -88,14 +88,15 @@ func (g ownershipGuard) filterNews(ctx context.Context, news []model.News) (allo
 		return nil, nil, err
 	}
 	allowed = news[:0]
+	refusals = itemFaults{}
 	for i, n := range news {
 		if worked[i] {
 			allowed = append(allowed, n)
-		} else if refusal == nil {
-			refusal = foreignWorkflowError("Tell", name, n.Job.Workflow)
+		} else {
+			refusals[i] = foreignWorkflowError("Tell", name, n.Job.Workflow)
 		}
 	}
-	return allowed, refusal, nil
+	return allowed, refusals, nil
 }
 
 // filterWorkflowIDs removes the workflows in which the caller has not worked recently. The id of a

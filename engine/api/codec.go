@@ -39,7 +39,7 @@ func (strictJSONCodec) Unmarshal(data []byte, message any) error {
 	if len(data) == 0 {
 		return errors.New("the request body is empty; send a JSON object, such as {}")
 	}
-	return protojson.Unmarshal(data, m)
+	return jsonDecoder.unmarshal(data, m)
 }
 
 // addJSONText fills in the fields of a response whose names end in _json, from the bytes beside
@@ -48,6 +48,11 @@ func addJSONText(response proto.Message) {
 	switch m := response.(type) {
 	case *heddlev1.WaitResponse:
 		m.ResultJson = jsonText(m.GetResult())
+	case *heddlev1.ListResultsResponse:
+		for _, result := range m.GetResults() {
+			result.ArgsJson = jsonText(result.GetArgs())
+			result.ResultJson = jsonText(result.GetResult())
+		}
 	case *heddlev1.PostResponse:
 		m.ReplyJson = jsonText(m.GetReply())
 	case *heddlev1.PublishedResponse:

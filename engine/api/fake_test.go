@@ -140,7 +140,7 @@ func (f *fake) Jobs(_ context.Context, req *heddlev1.JobServiceListRequest) (*he
 		{WorkflowId: textID, Node: 4, State: heddlev1.State_STATE_AVAILABLE}}}, f.ask(req)
 }
 
-func (f *fake) Results(_ context.Context, _ uid.Workflow, _ dag.ID, path string, send func([]*heddlev1.Result) error) (bool, error) {
+func (f *fake) Results(_ context.Context, _ uid.Workflow, _ dag.ID, path string, _ dag.ID, send func([]*heddlev1.Result) error) (bool, error) {
 	if err := f.ask(path); err != nil {
 		return false, err
 	}
@@ -344,6 +344,8 @@ func (f *fake) DeleteFlow(ctx context.Context, id uid.Workflow) (int, error) {
 type fakeFlows struct{ Flows }
 
 func (fakeFlows) WorkTogether() bool { return false }
+
+func (fakeFlows) ServesAnyLanguage() bool { return false }
 
 func (fakeFlows) LastRun(_ context.Context, id uid.Workflow) (uid.Workflow, error) { return id, nil }
 

@@ -62,6 +62,7 @@ func TestIsLong(t *testing.T) {
 		"/heddle.v1.WorkerService/Poll":                true,
 		"/admin/heddle/heddle.v1.WorkflowService/Wait": true,
 		"/heddle.v1.WorkerService/Report":              false,
+		"/heddle.v1.WorkflowService/ListResults":       false,
 		"/heddle.v1.WorkflowService/Results":           false,
 		"/healthz":                                     false,
 	} {

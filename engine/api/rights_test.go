@@ -125,7 +125,7 @@ var (
 		ProgressService/CreateToken`)
 	admins  = words(`ClusterService/Remove ClusterService/Transfer ClusterService/Adopt`)
 	viewers = words(`WorkflowService/Get WorkflowService/FindIds WorkflowService/List WorkflowService/Graph WorkflowService/Nodes WorkflowService/Watch
-		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
+		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/ListResults WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
 		WorkflowService/CriticalPath WorkflowService/Timeline WorkflowService/Events WorkflowService/Find QueueService/List JobService/Get
 		JobService/List JobService/Explain JobService/Groups JobService/Keys JobService/Relatives SessionService/List OperationService/Count
 		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
@@ -139,10 +139,10 @@ var (
 	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.
-	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/Append LimitService/List`)
+	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/ListResults WorkflowService/Append LimitService/List`)
 	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
 	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
-		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/Published
+		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/ListResults WorkflowService/Published
 		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/Published ProgressService/CreateToken`)
 )
 

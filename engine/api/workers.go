@@ -65,18 +65,33 @@ func (s *workerService) OpenSession(ctx context.Context, req *connect.Request[he
 	if err := wire.Between("slots", m.GetSlots(), 1, maxSlots); err != nil {
 		return nil, err
 	}
+	ttl, err := wire.SessionTTL(m.GetTtl())
+	if err != nil {
+		return nil, err
+	}
+	if ttl > 0 && s.protocolRevision() == 0 { // the next leader might not keep the promise
+		ttl = 0
+	}
 	session, epoch, err := s.scheduler.OpenSession(ctx, raftsched.Worker{
-		Name: m.GetWorker(), Process: m.GetProcess(), Version: m.GetVersion(), Slots: int(m.GetSlots()),
+		Name: m.GetWorker(), Process: m.GetProcess(), Version: m.GetVersion(), Slots: int(m.GetSlots()), TTL: ttl,
 	})
 	if err != nil {
 		return nil, err
 	}
-	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(s.sessionTTL), Epoch: epoch}
+	res := &heddlev1.OpenSessionResponse{Session: session, Ttl: durationpb.New(max(s.sessionTTL, ttl)), Epoch: epoch}
 	if s.leadership != nil && req.Header().Get(header.Forwarded) != "" {
 		location, _ := s.leadership.Leader()
 		res.Leader = location.Self
 	}
 	return connect.NewResponse(res), nil
+}
+
+// protocolRevision returns the revision of the workers' protocol that every engine which may lead knows.
+func (s *workerService) protocolRevision() int32 {
+	if s.flows.ServesAnyLanguage() {
+		return wire.Revision
+	}
+	return 0
 }
 
 // CloseSession ends the session of a worker that stops. It also succeeds if the session has already ended.
@@ -101,21 +116,25 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
 	}
-	wait, err := wire.Duration("wait", m.GetWait(), maxLongPoll)
+	wait, err := wire.Duration("wait", m.GetWait(), wire.MaxSessionTTL) // workers derive it from their ttl
 	if err != nil {
 		return nil, err
 	}
-	leases, err := convertHeldLeases(m.GetHeld())
+	leases, faults, err := convertHeldLeases(m.GetHeld())
 	if err != nil {
 		return nil, err
+	}
+	pollsClosed := m.GetPollsClosed()
+	if len(faults) > 0 { // an invalid entry may stand for a running job, which must not be handed out again
+		pollsClosed = 0
 	}
 	if s.ownership.isForeignSession(ctx, m.GetSession()) {
 		return s.reopenResponse(), nil
 	}
 	intake.ReleaseMemory(ctx)
 	commands, err := s.scheduler.Heartbeat(ctx, raftsched.Heartbeat{
-		Session: m.GetSession(), PollsClosed: m.GetPollsClosed(), Held: leases,
-		CommandsSeen: m.GetCommandsSeen(), Wait: wait,
+		Session: m.GetSession(), PollsClosed: pollsClosed, Held: leases,
+		CommandsSeen: m.GetCommandsSeen(), Wait: min(wait, maxLongPoll),
 	})
 	if errors.Is(err, ErrUnknownSession) {
 		return s.reopenResponse(), nil
@@ -125,7 +144,7 @@ func (s *workerService) Heartbeat(ctx context.Context, req *connect.Request[hedd
 	}
 	return connect.NewResponse(&heddlev1.HeartbeatResponse{
 		Epoch: commands.Epoch, Cancel: heldLeaseMessages(commands.Cancel), Lost: heldLeaseMessages(commands.Lost),
-		Drain: commands.Drain, Commands: commands.Number, Ttl: durationpb.New(s.sessionTTL),
+		Drain: commands.Drain, Commands: commands.Number, Ttl: durationpb.New(max(s.sessionTTL, commands.TTL)), Reasons: faults.reasons(),
 	}), nil
 }
 

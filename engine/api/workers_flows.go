@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ type Flows interface {
 	KeepsNotes() bool
 	// WorkTogether reports whether every engine that may lead knows what needs FlowState.together.
 	WorkTogether() bool
+	// ServesAnyLanguage reports whether every engine that may lead knows what needs PollResponse.revision 1.
+	ServesAnyLanguage() bool
 	// RequireRunWaits returns an error unless every future leader will end the waits for other runs.
 	RequireRunWaits(ctx context.Context) error
 	// Path returns the path of the leased flow in its workflow. It returns nil if the flow or a
@@ -131,7 +134,7 @@ func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[hed
 		case errors.Is(err, ErrStaleLease):
 			results[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Stale]}
 		case err != nil:
-			results[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Invalid], Reason: err.Error()}
+			results[i] = &heddlev1.StoredRound{Status: reportStatuses[model.Invalid], Reason: cmp.Or(decodingFault(round), err).Error()}
 		default:
 			valid = append(valid, report)
 			requestIndexes = append(requestIndexes, i)

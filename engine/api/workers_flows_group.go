@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
@@ -50,21 +49,16 @@ func (s *workerService) readFlowGroup(ctx context.Context, lease LeaseRef, m *he
 	return res, nil
 }
 
-// convertOtherReads checks the other flows of a request. It returns those whose leases are valid, with their indexes.
+// convertOtherReads checks the other flows of a request. It returns the valid ones, with their indexes.
+// The worker reads each of the rest alone, and then learns what is wrong with it.
 func (s *workerService) convertOtherReads(ctx context.Context, m *heddlev1.ReadCallsRequest) (reads []model.FlowRead, requestIndexes []int32, err error) {
 	if n := len(m.GetOthers()); n > maxOtherFlows {
 		return nil, nil, wire.Invalid("others", "%d flows are over the limit of %d", n, maxOtherFlows)
 	}
 	for i, other := range m.GetOthers() {
-		lease, err := s.checkRoundLease(ctx, m.GetSession(), other.GetLease())
-		if err != nil {
-			return nil, nil, wire.Within(fmt.Sprintf("others[%d]", i), err)
-		}
-		selection, err := callSelectionOf(other)
-		if err != nil {
-			return nil, nil, wire.Within(fmt.Sprintf("others[%d]", i), err)
-		}
-		if s.flows.IsLeased(lease) {
+		lease, leaseErr := s.checkRoundLease(ctx, m.GetSession(), other.GetLease())
+		selection, selectionErr := callSelectionOf(other)
+		if leaseErr == nil && selectionErr == nil && s.flows.IsLeased(lease) {
 			reads = append(reads, model.FlowRead{Job: lease.Job, Calls: selection})
 			requestIndexes = append(requestIndexes, int32(i))
 		}

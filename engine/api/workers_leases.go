@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"time"
 
@@ -82,20 +83,25 @@ func createdAtMicros(id uid.Workflow) int64 {
 	return ms * 1000
 }
 
-// convertHeldLeases checks and converts the leases that a worker names in a heartbeat.
-func convertHeldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, error) {
+// convertHeldLeases returns the valid leases of a heartbeat, and what is wrong with the others. It fails if all are invalid.
+func convertHeldLeases(in []*heddlev1.HeldLease) ([]raftsched.HeldLease, itemFaults, error) {
 	if len(in) > maxLeasesPerCall {
-		return nil, wire.Invalid("held", "%d leases are over the limit of %d", len(in), maxLeasesPerCall)
+		return nil, nil, wire.Invalid("held", "%d leases are over the limit of %d", len(in), maxLeasesPerCall)
 	}
-	out := make([]raftsched.HeldLease, len(in))
+	out := make([]raftsched.HeldLease, 0, len(in))
+	faults := itemFaults{}
 	for i, h := range in {
 		job, err := wire.JobFromBytes(h.GetWorkflowId(), h.GetNode())
-		if err != nil {
-			return nil, wire.Within(fmt.Sprintf("held[%d]", i), err)
+		if err == nil {
+			out = append(out, raftsched.HeldLease{Job: job, ID: h.GetLease()})
+			continue
 		}
-		out[i] = raftsched.HeldLease{Job: job, ID: h.GetLease()}
+		faults[i] = wire.Within(fmt.Sprintf("held[%d]", i), cmp.Or(decodingFault(h), err))
+		if len(faults) > maxItemsPerCall { // the response would be far larger than the request
+			return nil, nil, faults[i]
+		}
 	}
-	return out, nil
+	return out, faults, faults.errorIfAll(len(in))
 }
 
 // heldLeaseMessages converts leases for the response to a heartbeat. The messages point into in.

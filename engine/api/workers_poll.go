@@ -40,6 +40,7 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 		MaxBody:       announcedMaxBody(s.limits),
 		KeepsNotes:    hasFlows && s.flows.KeepsNotes(),
 		Together:      s.flows.WorkTogether(),
+		Revision:      s.protocolRevision(),
 		HidesPayloads: s.hidesPayloads,
 	}), nil
 }

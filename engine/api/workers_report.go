@@ -61,7 +61,7 @@ func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev
 // convertReports returns the valid reports in their order, and what is wrong with the others by
 // their index. err is set if a read has failed. No report is to blame for that, so the whole call
 // must fail, and the worker sends it again.
-func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.AttemptReport) (valid []model.Report, faults map[int]error, err error) {
+func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.AttemptReport) (valid []model.Report, faults itemFaults, err error) {
 	valid = make([]model.Report, 0, len(reports))
 	parents := &parentResolver{reader: s.reader}
 	resolve := func(id uid.Workflow, path string) (dag.ID, error) { return parents.resolve(ctx, id, path) }
@@ -87,9 +87,9 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 			continue
 		}
 		if faults == nil {
-			faults = make(map[int]error)
+			faults = itemFaults{}
 		}
-		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), fault)
+		faults[i] = wire.Within(fmt.Sprintf("reports[%d]", i), cmp.Or(decodingFault(message), fault))
 	}
 	return valid, faults, nil
 }

@@ -67,14 +67,16 @@ func (s *workerService) StoreSteps(ctx context.Context, req *connect.Request[hed
 		}
 	}
 	var valid []model.Step
+	var isReplaced []bool    // for each valid step
 	var requestIndexes []int // where each valid step is in the request
 	for i, message := range m.GetSteps() {
-		step, err := s.convertStep(message)
+		step, replaced, err := s.convertStep(message)
 		if err != nil {
 			setStatus(i, model.Reported{Verdict: model.Invalid, Reason: wire.Within(fmt.Sprintf("steps[%d]", i), err).Error()})
 			continue
 		}
 		valid = append(valid, step)
+		isReplaced = append(isReplaced, replaced)
 		requestIndexes = append(requestIndexes, i)
 	}
 	if s.ownership.isForeignSession(ctx, m.GetSession()) {
@@ -88,30 +90,36 @@ func (s *workerService) StoreSteps(ctx context.Context, req *connect.Request[hed
 	}
 	for i, stored := range s.steps.Store(ctx, m.GetSession(), valid) {
 		setStatus(requestIndexes[i], stored.Reported)
-		if stored.Earlier != nil { // the step was already stored, and the handler must go on with that result
+		if isReplaced[i] && stored.Earlier == nil && stored.Verdict == model.Written {
+			stored.Earlier = valid[i].Result
+		}
+		if stored.Earlier != nil { // the step is stored with another result, and the handler must go on with that one
 			res.Earlier = append(res.Earlier, &heddlev1.EarlierStep{Step: int32(requestIndexes[i]), Result: stored.Earlier})
 		}
 	}
 	return connect.NewResponse(res), nil
 }
 
-// convertStep checks and converts the result of a step.
-func (s *workerService) convertStep(m *heddlev1.StepResult) (model.Step, error) {
+// convertStep checks and converts the result of a step, and reports whether it has replaced one that is too large.
+func (s *workerService) convertStep(m *heddlev1.StepResult) (step model.Step, replaced bool, err error) {
+	if err := decodingFault(m); err != nil {
+		return model.Step{}, false, err
+	}
 	job, err := wire.JobFromBytes(m.GetLease().GetWorkflowId(), m.GetLease().GetNode())
 	if err != nil {
-		return model.Step{}, wire.Within("lease", err)
+		return model.Step{}, false, wire.Within("lease", err)
 	}
 	if err := wire.RequiredText("step.name", m.GetStep().GetName()); err != nil {
-		return model.Step{}, err
+		return model.Step{}, false, err
 	}
-	result, err := s.limits.Result(m.GetStep().GetResult(), "")
+	result, replaced, err := s.limits.StepResultOf(m)
 	if err != nil {
-		return model.Step{}, wire.Within("step", err)
+		return model.Step{}, false, err
 	}
 	if m.GetRanUs() < 0 {
-		return model.Step{}, wire.Invalid("ran_us", "%d is negative", m.GetRanUs())
+		return model.Step{}, false, wire.Invalid("ran_us", "%d is negative", m.GetRanUs())
 	}
 	return model.Step{
 		Job: job, Lease: m.GetLease().GetLease(), Name: m.GetStep().GetName(), Result: result, Ran: time.Duration(m.GetRanUs()) * time.Microsecond,
-	}, nil
+	}, replaced, nil
 }

@@ -133,7 +133,7 @@ func (s *workflowService) Results(ctx context.Context, req *connect.Request[hedd
 		return err
 	}
 	var previousPage []*heddlev1.Result
-	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), func(page []*heddlev1.Result) error {
+	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), 0, func(page []*heddlev1.Result) error {
 		if len(previousPage) > 0 {
 			if err := stream.Send(&heddlev1.ResultsResponse{Results: previousPage, Batch: true}); err != nil {
 				return err

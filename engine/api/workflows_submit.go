@@ -38,6 +38,10 @@ func (s *workflowService) Submit(ctx context.Context, req *connect.Request[heddl
 	valid := make([]model.Submission, 0, len(messages))
 	requestIndexes := make([]int, 0, len(messages)) // where each valid submission is in the request
 	for i, m := range messages {
+		if err := decodingFault(m); err != nil {
+			results[i] = refusedResult("", toConnectError(wire.Within(fmt.Sprintf("submissions[%d]", i), err)))
+			continue
+		}
 		if err := caller.confineSubmission(m); err != nil {
 			results[i] = refusedResult(m.GetId(), toConnectError(err))
 			continue

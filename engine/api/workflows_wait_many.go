@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -40,19 +41,31 @@ func (s *workflowService) WaitMany(ctx context.Context, req *connect.Request[hed
 	}
 	runs := make([]uid.Workflow, len(m.GetRuns()))
 	submittedAt := make([]time.Time, len(m.GetRuns()))
+	faults := itemFaults{}
 	for i, run := range m.GetRuns() {
 		job, err := wire.JobFromBytes(run.GetWorkflowId(), 1)
 		if err != nil {
-			return nil, wire.Within(fmt.Sprintf("runs[%d]", i), err)
+			faults[i] = wire.Within(fmt.Sprintf("runs[%d]", i), cmp.Or(decodingFault(run), err))
+			continue
 		}
 		ageMicros := min(max(run.GetAgeUs(), 0), time.Hour.Microseconds())
 		runs[i] = job.Workflow
 		submittedAt[i] = sentAt.Add(-time.Duration(ageMicros) * time.Microsecond)
 	}
-	if err := s.reach.checkRuns(ctx, forViewersAndSubmitters, runs...); err != nil {
+	if len(faults) == 0 {
+		faults, err = s.reach.refusalsOfRuns(ctx, forViewersAndSubmitters, runs)
+	}
+	if err := cmp.Or(err, faults.errorIfAll(len(runs))); err != nil {
 		return nil, err
 	}
 	res := &heddlev1.WaitManyResponse{}
+	if len(faults) > 0 { // Wait tells the caller what is wrong with these
+		for _, i := range faults.indexes() {
+			_ = auditRefusal(ctx, faults[i])
+			res.Ends = append(res.Ends, &heddlev1.RunEnd{Place: int32(i)})
+		}
+		return connect.NewResponse(res), nil
+	}
 	if _, leading := s.scheduler.Leader(); !leading || s.ends == nil {
 		// Only the leader sees runs end, so the caller has to call Wait for each.
 		for i := range runs {

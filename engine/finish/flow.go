@@ -31,6 +31,8 @@ func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitt
 		// Nothing has failed, so there is no delay.
 	case end.RetryDelay != nil && (end.Ending != model.EndLost || job.attempt == 0):
 		finish.Delay = max(*end.RetryDelay-end.Ago, 0)
+	case end.StepTries > 0 && end.Round != nil:
+		finish.Delay = max(retry.Delay(retry.Decode(job.opts).Retry, int(end.StepTries), jitter)-end.Ago, 0)
 	default:
 		if end.Ending == model.EndCancelled {
 			finish.Ending = model.EndFailed

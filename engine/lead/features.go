@@ -149,6 +149,9 @@ func (l *Leader) KeepsFlowNotes() bool { return l.cfg.Abilities.InUse() >= fsm.A
 // FlowsWorkTogether reports whether rounds may use what needs fsm.AbilitiesTogether. It does no I/O.
 func (l *Leader) FlowsWorkTogether() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesTogether }
 
+// ServesAnyLanguage reports whether workers may use revision 1 of their protocol. It does no I/O.
+func (l *Leader) ServesAnyLanguage() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesNow }
+
 // requireFeature returns nil once the cluster uses a feature, and waits up to featureTimeout for that. It fails at
 // once if a member is known to lack the feature.
 func (l *Leader) requireFeature(ctx context.Context, f *feature) error {

@@ -54,6 +54,8 @@ type Report struct {
 	ThenErr error
 	// Round is what the round of a flow stores, or nil.
 	Round *Round
+	// StepTries is how often the step has failed that ends the round of a flow, or 0 if the worker does not say.
+	StepTries int32
 	// CutOff is true if work was under way, and the worker does not know how it ended.
 	CutOff bool
 	// Undos is how many undo functions a flow had registered when its round failed. It is nil if the worker does not say.

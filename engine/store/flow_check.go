@@ -55,7 +55,7 @@ func (c *conflictingCalls) add(row db.CallsInTheWayView) {
 		return
 	}
 	body := row.BodyNoCopy()
-	call, err := tables.DecodeCall(body, nil)
+	call, err := tables.DecodeCall(body, row.NotesNoCopy())
 	call.Node = row.Child()
 	c.history.AtPlace[row.Place()] = call
 	c.replacedBytes += len(body)
@@ -74,6 +74,9 @@ func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int
 	if err := c.keepAnswers(round); err != nil {
 		return tables.Invalid("round: %v", err)
 	}
+	if err := c.keepReadOrders(round); err != nil {
+		return tables.Invalid("round: %v", err)
+	}
 	addedBytes := c.addedBytes(round)
 	if addedBytes > 0 && int(row.callBytes)+addedBytes > flow.StoredBytes {
 		return tables.Invalid("round: the calls of the flow would have more than %d MiB; return Again earlier, or keep large values elsewhere", flow.StoredBytes>>20)
@@ -90,6 +93,17 @@ func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int
 	c.history.Life = life
 	if err := c.history.Check(round.CallMessages(), getsNewNode, abandoned); err != nil {
 		return tables.Invalid("round: %v", err)
+	}
+	return nil
+}
+
+// keepReadOrders makes sure that a round does not erase the order in which earlier rounds have read answers.
+func (c *conflictingCalls) keepReadOrders(round *model.Round) (err error) {
+	for _, i := range c.history.KeepReadOrders(round.CallMessages()) {
+		round.Calls[i], err = model.NewCall(round.Calls[i].Call)
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -166,6 +166,9 @@ func (p *roundPlanner) parkForEvents(awaited *heddlev1.Awaited) {
 	for _, place := range awaited.GetPlaces() { // these calls get their nodes only in this transaction
 		calls = append(calls, dag.ID(p.stored.Nodes[place]))
 	}
+	if flow.WakesAtAnyCall(awaited) {
+		calls = append(calls, dag.AnyCall)
+	}
 	p.flowRow.update.untilMicros = awaited.GetUntilUs()
 	p.flowRow.update.listens = encodeListens(awaited.GetSignals())
 	p.parkUntilEndOf(calls...)

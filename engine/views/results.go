@@ -26,13 +26,13 @@ const (
 const pathOfSingleJob = "/"
 
 // Results sends the result of the job at a path. If the path names a batch, it sends the results of
-// the batch's direct members that had ended when the call began, in the order of their numbers.
+// the batch's direct members that had ended when the call began, in the order of their numbers, beginning behind after.
 // The empty path names the workflow, or a lone job. The path "/" names the job of a run that was
 // submitted as a single job, whatever was added since.
 //
 // Jobs that have not ended are left out, and so are jobs that an earlier life of another job has
 // added. send gets at most 1,000 results at a time. If it returns an error, Results stops.
-func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, send func([]*heddlev1.Result) error) (isBatch bool, err error) {
+func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, after dag.ID, send func([]*heddlev1.Result) error) (isBatch bool, err error) {
 	node, isBatch := dag.Root, true
 	if path != pathOfSingleJob {
 		node, isBatch, err = v.Resolve(ctx, id, from, path)
@@ -57,24 +57,24 @@ func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path 
 		}
 		return false, v.sendResults(ctx, id, page, send)
 	}
-	return true, v.sendBatchResults(ctx, id, node, send)
+	return true, v.sendBatchResults(ctx, id, node, int32(after), send)
 }
 
 // sendBatchResults sends the results of the jobs directly in a batch or flow that have ended by now.
-func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.ID, send func([]*heddlev1.Result) error) error {
+func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.ID, after int32, send func([]*heddlev1.Result) error) error {
 	asOf, err := v.clock.Read(ctx)
 	if err != nil {
 		return err
 	}
 	hi := int32(maxNode)
-	after := int32(node)
+	after = max(after, int32(node))
 	if node != dag.Root {
 		batches, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: int32(node)})
 		if err != nil {
 			return fmt.Errorf("batch %d of workflow %s: %w", node, id, err)
 		}
 		if len(batches) > 0 {
-			after = batches[0].Lo - 1
+			after = max(after, batches[0].Lo-1)
 			hi = batches[0].Hi
 		}
 	}

@@ -72,6 +72,22 @@ func (h *History) checkChange(old, c *heddlev1.Call) error {
 	return nil
 }
 
+// KeepReadOrders gives the calls whose notes have no read order the one that is stored, and returns their indexes.
+// A worker that does not number answers may write a call as it had cached it, before another worker numbered it.
+// Only a call that a retry may have reopened can lose its number.
+func (h *History) KeepReadOrders(calls []*heddlev1.Call) (changed []int) {
+	for i, c := range calls {
+		old := h.AtPlace[c.GetPlace()]
+		stored := old.GetNotes().GetReadOrder()
+		isFinal := old.GetUsed() || old.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED
+		if isFinal && stored != 0 && c.GetNotes() != nil && c.GetNotes().GetReadOrder() == 0 {
+			c.Notes.ReadOrder = stored
+			changed = append(changed, i)
+		}
+	}
+	return changed
+}
+
 // GetsPastLostWork reports whether a write shows that the flow has come at least as far as an attempt that was
 // lost before it: it has a step that has run, or it parks the flow. A call that a release has added shows nothing.
 func GetsPastLostWork(calls []*heddlev1.Call, parks bool) bool {

@@ -10,7 +10,7 @@ import (
 // payloadFields lists, by message, the fields of the API that hold payloads. A test fails for any field that
 // might hold one, and is neither here nor in its own list of those that stay in clear.
 var payloadFields = map[protoreflect.Name][]protoreflect.Name{
-	"AttemptReport":                {"result"},
+	"AttemptReport":                {"result", "result_json"},
 	"Call":                         {"args", "result"},
 	"CallMember":                   {"args", "result"},
 	"DismissRequest":               {"result", "result_json"},
@@ -32,7 +32,7 @@ var payloadFields = map[protoreflect.Name][]protoreflect.Name{
 	"PostResponse":                 {"reply", "reply_json"},
 	"PublishedResponse":            {"state", "state_json"},
 	"Reply":                        {"value"},
-	"Result":                       {"args", "result"},
+	"Result":                       {"args", "args_json", "result", "result_json"},
 	"Round":                        {"published", "again"},
 	"RunEnd":                       {"result"},
 	"SignalRequest":                {"value", "value_json"},

@@ -10,9 +10,10 @@ const ownerMark = "\x00"
 // part of that field so that releases which know no owners can read the log.
 func WithOwner(process, owner string) string { return process + ownerMark + owner }
 
-// shown returns the session with its process and its owner apart.
+// shown returns the session with its process and its owner apart, and likewise its version and its TTL.
 func (se *session) shown() Session {
 	out := se.Session
 	out.Process, out.Owner, _ = strings.Cut(se.Process, ownerMark)
+	out.Version, out.TTL = splitTTL(se.Version)
 	return out
 }

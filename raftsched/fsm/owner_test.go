@@ -3,12 +3,13 @@ package fsm
 import (
 	"bytes"
 	"testing"
+	"time"
 )
 
-// The owner of a session needs no new format of entries or snapshots.
+// The owner and the TTL of a session need no new format of entries or snapshots.
 func TestOwner(t *testing.T) {
 	s := New()
-	res := apply(t, s, 1, OpenSession{Worker: "w", Process: WithOwner("p", "mailer")})
+	res := apply(t, s, 1, OpenSession{Worker: "w", Process: WithOwner("p", "mailer"), Version: WithTTL("v1", time.Minute)})
 	snapshot, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -18,7 +19,7 @@ func TestOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s := range []*State{s, restored} {
-		if se, _ := s.Session(res.Session); se.Process != "p" || se.Owner != "mailer" || s.Sessions()[0] != se {
+		if se, _ := s.Session(res.Session); se.Process != "p" || se.Owner != "mailer" || se.Version != "v1" || se.TTL != time.Minute || s.Sessions()[0] != se {
 			t.Errorf("%+v", se)
 		}
 	}

@@ -87,8 +87,8 @@ func (s *Snapshot) encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(st.sessions)))
 	for _, se := range st.Sessions() {
 		b = binary.AppendUvarint(b, se.ID)
-		b = appendString(appendString(b, se.Worker), st.sessions[se.ID].Process) // with its owner
-		b = appendOpened(appendBool(b, se.Closing), se.Version, se.Slots, se.OpenedAt)
+		b = appendString(appendString(b, se.Worker), st.sessions[se.ID].Process)                       // with its owner
+		b = appendOpened(appendBool(b, se.Closing), st.sessions[se.ID].Version, se.Slots, se.OpenedAt) // with its TTL
 	}
 	b = binary.AppendUvarint(b, uint64(len(leases)))
 	var last Lease

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -17,6 +18,8 @@ type Session struct {
 	// Owner is who opened it: see WithOwner. Empty: not told.
 	Owner   string
 	Version string
+	// TTL is what its worker has asked for, or 0. See WithTTL.
+	TTL time.Duration
 	// Slots: jobs it takes at once; 0: not told.
 	Slots int32
 	// OpenedAt in microseconds of the database clock; 0: not told.

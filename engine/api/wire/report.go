@@ -47,7 +47,11 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 	if err != nil {
 		return model.Report{}, err
 	}
-	if err := l.checkReportFields(m, ending); err != nil {
+	result, err := l.ResultOf(m)
+	if err != nil {
+		return model.Report{}, err
+	}
+	if err := checkReportFields(m, ending, result); err != nil {
 		return model.Report{}, err
 	}
 	report := model.Report{
@@ -57,7 +61,8 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		MayBeDoneInTx: m.GetDone(),
 		Ending:        ending,
 		Final:         m.GetEnding() == heddlev1.Ending_ENDING_FAILED_NO_RETRY,
-		Result:        m.GetResult(),
+		Result:        result,
+		StepTries:     m.GetStepTries(),
 		Ran:           time.Duration(m.GetRanUs()) * time.Microsecond,
 		Ago:           time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
 		ThrottledBy:   m.GetThrottled(),
@@ -94,12 +99,9 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 }
 
 // checkReportFields checks the plain fields of a report, and that they fit its ending.
-func (l Limits) checkReportFields(m *heddlev1.AttemptReport, ending model.Ending) error {
-	if err := l.checkBodySize("result", len(m.GetResult())); err != nil {
-		return err
-	}
+func checkReportFields(m *heddlev1.AttemptReport, ending model.Ending, result []byte) error {
 	if ending != model.EndSucceeded {
-		if len(m.GetResult()) > 0 {
+		if len(result) > 0 {
 			return Invalid("result", "is set, but the attempt did not succeed")
 		}
 		if m.GetThen() != nil {
@@ -122,6 +124,9 @@ func (l Limits) checkReportFields(m *heddlev1.AttemptReport, ending model.Ending
 	}
 	if m.GetEndedUsAgo() < 0 {
 		return Invalid("ended_us_ago", "%d is negative", m.GetEndedUsAgo())
+	}
+	if m.GetStepTries() < 0 {
+		return Invalid("step_tries", "%d is negative", m.GetStepTries())
 	}
 	if m.GetUndos() < 0 {
 		return Invalid("undos", "%d is negative", m.GetUndos())

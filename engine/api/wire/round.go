@@ -38,6 +38,9 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 	if err := checkRoundLists(m); err != nil {
 		return nil, err
 	}
+	if err := checkReadOrders(m.GetCalls()); err != nil {
+		return nil, err
+	}
 	callByPlace := make(map[int32]*heddlev1.Call, len(m.GetCalls()))
 	for i, message := range m.GetCalls() {
 		call, err := l.convertCall(message)
@@ -113,6 +116,24 @@ func checkRoundLists(m *heddlev1.Round) error {
 	}
 	if count := m.GetUndos().GetCount(); count < 0 {
 		return Invalid("undos.count", "%d is negative", count)
+	}
+	return nil
+}
+
+// checkReadOrders refuses numbers that do not put the answers of a write in one order.
+func checkReadOrders(calls []*heddlev1.Call) error {
+	nameByOrder := map[int32]string{}
+	for i, call := range calls {
+		order := call.GetNotes().GetReadOrder()
+		if order < 0 {
+			return withinItem("calls", i, Invalid("notes.read_order", "%d is negative", order))
+		}
+		if other, taken := nameByOrder[order]; taken {
+			return withinItem("calls", i, Invalid("notes.read_order", "%d is also that of the call %q; give each answer the next number", order, clipForError(other)))
+		}
+		if order > 0 {
+			nameByOrder[order] = call.GetName()
+		}
 	}
 	return nil
 }
@@ -260,8 +281,17 @@ func checkFlowTags(set *heddlev1.FlowTags) error {
 // checkAwaited checks the events that a parked flow waits for. A call whose node this round creates
 // has no node number yet, so it is named by its place. getsNode has those places.
 func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
-	if n := len(awaited.GetNodes()) + len(awaited.GetPlaces()) + len(awaited.GetDeliveries()) + len(awaited.GetSignals()); n > flow.Events {
-		return Invalid("", "%d events are over the limit of %d", n, flow.Events)
+	calls := len(awaited.GetNodes()) + len(awaited.GetPlaces()) + len(awaited.GetDeliveries())
+	signals := len(awaited.GetSignals())
+	switch {
+	case signals > flow.Events:
+		return Invalid("", "%d events are over the limit of %d", signals, flow.Events)
+	case !awaited.GetAnyCall() && calls+signals > flow.Events:
+		return Invalid("", "%d events are over the limit of %d; set any_call to wait for more calls", calls+signals, flow.Events)
+	case awaited.GetAnyCall() && calls == 0:
+		return Invalid("any_call", "is set, but no call is listed; list those that the round waits for, since one may have ended meanwhile")
+	case calls > maxCalls:
+		return Invalid("", "%d calls are over the limit of %d", calls, maxCalls)
 	}
 	for i, signal := range awaited.GetSignals() {
 		if err := checkRequiredText(fmt.Sprintf("signals[%d]", i), signal, maxTextBytes); err != nil {

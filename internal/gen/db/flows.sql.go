@@ -134,12 +134,12 @@ func (q *Queries) CallNodes(ctx context.Context, arg CallNodesParams) ([]CallNod
 }
 
 const callsInTheWay = `-- name: CallsInTheWay :many
-SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body,
+SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body, old.notes,
        coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
        coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS place,
                unnest($5::text[]) AS name) r
-  LEFT JOIN LATERAL (SELECT c.child, c.body FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true
+  LEFT JOIN LATERAL (SELECT c.child, c.body, c.notes FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true
 `
 
 type CallsInTheWayParams struct {
@@ -156,6 +156,7 @@ type CallsInTheWayRow struct {
 	Name        string
 	Child       *int32
 	Body        []byte
+	Notes       []byte
 	PlaceOfName int32
 	Calls       int32
 }
@@ -182,6 +183,7 @@ func (q *Queries) CallsInTheWay(ctx context.Context, arg CallsInTheWayParams) ([
 			&i.Name,
 			&i.Child,
 			&i.Body,
+			&i.Notes,
 			&i.PlaceOfName,
 			&i.Calls,
 		); err != nil {

@@ -366,10 +366,13 @@ func (v CallsInTheWayView) ChildOr(ifNull int32) int32 { return v.raw.int4Or(3, 
 func (v CallsInTheWayView) Body() []byte               { return v.raw.bytes(4) }
 func (v CallsInTheWayView) BodyIsNull() bool           { return v.raw[4] == nil }
 func (v CallsInTheWayView) BodyNoCopy() []byte         { return v.raw[4] }
-func (v CallsInTheWayView) PlaceOfName() int32         { return v.raw.int4(5) }
-func (v CallsInTheWayView) PlaceOfNameIsNull() bool    { return v.raw[5] == nil }
-func (v CallsInTheWayView) Calls() int32               { return v.raw.int4(6) }
-func (v CallsInTheWayView) CallsIsNull() bool          { return v.raw[6] == nil }
+func (v CallsInTheWayView) Notes() []byte              { return v.raw.bytes(5) }
+func (v CallsInTheWayView) NotesIsNull() bool          { return v.raw[5] == nil }
+func (v CallsInTheWayView) NotesNoCopy() []byte        { return v.raw[5] }
+func (v CallsInTheWayView) PlaceOfName() int32         { return v.raw.int4(6) }
+func (v CallsInTheWayView) PlaceOfNameIsNull() bool    { return v.raw[6] == nil }
+func (v CallsInTheWayView) Calls() int32               { return v.raw.int4(7) }
+func (v CallsInTheWayView) CallsIsNull() bool          { return v.raw[7] == nil }
 
 // CallsOfEndedFlowsView is a row of the queries below it.
 type CallsOfEndedFlowsView struct{ raw rawRow }

@@ -109,6 +109,7 @@ var probes = map[string][]probe{
 	"ProgressService/Get":          {{request: byRun}},
 	"ProgressService/Logs":         {{request: byRun}},
 	"ProgressService/CreateToken":  {{request: byRun}},
+	"WorkflowService/ListResults":  {{request: byPath, refused: true}},
 	"WorkflowService/Results":      {{request: byPath, refused: true}},
 	"WorkflowService/Signal":       {{request: byPath, refused: true}},
 	"WorkflowService/GiveUp":       {{request: byPath, refused: true}},

@@ -480,7 +480,11 @@ type CallNotes struct {
 	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
 	AfterLostAttempt bool `protobuf:"varint,6,opt,name=after_lost_attempt,json=afterLostAttempt,proto3" json:"after_lost_attempt,omitempty"`
 	// The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come.
-	AwaitedLate   bool `protobuf:"varint,7,opt,name=awaited_late,json=awaitedLate,proto3" json:"awaited_late,omitempty"`
+	AwaitedLate bool `protobuf:"varint,7,opt,name=awaited_late,json=awaitedLate,proto3" json:"awaited_late,omitempty"`
+	// The order in which the function has got its answers: from 1, and higher for each later one. Later rounds have to
+	// keep that order. A round sets it if the function was also waiting for other calls, as in a race.
+	// 0 in a Round clears it, unless the call is used, or has no node and has succeeded.
+	ReadOrder     int32 `protobuf:"varint,75,opt,name=read_order,json=readOrder,proto3" json:"read_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -604,6 +608,13 @@ func (x *CallNotes) GetAwaitedLate() bool {
 		return x.AwaitedLate
 	}
 	return false
+}
+
+func (x *CallNotes) GetReadOrder() int32 {
+	if x != nil {
+		return x.ReadOrder
+	}
+	return 0
 }
 
 // FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths.
@@ -1028,7 +1039,9 @@ type FlowState struct {
 	Forgotten   map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	CountedEras int32            `protobuf:"varint,31,opt,name=counted_eras,json=countedEras,proto3" json:"counted_eras,omitempty"`
 	// Like keeps_notes, for the fields and types of calls that say that they need it.
-	Together      bool `protobuf:"varint,32,opt,name=together,proto3" json:"together,omitempty"`
+	Together bool `protobuf:"varint,32,opt,name=together,proto3" json:"together,omitempty"`
+	// The clock is that of "heddle sim". It stands still during a round, so the worker adds no elapsed time to now_us, and no jitter to delays.
+	Simulated     bool `protobuf:"varint,85,opt,name=simulated,proto3" json:"simulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1227,6 +1240,13 @@ func (x *FlowState) GetCountedEras() int32 {
 func (x *FlowState) GetTogether() bool {
 	if x != nil {
 		return x.Together
+	}
+	return false
+}
+
+func (x *FlowState) GetSimulated() bool {
+	if x != nil {
+		return x.Simulated
 	}
 	return false
 }
@@ -1831,6 +1851,7 @@ func (x *Places) GetPlaces() []int32 {
 }
 
 // Awaited lists events. The first of them wakes the flow; so does a cancel.
+// It may list 100 events, or with any_call 100 signals and all calls of the flow.
 type Awaited struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The end of one of these nodes.
@@ -1842,7 +1863,10 @@ type Awaited struct {
 	// 0: no time.
 	UntilUs int64 `protobuf:"varint,4,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
 	// The answer of one of these tells or detaches, by their places. Needs FlowState.together.
-	Deliveries    []int32 `protobuf:"varint,50,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
+	Deliveries []int32 `protobuf:"varint,50,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// The end of any call wakes the flow. The lists must still name the calls that the round waits for, because
+	// one of them may have ended since the round read it. An older engine refuses more than 100 events.
+	AnyCall       bool `protobuf:"varint,75,opt,name=any_call,json=anyCall,proto3" json:"any_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1912,6 +1936,13 @@ func (x *Awaited) GetDeliveries() []int32 {
 	return nil
 }
 
+func (x *Awaited) GetAnyCall() bool {
+	if x != nil {
+		return x.AnyCall
+	}
+	return false
+}
+
 var File_heddle_v1_flow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_flow_proto_rawDesc = "" +
@@ -1954,7 +1985,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x06counts\x18\x19 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12/\n" +
 	"\amembers\x18\x1a \x03(\v2\x15.heddle.v1.CallMemberR\amembers\x12 \n" +
 	"\fmay_have_run\x18\x1e \x01(\bR\n" +
-	"mayHaveRun\"\xe8\x04\n" +
+	"mayHaveRun\"\x87\x05\n" +
 	"\tCallNotes\x12\x12\n" +
 	"\x04late\x18\x01 \x01(\bR\x04late\x12\x17\n" +
 	"\acut_off\x18\x02 \x01(\bR\x06cutOff\x12*\n" +
@@ -1969,7 +2000,9 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x0fmessage_headers\x18< \x03(\v2(.heddle.v1.CallNotes.MessageHeadersEntryR\x0emessageHeaders\x12,\n" +
 	"\aundoing\x18\x05 \x01(\v2\x12.heddle.v1.UndoingR\aundoing\x12,\n" +
 	"\x12after_lost_attempt\x18\x06 \x01(\bR\x10afterLostAttempt\x12!\n" +
-	"\fawaited_late\x18\a \x01(\bR\vawaitedLate\x1aA\n" +
+	"\fawaited_late\x18\a \x01(\bR\vawaitedLate\x12\x1d\n" +
+	"\n" +
+	"read_order\x18K \x01(\x05R\treadOrder\x1aA\n" +
 	"\x13MessageHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
@@ -2006,7 +2039,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb0\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x06\n" +
 	"\tFlowState\x12\x16\n" +
 	"\x06writes\x18\x01 \x01(\x05R\x06writes\x12\x15\n" +
 	"\x06now_us\x18\x02 \x01(\x03R\x05nowUs\x12\x12\n" +
@@ -2033,7 +2066,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\acut_off\x18\x16 \x01(\bR\x06cutOff\x12A\n" +
 	"\tforgotten\x18\x1e \x03(\v2#.heddle.v1.FlowState.ForgottenEntryR\tforgotten\x12!\n" +
 	"\fcounted_eras\x18\x1f \x01(\x05R\vcountedEras\x12\x1a\n" +
-	"\btogether\x18  \x01(\bR\btogether\x1a<\n" +
+	"\btogether\x18  \x01(\bR\btogether\x12\x1c\n" +
+	"\tsimulated\x18U \x01(\bR\tsimulated\x1a<\n" +
 	"\x0eForgottenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B\b\n" +
@@ -2089,7 +2123,7 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\bposition\x18\x04 \x01(\x05R\bposition\x12\x12\n" +
 	"\x04undo\x18\x05 \x01(\bR\x04undo\" \n" +
 	"\x06Places\x12\x16\n" +
-	"\x06places\x18\x01 \x03(\x05R\x06places\"\x8c\x01\n" +
+	"\x06places\x18\x01 \x03(\x05R\x06places\"\xa7\x01\n" +
 	"\aAwaited\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\x12\x16\n" +
 	"\x06places\x18\x02 \x03(\x05R\x06places\x12\x18\n" +
@@ -2097,7 +2131,8 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\buntil_us\x18\x04 \x01(\x03R\auntilUs\x12\x1e\n" +
 	"\n" +
 	"deliveries\x182 \x03(\x05R\n" +
-	"deliveries*\xb7\x02\n" +
+	"deliveries\x12\x19\n" +
+	"\bany_call\x18K \x01(\bR\aanyCall*\xb7\x02\n" +
 	"\bCallType\x12\x19\n" +
 	"\x15CALL_TYPE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fCALL_TYPE_CHILD\x10\x01\x12\x11\n" +

@@ -165,7 +165,9 @@ type OpenSessionRequest struct {
 	Slots int32 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
 	// Random id of the worker process, by which the engine recognizes a process
 	// that opens another session.
-	Process       string `protobuf:"bytes,4,opt,name=process,proto3" json:"process,omitempty"`
+	Process string `protobuf:"bytes,4,opt,name=process,proto3" json:"process,omitempty"`
+	// Asks for a longer ttl than the engine's, of at most an hour. The answer says which one counts.
+	Ttl           *durationpb.Duration `protobuf:"bytes,75,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +228,13 @@ func (x *OpenSessionRequest) GetProcess() string {
 		return x.Process
 	}
 	return ""
+}
+
+func (x *OpenSessionRequest) GetTtl() *durationpb.Duration {
+	if x != nil {
+		return x.Ttl
+	}
+	return nil
 }
 
 type OpenSessionResponse struct {
@@ -449,6 +458,9 @@ type PollResponse struct {
 	Together   bool  `protobuf:"varint,7,opt,name=together,proto3" json:"together,omitempty"`
 	// The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload.
 	HidesPayloads bool `protobuf:"varint,6,opt,name=hides_payloads,json=hidesPayloads,proto3" json:"hides_payloads,omitempty"`
+	// The revision of this protocol that all engines which may lead know. Some fields say that they need revision 1.
+	// An older engine refuses such a field in JSON, and ignores it in binary protobuf.
+	Revision      int32 `protobuf:"varint,75,opt,name=revision,proto3" json:"revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -530,6 +542,13 @@ func (x *PollResponse) GetHidesPayloads() bool {
 		return x.HidesPayloads
 	}
 	return false
+}
+
+func (x *PollResponse) GetRevision() int32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
 }
 
 // Lease is a granted job.
@@ -764,7 +783,16 @@ type AttemptReport struct {
 	// the handler, or the answer of a flow's step was not stored.
 	CutOff bool `protobuf:"varint,15,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// With a failure of a flow that has no round: how many undo functions the function had registered.
-	Undos         *int32 `protobuf:"varint,16,opt,name=undos,proto3,oneof" json:"undos,omitempty"`
+	Undos *int32 `protobuf:"varint,16,opt,name=undos,proto3,oneof" json:"undos,omitempty"`
+	// The result as JSON text, instead of result. This and the next three need PollResponse.revision 1.
+	ResultJson string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
+	// If the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of refusing the report.
+	ReplaceLargeResult bool `protobuf:"varint,76,opt,name=replace_large_result,json=replaceLargeResult,proto3" json:"replace_large_result,omitempty"`
+	// With ENDING_SUCCEEDED, instead of a result: why the worker cannot send it. The engine stores that in the same form.
+	NoResult string `protobuf:"bytes,77,opt,name=no_result,json=noResult,proto3" json:"no_result,omitempty"`
+	// With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
+	// waits as long as its retry policy says for that many failures.
+	StepTries     int32 `protobuf:"varint,78,opt,name=step_tries,json=stepTries,proto3" json:"step_tries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -914,6 +942,34 @@ func (x *AttemptReport) GetCutOff() bool {
 func (x *AttemptReport) GetUndos() int32 {
 	if x != nil && x.Undos != nil {
 		return *x.Undos
+	}
+	return 0
+}
+
+func (x *AttemptReport) GetResultJson() string {
+	if x != nil {
+		return x.ResultJson
+	}
+	return ""
+}
+
+func (x *AttemptReport) GetReplaceLargeResult() bool {
+	if x != nil {
+		return x.ReplaceLargeResult
+	}
+	return false
+}
+
+func (x *AttemptReport) GetNoResult() string {
+	if x != nil {
+		return x.NoResult
+	}
+	return ""
+}
+
+func (x *AttemptReport) GetStepTries() int32 {
+	if x != nil {
+		return x.StepTries
 	}
 	return 0
 }
@@ -1237,8 +1293,10 @@ type HeartbeatResponse struct {
 	// The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too.
 	Reopen bool `protobuf:"varint,5,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	// Number of this answer's commands, for commands_seen.
-	Commands      uint64               `protobuf:"varint,6,opt,name=commands,proto3" json:"commands,omitempty"`
-	Ttl           *durationpb.Duration `protobuf:"bytes,7,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Commands uint64               `protobuf:"varint,6,opt,name=commands,proto3" json:"commands,omitempty"`
+	Ttl      *durationpb.Duration `protobuf:"bytes,7,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	// What is wrong with entries of held. Such a heartbeat keeps the session alive, but closes no polls.
+	Reasons       []*ReportReason `protobuf:"bytes,75,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1318,6 +1376,13 @@ func (x *HeartbeatResponse) GetCommands() uint64 {
 func (x *HeartbeatResponse) GetTtl() *durationpb.Duration {
 	if x != nil {
 		return x.Ttl
+	}
+	return nil
+}
+
+func (x *HeartbeatResponse) GetReasons() []*ReportReason {
+	if x != nil {
+		return x.Reasons
 	}
 	return nil
 }
@@ -1647,9 +1712,11 @@ type StepResult struct {
 	Lease *HeldLease             `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	Step  *StoredStep            `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	// How long the step ran.
-	RanUs         int64 `protobuf:"varint,3,opt,name=ran_us,json=ranUs,proto3" json:"ran_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RanUs int64 `protobuf:"varint,3,opt,name=ran_us,json=ranUs,proto3" json:"ran_us,omitempty"`
+	// As in AttemptReport. The answer then has the replacement in earlier.
+	ReplaceLargeResult bool `protobuf:"varint,75,opt,name=replace_large_result,json=replaceLargeResult,proto3" json:"replace_large_result,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *StepResult) Reset() {
@@ -1701,6 +1768,13 @@ func (x *StepResult) GetRanUs() int64 {
 		return x.RanUs
 	}
 	return 0
+}
+
+func (x *StepResult) GetReplaceLargeResult() bool {
+	if x != nil {
+		return x.ReplaceLargeResult
+	}
+	return false
 }
 
 type StoreStepsResponse struct {
@@ -2484,7 +2558,9 @@ func (x *TellRequest) GetNews() []*JobNews {
 type TellResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// All workflows that somebody follows: send what is new of them soon.
-	Followed      [][]byte `protobuf:"bytes,1,rep,name=followed,proto3" json:"followed,omitempty"`
+	Followed [][]byte `protobuf:"bytes,1,rep,name=followed,proto3" json:"followed,omitempty"`
+	// Why news were refused. The others are stored. If all are refused, the call fails instead.
+	Reasons       []*ReportReason `protobuf:"bytes,75,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2522,6 +2598,13 @@ func (*TellResponse) Descriptor() ([]byte, []int) {
 func (x *TellResponse) GetFollowed() [][]byte {
 	if x != nil {
 		return x.Followed
+	}
+	return nil
+}
+
+func (x *TellResponse) GetReasons() []*ReportReason {
+	if x != nil {
+		return x.Reasons
 	}
 	return nil
 }
@@ -2692,7 +2775,10 @@ type LogChunk struct {
 	First int64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Last  int64 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
 	// A LogLines message. Engines store it as it is.
-	Lines         []byte `protobuf:"bytes,3,opt,name=lines,proto3" json:"lines,omitempty"`
+	Lines []byte `protobuf:"bytes,3,opt,name=lines,proto3" json:"lines,omitempty"`
+	// The lines as messages, instead of lines. They are numbered from first, and last may be left out.
+	// Needs PollResponse.revision 1.
+	Entries       []*LogEntry `protobuf:"bytes,75,rep,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2748,6 +2834,77 @@ func (x *LogChunk) GetLines() []byte {
 	return nil
 }
 
+func (x *LogChunk) GetEntries() []*LogEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+// LogEntry is a line of a LogChunk.
+type LogEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The engine cuts it to 4 KiB.
+	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// As in StoredLine.
+	Level int32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
+	// As in StoredLine. 0: when the line arrives.
+	AtUs          int64 `protobuf:"varint,3,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogEntry) Reset() {
+	*x = LogEntry{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogEntry) ProtoMessage() {}
+
+func (x *LogEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
+func (*LogEntry) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *LogEntry) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *LogEntry) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *LogEntry) GetAtUs() int64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
 type LogLines struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lines         []*StoredLine          `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
@@ -2757,7 +2914,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2926,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2939,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogLines) GetLines() []*StoredLine {
@@ -2806,7 +2963,7 @@ type StoredLine struct {
 
 func (x *StoredLine) Reset() {
 	*x = StoredLine{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +2975,7 @@ func (x *StoredLine) String() string {
 func (*StoredLine) ProtoMessage() {}
 
 func (x *StoredLine) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +2988,7 @@ func (x *StoredLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredLine.ProtoReflect.Descriptor instead.
 func (*StoredLine) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *StoredLine) GetNumber() int64 {
@@ -2876,7 +3033,7 @@ type LastResultRequest struct {
 
 func (x *LastResultRequest) Reset() {
 	*x = LastResultRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +3045,7 @@ func (x *LastResultRequest) String() string {
 func (*LastResultRequest) ProtoMessage() {}
 
 func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3058,7 @@ func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultRequest.ProtoReflect.Descriptor instead.
 func (*LastResultRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LastResultRequest) GetSession() uint64 {
@@ -2947,7 +3104,7 @@ type LastResultResponse struct {
 
 func (x *LastResultResponse) Reset() {
 	*x = LastResultResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3116,7 @@ func (x *LastResultResponse) String() string {
 func (*LastResultResponse) ProtoMessage() {}
 
 func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3129,7 @@ func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultResponse.ProtoReflect.Descriptor instead.
 func (*LastResultResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LastResultResponse) GetScheduled() bool {
@@ -3007,12 +3164,13 @@ var File_heddle_v1_worker_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16heddle/v1/worker.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\"v\n" +
+	"\x16heddle/v1/worker.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/flow.proto\"\xa3\x01\n" +
 	"\x12OpenSessionRequest\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\x05R\x05slots\x12\x18\n" +
-	"\aprocess\x18\x04 \x01(\tR\aprocess\"\x8a\x01\n" +
+	"\aprocess\x18\x04 \x01(\tR\aprocess\x12+\n" +
+	"\x03ttl\x18K \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"\x8a\x01\n" +
 	"\x13OpenSessionResponse\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x03ttl\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12\x14\n" +
@@ -3027,7 +3185,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\bmax_jobs\x18\x03 \x01(\x05R\amaxJobs\x12.\n" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\xe4\x01\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x80\x02\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
 	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
@@ -3036,7 +3194,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\vkeeps_notes\x18\x05 \x01(\bR\n" +
 	"keepsNotes\x12\x1a\n" +
 	"\btogether\x18\a \x01(\bR\btogether\x12%\n" +
-	"\x0ehides_payloads\x18\x06 \x01(\bR\rhidesPayloads\"\x99\x04\n" +
+	"\x0ehides_payloads\x18\x06 \x01(\bR\rhidesPayloads\x12\x1a\n" +
+	"\brevision\x18K \x01(\x05R\brevision\"\x99\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3060,7 +3219,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\x92\x04\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xa1\x05\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3082,7 +3241,13 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\r \x01(\bR\x04done\x12&\n" +
 	"\x05round\x18\x0e \x01(\v2\x10.heddle.v1.RoundR\x05round\x12\x17\n" +
 	"\acut_off\x18\x0f \x01(\bR\x06cutOff\x12\x19\n" +
-	"\x05undos\x18\x10 \x01(\x05H\x00R\x05undos\x88\x01\x01B\b\n" +
+	"\x05undos\x18\x10 \x01(\x05H\x00R\x05undos\x88\x01\x01\x12\x1f\n" +
+	"\vresult_json\x18K \x01(\tR\n" +
+	"resultJson\x120\n" +
+	"\x14replace_large_result\x18L \x01(\bR\x12replaceLargeResult\x12\x1b\n" +
+	"\tno_result\x18M \x01(\tR\bnoResult\x12\x1d\n" +
+	"\n" +
+	"step_tries\x18N \x01(\x05R\tstepTriesB\b\n" +
 	"\x06_undos\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +
@@ -3104,7 +3269,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\fpolls_closed\x18\x02 \x01(\x04R\vpollsClosed\x12(\n" +
 	"\x04held\x18\x03 \x03(\v2\x14.heddle.v1.HeldLeaseR\x04held\x12-\n" +
 	"\x04wait\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12#\n" +
-	"\rcommands_seen\x18\x05 \x01(\x04R\fcommandsSeen\"\xf8\x01\n" +
+	"\rcommands_seen\x18\x05 \x01(\x04R\fcommandsSeen\"\xab\x02\n" +
 	"\x11HeartbeatResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12,\n" +
 	"\x06cancel\x18\x02 \x03(\v2\x14.heddle.v1.HeldLeaseR\x06cancel\x12(\n" +
@@ -3112,7 +3277,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x05drain\x18\x04 \x01(\bR\x05drain\x12\x16\n" +
 	"\x06reopen\x18\x05 \x01(\bR\x06reopen\x12\x1a\n" +
 	"\bcommands\x18\x06 \x01(\x04R\bcommands\x12+\n" +
-	"\x03ttl\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03ttl\"R\n" +
+	"\x03ttl\x18\a \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x121\n" +
+	"\areasons\x18K \x03(\v2\x17.heddle.v1.ReportReasonR\areasons\"R\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12!\n" +
 	"\fpolls_closed\x18\x02 \x01(\x04R\vpollsClosed\"\x16\n" +
@@ -3131,12 +3297,13 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x06result\x18\x02 \x01(\fR\x06result\"Z\n" +
 	"\x11StoreStepsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
-	"\x05steps\x18\x02 \x03(\v2\x15.heddle.v1.StepResultR\x05steps\"z\n" +
+	"\x05steps\x18\x02 \x03(\v2\x15.heddle.v1.StepResultR\x05steps\"\xac\x01\n" +
 	"\n" +
 	"StepResult\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12)\n" +
 	"\x04step\x18\x02 \x01(\v2\x15.heddle.v1.StoredStepR\x04step\x12\x15\n" +
-	"\x06ran_us\x18\x03 \x01(\x03R\x05ranUs\"\xae\x01\n" +
+	"\x06ran_us\x18\x03 \x01(\x03R\x05ranUs\x120\n" +
+	"\x14replace_large_result\x18K \x01(\bR\x12replaceLargeResult\"\xae\x01\n" +
 	"\x12StoreStepsResponse\x123\n" +
 	"\bstatuses\x18\x01 \x03(\x0e2\x17.heddle.v1.ReportStatusR\bstatuses\x121\n" +
 	"\areasons\x18\x02 \x03(\v2\x17.heddle.v1.ReportReasonR\areasons\x120\n" +
@@ -3191,9 +3358,10 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\"\x15\n" +
 	"\x13CancelCallsResponse\"5\n" +
 	"\vTellRequest\x12&\n" +
-	"\x04news\x18\x01 \x03(\v2\x12.heddle.v1.JobNewsR\x04news\"*\n" +
+	"\x04news\x18\x01 \x03(\v2\x12.heddle.v1.JobNewsR\x04news\"]\n" +
 	"\fTellResponse\x12\x1a\n" +
-	"\bfollowed\x18\x01 \x03(\fR\bfollowed\"\xf2\x01\n" +
+	"\bfollowed\x18\x01 \x03(\fR\bfollowed\x121\n" +
+	"\areasons\x18K \x03(\v2\x17.heddle.v1.ReportReasonR\areasons\"\xf2\x01\n" +
 	"\aJobNews\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x05R\x05batch\x12\x18\n" +
@@ -3205,11 +3373,16 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\vJobProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x03R\x04done\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x03R\x05total\x12\x12\n" +
-	"\x04note\x18\x03 \x01(\tR\x04note\"J\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\"y\n" +
 	"\bLogChunk\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12\x14\n" +
-	"\x05lines\x18\x03 \x01(\fR\x05lines\"7\n" +
+	"\x05lines\x18\x03 \x01(\fR\x05lines\x12-\n" +
+	"\aentries\x18K \x03(\v2\x13.heddle.v1.LogEntryR\aentries\"I\n" +
+	"\bLogEntry\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12\x14\n" +
+	"\x05level\x18\x02 \x01(\x05R\x05level\x12\x13\n" +
+	"\x05at_us\x18\x03 \x01(\x03R\x04atUs\"7\n" +
 	"\bLogLines\x12+\n" +
 	"\x05lines\x18\x01 \x03(\v2\x15.heddle.v1.StoredLineR\x05lines\"c\n" +
 	"\n" +
@@ -3275,7 +3448,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(Ending)(0),                  // 0: heddle.v1.Ending
 	(ReportStatus)(0),            // 1: heddle.v1.ReportStatus
@@ -3316,95 +3489,100 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*JobNews)(nil),              // 36: heddle.v1.JobNews
 	(*JobProgress)(nil),          // 37: heddle.v1.JobProgress
 	(*LogChunk)(nil),             // 38: heddle.v1.LogChunk
-	(*LogLines)(nil),             // 39: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 40: heddle.v1.StoredLine
-	(*LastResultRequest)(nil),    // 41: heddle.v1.LastResultRequest
-	(*LastResultResponse)(nil),   // 42: heddle.v1.LastResultResponse
-	nil,                          // 43: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 44: google.protobuf.Duration
-	(*JobOptions)(nil),           // 45: heddle.v1.JobOptions
-	(*Graph)(nil),                // 46: heddle.v1.Graph
-	(*Round)(nil),                // 47: heddle.v1.Round
-	(*Places)(nil),               // 48: heddle.v1.Places
-	(*FlowState)(nil),            // 49: heddle.v1.FlowState
+	(*LogEntry)(nil),             // 39: heddle.v1.LogEntry
+	(*LogLines)(nil),             // 40: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 41: heddle.v1.StoredLine
+	(*LastResultRequest)(nil),    // 42: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 43: heddle.v1.LastResultResponse
+	nil,                          // 44: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 45: google.protobuf.Duration
+	(*JobOptions)(nil),           // 46: heddle.v1.JobOptions
+	(*Graph)(nil),                // 47: heddle.v1.Graph
+	(*Round)(nil),                // 48: heddle.v1.Round
+	(*Places)(nil),               // 49: heddle.v1.Places
+	(*FlowState)(nil),            // 50: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	44, // 0: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
-	4,  // 1: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	44, // 2: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
-	7,  // 3: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	45, // 4: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	44, // 5: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
-	0,  // 6: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	44, // 7: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	46, // 8: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	47, // 9: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
-	8,  // 10: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
-	1,  // 11: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 12: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
-	12, // 13: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	44, // 14: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
-	12, // 15: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
-	12, // 16: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	44, // 17: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
-	12, // 18: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
-	19, // 19: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
-	21, // 20: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
-	12, // 21: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
-	19, // 22: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
-	1,  // 23: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 24: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
-	23, // 25: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
-	12, // 26: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	48, // 27: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
-	25, // 28: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
-	12, // 29: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
-	48, // 30: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
-	49, // 31: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
-	49, // 32: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	26, // 33: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
-	29, // 34: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	12, // 35: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	47, // 36: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	31, // 37: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	1,  // 38: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	43, // 39: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	12, // 40: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	36, // 41: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	12, // 42: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	37, // 43: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	38, // 44: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	40, // 45: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	12, // 46: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	2,  // 47: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 48: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 49: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 50: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 51: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 52: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	41, // 53: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	20, // 54: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 55: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	28, // 56: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	32, // 57: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	34, // 58: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 59: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 60: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 61: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 62: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 63: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 64: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	42, // 65: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	22, // 66: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	27, // 67: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	30, // 68: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	33, // 69: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	35, // 70: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	59, // [59:71] is the sub-list for method output_type
-	47, // [47:59] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	45, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
+	45, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	4,  // 2: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
+	45, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	7,  // 4: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
+	46, // 5: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	45, // 6: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	0,  // 7: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
+	45, // 8: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	47, // 9: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	48, // 10: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	8,  // 11: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
+	1,  // 12: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
+	11, // 13: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
+	12, // 14: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
+	45, // 15: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	12, // 16: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
+	12, // 17: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
+	45, // 18: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	11, // 19: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
+	12, // 20: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
+	19, // 21: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
+	21, // 22: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
+	12, // 23: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
+	19, // 24: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
+	1,  // 25: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
+	11, // 26: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
+	23, // 27: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
+	12, // 28: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	49, // 29: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	25, // 30: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
+	12, // 31: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
+	49, // 32: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
+	50, // 33: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
+	50, // 34: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	26, // 35: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
+	29, // 36: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	12, // 37: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	48, // 38: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	31, // 39: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	1,  // 40: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	44, // 41: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	12, // 42: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	36, // 43: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	11, // 44: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
+	12, // 45: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	37, // 46: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	38, // 47: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	39, // 48: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
+	41, // 49: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	12, // 50: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	2,  // 51: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	5,  // 52: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	9,  // 53: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	13, // 54: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	15, // 55: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	17, // 56: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	42, // 57: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	20, // 58: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	24, // 59: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	28, // 60: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	32, // 61: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	34, // 62: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	3,  // 63: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	6,  // 64: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	10, // 65: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	14, // 66: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	16, // 67: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	18, // 68: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	43, // 69: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	22, // 70: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	27, // 71: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	30, // 72: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	33, // 73: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	35, // 74: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	63, // [63:75] is the sub-list for method output_type
+	51, // [51:63] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3422,7 +3600,7 @@ func file_heddle_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2443,7 +2443,7 @@ func (x *AwaitedRun) GetAgeUs() int64 {
 
 type WaitManyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty after the timeout. Runs that are not listed have not ended.
+	// Empty after the timeout. Runs that are not listed have not ended, unless the answer lists one that Wait would refuse.
 	Ends          []*RunEnd `protobuf:"bytes,1,rep,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2628,8 +2628,11 @@ type Result struct {
 	Result  []byte                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
 	Error   string                 `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	// As in AttemptReport.
-	ErrorCodes    []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	Args          []byte   `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
+	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	Args       []byte   `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
+	// The same as text, where they are JSON; only in answers of ListResults that are JSON themselves.
+	ResultJson    string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
+	ArgsJson      string `protobuf:"bytes,76,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2713,6 +2716,20 @@ func (x *Result) GetArgs() []byte {
 	return nil
 }
 
+func (x *Result) GetResultJson() string {
+	if x != nil {
+		return x.ResultJson
+	}
+	return ""
+}
+
+func (x *Result) GetArgsJson() string {
+	if x != nil {
+		return x.ArgsJson
+	}
+	return ""
+}
+
 type ResultsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -2766,6 +2783,139 @@ func (x *ResultsResponse) GetBatch() bool {
 	return false
 }
 
+type ListResultsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These three are as in ResultsRequest.
+	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	FromNode   int32  `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	Path       string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// Continue behind the last answer: its next.
+	After         int32 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListResultsRequest) Reset() {
+	*x = ListResultsRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListResultsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListResultsRequest) ProtoMessage() {}
+
+func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
+func (*ListResultsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ListResultsRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *ListResultsRequest) GetFromNode() int32 {
+	if x != nil {
+		return x.FromNode
+	}
+	return 0
+}
+
+func (x *ListResultsRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ListResultsRequest) GetAfter() int32 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type ListResultsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The jobs that have ended, in node order, and at most 1,000.
+	Results []*Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// The path names a batch.
+	Batch bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	// If not 0, there are more results: ask again, with this as after.
+	Next          int32 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListResultsResponse) Reset() {
+	*x = ListResultsResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListResultsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListResultsResponse) ProtoMessage() {}
+
+func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
+func (*ListResultsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ListResultsResponse) GetResults() []*Result {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *ListResultsResponse) GetBatch() bool {
+	if x != nil {
+		return x.Batch
+	}
+	return false
+}
+
+func (x *ListResultsResponse) GetNext() int32 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 type CancelRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -2784,7 +2934,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2946,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2959,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -2860,7 +3010,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +3022,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +3035,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -2929,7 +3079,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3091,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3104,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -3023,7 +3173,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3185,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3198,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -3077,7 +3227,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3239,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3252,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -3162,7 +3312,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3174,7 +3324,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3187,7 +3337,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 type DismissMarkRequest struct {
@@ -3205,7 +3355,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3367,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3380,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -3269,7 +3419,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3431,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3444,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 type SignalRequest struct {
@@ -3317,7 +3467,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3479,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3492,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -3412,7 +3562,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3574,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3587,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3491,7 +3641,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3653,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3666,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -3623,7 +3773,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3785,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3798,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -3735,7 +3885,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3897,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3910,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -3799,7 +3949,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3811,7 +3961,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3824,7 +3974,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -3868,7 +4018,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +4030,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +4043,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -3932,7 +4082,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4094,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4107,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 type LeaveOutRequest struct {
@@ -3980,7 +4130,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4142,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4155,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -4063,7 +4213,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4225,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4238,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -4123,7 +4273,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4135,7 +4285,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4148,7 +4298,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -4180,7 +4330,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4342,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4355,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 type PauseRequest struct {
@@ -4217,7 +4367,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4229,7 +4379,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4242,7 +4392,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -4260,7 +4410,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4272,7 +4422,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4285,7 +4435,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 type ResumeRequest struct {
@@ -4297,7 +4447,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4459,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4472,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -4340,7 +4490,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +4502,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +4515,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 type DeleteRequest struct {
@@ -4379,7 +4529,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4541,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4554,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -4431,7 +4581,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4593,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4606,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -4481,7 +4631,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4643,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4656,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -4563,7 +4713,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4725,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +4738,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -4835,7 +4985,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
-	"\x04path\x18\x03 \x01(\tR\x04path\"\xc1\x01\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"\xff\x01\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -4844,10 +4994,23 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05error\x18\x05 \x01(\tR\x05error\x12\x1f\n" +
 	"\verror_codes\x187 \x03(\tR\n" +
 	"errorCodes\x12\x12\n" +
-	"\x04args\x18\x06 \x01(\fR\x04args\"T\n" +
+	"\x04args\x18\x06 \x01(\fR\x04args\x12\x1f\n" +
+	"\vresult_json\x18K \x01(\tR\n" +
+	"resultJson\x12\x1b\n" +
+	"\targs_json\x18L \x01(\tR\bargsJson\"T\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
-	"\x05batch\x18\x02 \x01(\bR\x05batch\"\x82\x01\n" +
+	"\x05batch\x18\x02 \x01(\bR\x05batch\"|\n" +
+	"\x12ListResultsRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1b\n" +
+	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\x05R\x05after\"l\n" +
+	"\x13ListResultsResponse\x12+\n" +
+	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
+	"\x04next\x18\x03 \x01(\x05R\x04next\"\x82\x01\n" +
 	"\rCancelRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -5018,7 +5181,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\xdf\x10\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\xb2\x11\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -5032,7 +5195,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05Watch\x12\x17.heddle.v1.WatchRequest\x1a\x18.heddle.v1.WatchResponse0\x01\x127\n" +
 	"\x04Wait\x12\x16.heddle.v1.WaitRequest\x1a\x17.heddle.v1.WaitResponse\x12C\n" +
 	"\bWaitMany\x12\x1a.heddle.v1.WaitManyRequest\x1a\x1b.heddle.v1.WaitManyResponse\x12B\n" +
-	"\aResults\x12\x19.heddle.v1.ResultsRequest\x1a\x1a.heddle.v1.ResultsResponse0\x01\x12=\n" +
+	"\aResults\x12\x19.heddle.v1.ResultsRequest\x1a\x1a.heddle.v1.ResultsResponse0\x01\x12Q\n" +
+	"\vListResults\x12\x1d.heddle.v1.ListResultsRequest\x1a\x1e.heddle.v1.ListResultsResponse\"\x03\x90\x02\x01\x12=\n" +
 	"\x06Cancel\x12\x18.heddle.v1.CancelRequest\x1a\x19.heddle.v1.CancelResponse\x12:\n" +
 	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12@\n" +
 	"\aDismiss\x12\x19.heddle.v1.DismissRequest\x1a\x1a.heddle.v1.DismissResponse\x12L\n" +
@@ -5066,7 +5230,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -5103,189 +5267,194 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*ResultsRequest)(nil),        // 32: heddle.v1.ResultsRequest
 	(*Result)(nil),                // 33: heddle.v1.Result
 	(*ResultsResponse)(nil),       // 34: heddle.v1.ResultsResponse
-	(*CancelRequest)(nil),         // 35: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 36: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 37: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 38: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 39: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 40: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 41: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 42: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 43: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 44: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 45: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 46: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 47: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 48: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 49: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 50: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 51: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 52: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 53: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 54: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 55: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 56: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 57: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 58: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 59: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 60: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 61: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 62: heddle.v1.MembersResponse
-	nil,                           // 63: heddle.v1.Submission.HeadersEntry
-	nil,                           // 64: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 65: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 66: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 67: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 68: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 69: google.protobuf.Duration
-	(State)(0),                    // 70: heddle.v1.State
-	(*Counts)(nil),                // 71: heddle.v1.Counts
-	(Mark)(0),                     // 72: heddle.v1.Mark
-	(*Stuck)(nil),                 // 73: heddle.v1.Stuck
-	(*Standing)(nil),              // 74: heddle.v1.Standing
-	(*Target)(nil),                // 75: heddle.v1.Target
-	(*Job)(nil),                   // 76: heddle.v1.Job
-	(*Edge)(nil),                  // 77: heddle.v1.Edge
-	(Outcome)(0),                  // 78: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 79: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 80: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 81: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 82: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 83: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 84: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 85: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 86: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 87: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 88: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 89: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 90: heddle.v1.EventsResponse
+	(*ListResultsRequest)(nil),    // 35: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 36: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 37: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 38: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 39: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 40: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 41: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 42: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 43: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 44: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 45: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 46: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 47: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 48: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 49: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 50: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 51: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 52: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 53: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 54: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 55: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 56: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 57: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 58: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 59: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 60: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 61: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 62: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 63: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 64: heddle.v1.MembersResponse
+	nil,                           // 65: heddle.v1.Submission.HeadersEntry
+	nil,                           // 66: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 67: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 68: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 69: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 70: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 71: google.protobuf.Duration
+	(State)(0),                    // 72: heddle.v1.State
+	(*Counts)(nil),                // 73: heddle.v1.Counts
+	(Mark)(0),                     // 74: heddle.v1.Mark
+	(*Stuck)(nil),                 // 75: heddle.v1.Stuck
+	(*Standing)(nil),              // 76: heddle.v1.Standing
+	(*Target)(nil),                // 77: heddle.v1.Target
+	(*Job)(nil),                   // 78: heddle.v1.Job
+	(*Edge)(nil),                  // 79: heddle.v1.Edge
+	(Outcome)(0),                  // 80: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 81: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 82: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 83: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 84: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 85: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 86: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 87: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 88: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 89: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 90: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 91: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 92: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	65, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	66, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	65, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	67, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	63, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	68, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	69, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	67, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	68, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	67, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	69, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	65, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	70, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	71, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	66, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	66, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	68, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	68, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	70, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	68, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	68, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	71, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	71, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	72, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	70, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	70, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	73, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	73, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	72, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	73, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	74, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	70, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	71, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	68, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	68, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	74, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	75, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	76, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	72, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	73, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	70, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	70, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
 	15, // 28: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	75, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	70, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	68, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	68, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	77, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	72, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	70, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	70, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	11, // 33: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	68, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	70, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	76, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	70, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	72, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	78, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	12, // 37: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	77, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	79, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	11, // 39: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	69, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	71, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 41: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	70, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	72, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
 	29, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	69, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	71, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
 	31, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	78, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	80, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
 	33, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	70, // 48: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 49: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	64, // 50: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	69, // 51: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 52: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	70, // 53: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	76, // 54: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 55: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 56: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 57: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 58: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 59: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	16, // 60: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	18, // 61: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	20, // 62: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	79, // 63: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	22, // 64: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	24, // 65: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	26, // 66: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	28, // 67: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	32, // 68: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	35, // 69: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	37, // 70: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	39, // 71: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	41, // 72: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	43, // 73: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	45, // 74: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	47, // 75: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	49, // 76: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	51, // 77: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	53, // 78: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	55, // 79: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	57, // 80: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	59, // 81: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	80, // 82: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	61, // 83: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	81, // 84: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	82, // 85: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	83, // 86: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	84, // 87: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 88: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 89: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 90: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 91: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	17, // 92: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	19, // 93: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	21, // 94: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	85, // 95: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	23, // 96: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	25, // 97: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	27, // 98: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	30, // 99: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	34, // 100: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	36, // 101: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	38, // 102: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	40, // 103: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	42, // 104: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	44, // 105: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	46, // 106: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	48, // 107: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	50, // 108: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	52, // 109: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	54, // 110: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	56, // 111: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	58, // 112: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	60, // 113: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	86, // 114: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	62, // 115: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	87, // 116: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	88, // 117: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	89, // 118: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	90, // 119: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	88, // [88:120] is the sub-list for method output_type
-	56, // [56:88] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	33, // 48: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	72, // 49: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 50: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	66, // 51: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	71, // 52: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 53: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	72, // 54: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	78, // 55: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	12, // 56: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 57: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 58: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 59: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	13, // 60: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	16, // 61: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	18, // 62: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	20, // 63: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	81, // 64: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	22, // 65: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	24, // 66: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	26, // 67: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	28, // 68: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	32, // 69: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	35, // 70: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	37, // 71: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	39, // 72: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	41, // 73: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	43, // 74: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	45, // 75: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	47, // 76: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	49, // 77: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	51, // 78: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	53, // 79: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	55, // 80: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	57, // 81: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	59, // 82: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	61, // 83: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	82, // 84: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	63, // 85: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	83, // 86: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	84, // 87: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	85, // 88: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	86, // 89: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 90: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 91: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 92: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 93: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	17, // 94: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	19, // 95: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	21, // 96: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	87, // 97: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	23, // 98: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	25, // 99: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	27, // 100: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	30, // 101: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	34, // 102: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	36, // 103: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	38, // 104: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	40, // 105: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	42, // 106: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	44, // 107: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	46, // 108: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	48, // 109: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	50, // 110: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	52, // 111: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	54, // 112: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	56, // 113: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	58, // 114: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	60, // 115: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	62, // 116: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	88, // 117: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	64, // 118: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	89, // 119: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	90, // 120: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	91, // 121: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	92, // 122: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	90, // [90:123] is the sub-list for method output_type
+	57, // [57:90] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -5310,7 +5479,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   63,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

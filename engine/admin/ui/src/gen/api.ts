@@ -1536,7 +1536,7 @@ export interface AwaitedRun {
 }
 
 export interface WaitManyResponse {
-  /** Empty after the timeout. Runs that are not listed have not ended. */
+  /** Empty after the timeout. Runs that are not listed have not ended, unless the answer lists one that Wait would refuse. */
   ends?: RunEnd[];
 }
 
@@ -1570,12 +1570,33 @@ export interface Result {
   /** As in AttemptReport. */
   errorCodes?: string[];
   args?: Bytes;
+  /** The same as text, where they are JSON; only in answers of ListResults that are JSON themselves. */
+  resultJson?: string;
+  argsJson?: string;
 }
 
 export interface ResultsResponse {
   results?: Result[];
   /** The path names a batch. */
   batch?: boolean;
+}
+
+export interface ListResultsRequest {
+  /** These three are as in ResultsRequest. */
+  workflowId?: string;
+  fromNode?: number;
+  path?: string;
+  /** Continue behind the last answer: its next. */
+  after?: number;
+}
+
+export interface ListResultsResponse {
+  /** The jobs that have ended, in node order, and at most 1,000. */
+  results?: Result[];
+  /** The path names a batch. */
+  batch?: boolean;
+  /** If not 0, there are more results: ask again, with this as after. */
+  next?: number;
 }
 
 export interface CancelRequest {
@@ -2265,6 +2286,12 @@ export interface CallNotes {
   afterLostAttempt?: boolean;
   /** The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come. */
   awaitedLate?: boolean;
+  /**
+   * The order in which the function has got its answers: from 1, and higher for each later one. Later rounds have to
+   * keep that order. A round sets it if the function was also waiting for other calls, as in a race.
+   * 0 in a Round clears it, unless the call is used, or has no node and has succeeded.
+   */
+  readOrder?: number;
 }
 
 /** FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths. */
@@ -2374,6 +2401,8 @@ export interface FlowState {
   countedEras?: number;
   /** Like keeps_notes, for the fields and types of calls that say that they need it. */
   together?: boolean;
+  /** The clock is that of "heddle sim". It stands still during a round, so the worker adds no elapsed time to now_us, and no jitter to delays. */
+  simulated?: boolean;
 }
 
 /**
@@ -2479,7 +2508,10 @@ export interface Places {
   places?: number[];
 }
 
-/** Awaited lists events. The first of them wakes the flow; so does a cancel. */
+/**
+ * Awaited lists events. The first of them wakes the flow; so does a cancel.
+ * It may list 100 events, or with any_call 100 signals and all calls of the flow.
+ */
 export interface Awaited {
   /** The end of one of these nodes. */
   nodes?: number[];
@@ -2491,6 +2523,11 @@ export interface Awaited {
   untilUs?: Int64;
   /** The answer of one of these tells or detaches, by their places. Needs FlowState.together. */
   deliveries?: number[];
+  /**
+   * The end of any call wakes the flow. The lists must still name the calls that the round waits for, because
+   * one of them may have ended since the round read it. An older engine refuses more than 100 events.
+   */
+  anyCall?: boolean;
 }
 
 export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX";
@@ -2720,6 +2757,8 @@ export interface OpenSessionRequest {
    * that opens another session.
    */
   process?: string;
+  /** Asks for a longer ttl than the engine's, of at most an hour. The answer says which one counts. */
+  ttl?: Duration;
 }
 
 export interface OpenSessionResponse {
@@ -2759,6 +2798,11 @@ export interface PollResponse {
   together?: boolean;
   /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
   hidesPayloads?: boolean;
+  /**
+   * The revision of this protocol that all engines which may lead know. Some fields say that they need revision 1.
+   * An older engine refuses such a field in JSON, and ignores it in binary protobuf.
+   */
+  revision?: number;
 }
 
 /** Lease is a granted job. */
@@ -2841,6 +2885,17 @@ export interface AttemptReport {
   cutOff?: boolean;
   /** With a failure of a flow that has no round: how many undo functions the function had registered. */
   undos?: number;
+  /** The result as JSON text, instead of result. This and the next three need PollResponse.revision 1. */
+  resultJson?: string;
+  /** If the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of refusing the report. */
+  replaceLargeResult?: boolean;
+  /** With ENDING_SUCCEEDED, instead of a result: why the worker cannot send it. The engine stores that in the same form. */
+  noResult?: string;
+  /**
+   * With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
+   * waits as long as its retry policy says for that many failures.
+   */
+  stepTries?: number;
 }
 
 export interface ReportRequest {
@@ -2893,6 +2948,8 @@ export interface HeartbeatResponse {
   /** Number of this answer's commands, for commands_seen. */
   commands?: Int64;
   ttl?: Duration;
+  /** What is wrong with entries of held. Such a heartbeat keeps the session alive, but closes no polls. */
+  reasons?: ReportReason[];
 }
 
 export interface CloseSessionRequest {
@@ -2942,6 +2999,8 @@ export interface StepResult {
   step?: StoredStep;
   /** How long the step ran. */
   ranUs?: Int64;
+  /** As in AttemptReport. The answer then has the replacement in earlier. */
+  replaceLargeResult?: boolean;
 }
 
 export interface StoreStepsResponse {
@@ -3052,6 +3111,8 @@ export interface TellRequest {
 export interface TellResponse {
   /** All workflows that somebody follows: send what is new of them soon. */
   followed?: Bytes[];
+  /** Why news were refused. The others are stored. If all are refused, the call fails instead. */
+  reasons?: ReportReason[];
 }
 
 /** JobNews is what one attempt has told since the last time. */
@@ -3086,6 +3147,21 @@ export interface LogChunk {
   last?: Int64;
   /** A LogLines message. Engines store it as it is. */
   lines?: Bytes;
+  /**
+   * The lines as messages, instead of lines. They are numbered from first, and last may be left out.
+   * Needs PollResponse.revision 1.
+   */
+  entries?: LogEntry[];
+}
+
+/** LogEntry is a line of a LogChunk. */
+export interface LogEntry {
+  /** The engine cuts it to 4 KiB. */
+  text?: string;
+  /** As in StoredLine. */
+  level?: number;
+  /** As in StoredLine. 0: when the line arrives. */
+  atUs?: Int64;
 }
 
 export interface LogLines {
@@ -4324,6 +4400,7 @@ export interface Methods {
   "WorkflowService/Wait": { request: WaitRequest; response: WaitResponse; stream: false };
   "WorkflowService/WaitMany": { request: WaitManyRequest; response: WaitManyResponse; stream: false };
   "WorkflowService/Results": { request: ResultsRequest; response: ResultsResponse; stream: true };
+  "WorkflowService/ListResults": { request: ListResultsRequest; response: ListResultsResponse; stream: false };
   "WorkflowService/Cancel": { request: CancelRequest; response: CancelResponse; stream: false };
   "WorkflowService/Retry": { request: RetryRequest; response: RetryResponse; stream: false };
   "WorkflowService/Dismiss": { request: DismissRequest; response: DismissResponse; stream: false };

@@ -61,6 +61,9 @@ const (
 	WorkflowServiceWaitManyProcedure = "/heddle.v1.WorkflowService/WaitMany"
 	// WorkflowServiceResultsProcedure is the fully-qualified name of the WorkflowService's Results RPC.
 	WorkflowServiceResultsProcedure = "/heddle.v1.WorkflowService/Results"
+	// WorkflowServiceListResultsProcedure is the fully-qualified name of the WorkflowService's
+	// ListResults RPC.
+	WorkflowServiceListResultsProcedure = "/heddle.v1.WorkflowService/ListResults"
 	// WorkflowServiceCancelProcedure is the fully-qualified name of the WorkflowService's Cancel RPC.
 	WorkflowServiceCancelProcedure = "/heddle.v1.WorkflowService/Cancel"
 	// WorkflowServiceRetryProcedure is the fully-qualified name of the WorkflowService's Retry RPC.
@@ -140,6 +143,8 @@ type WorkflowServiceClient interface {
 	// Results streams the results of a job or of the jobs directly in a batch,
 	// in node order, as of its start.
 	Results(context.Context, *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error)
+	// ListResults is Results as a plain call. It returns one page.
+	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
@@ -277,6 +282,13 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+WorkflowServiceResultsProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("Results")),
+			connect.WithClientOptions(opts...),
+		),
+		listResults: connect.NewClient[v1.ListResultsRequest, v1.ListResultsResponse](
+			httpClient,
+			baseURL+WorkflowServiceListResultsProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("ListResults")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
 		cancel: connect.NewClient[v1.CancelRequest, v1.CancelResponse](
@@ -418,6 +430,7 @@ type workflowServiceClient struct {
 	wait         *connect.Client[v1.WaitRequest, v1.WaitResponse]
 	waitMany     *connect.Client[v1.WaitManyRequest, v1.WaitManyResponse]
 	results      *connect.Client[v1.ResultsRequest, v1.ResultsResponse]
+	listResults  *connect.Client[v1.ListResultsRequest, v1.ListResultsResponse]
 	cancel       *connect.Client[v1.CancelRequest, v1.CancelResponse]
 	retry        *connect.Client[v1.RetryRequest, v1.RetryResponse]
 	dismiss      *connect.Client[v1.DismissRequest, v1.DismissResponse]
@@ -502,6 +515,11 @@ func (c *workflowServiceClient) WaitMany(ctx context.Context, req *connect.Reque
 // Results calls heddle.v1.WorkflowService.Results.
 func (c *workflowServiceClient) Results(ctx context.Context, req *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error) {
 	return c.results.CallServerStream(ctx, req)
+}
+
+// ListResults calls heddle.v1.WorkflowService.ListResults.
+func (c *workflowServiceClient) ListResults(ctx context.Context, req *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error) {
+	return c.listResults.CallUnary(ctx, req)
 }
 
 // Cancel calls heddle.v1.WorkflowService.Cancel.
@@ -633,6 +651,8 @@ type WorkflowServiceHandler interface {
 	// Results streams the results of a job or of the jobs directly in a batch,
 	// in node order, as of its start.
 	Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error
+	// ListResults is Results as a plain call. It returns one page.
+	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
@@ -766,6 +786,13 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		WorkflowServiceResultsProcedure,
 		svc.Results,
 		connect.WithSchema(workflowServiceMethods.ByName("Results")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServiceListResultsHandler := connect.NewUnaryHandler(
+		WorkflowServiceListResultsProcedure,
+		svc.ListResults,
+		connect.WithSchema(workflowServiceMethods.ByName("ListResults")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceCancelHandler := connect.NewUnaryHandler(
@@ -917,6 +944,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceWaitManyHandler.ServeHTTP(w, r)
 		case WorkflowServiceResultsProcedure:
 			workflowServiceResultsHandler.ServeHTTP(w, r)
+		case WorkflowServiceListResultsProcedure:
+			workflowServiceListResultsHandler.ServeHTTP(w, r)
 		case WorkflowServiceCancelProcedure:
 			workflowServiceCancelHandler.ServeHTTP(w, r)
 		case WorkflowServiceRetryProcedure:
@@ -1014,6 +1043,10 @@ func (UnimplementedWorkflowServiceHandler) WaitMany(context.Context, *connect.Re
 
 func (UnimplementedWorkflowServiceHandler) Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error {
 	return connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Results is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.ListResults is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error) {

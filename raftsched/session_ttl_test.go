@@ -1,0 +1,35 @@
+package raftsched
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// A session keeps its own TTL before its first heartbeat, after one, and under a new leader. Other sessions do not get it.
+func TestSessionWithItsOwnTTL(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, w *world) {
+		ttl := 4 * w.cfg.SessionTTL
+		session, _, err := w.node.OpenSession(t.Context(), Worker{Name: "slow", TTL: ttl})
+		if err != nil {
+			t.Fatal(err)
+		}
+		slow, usual := &worker{w: w, session: session}, w.worker("usual")
+		for i := range 3 {
+			if i == 2 {
+				w.restart()
+			}
+			time.Sleep(ttl - 5*time.Second)
+			if commands, err := slow.beat(); err != nil || commands.TTL != ttl {
+				t.Fatalf("heartbeat %d: the TTL is %v: %v", i, commands.TTL, err)
+			}
+			if _, err := usual.beat(); !errors.Is(err, ErrUnknownSession) {
+				t.Errorf("the session with the usual TTL: %v", err)
+			}
+		}
+		time.Sleep(ttl + time.Second)
+		if _, err := slow.beat(); !errors.Is(err, ErrUnknownSession) {
+			t.Errorf("after its own TTL: %v", err)
+		}
+	})
+}
