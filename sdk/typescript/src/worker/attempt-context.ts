@@ -1,0 +1,188 @@
+import { create } from "@bufbuild/protobuf";
+import type { Client } from "../client/client.js";
+import { noRetry } from "../control.js";
+import { InvalidError, messageOf, NoResultError } from "../errors.js";
+import { type Graph, GraphSchema, JobOptionsSchema } from "../gen/heddle/v1/common_pb.js";
+import { type Lease, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
+import { buildGraph, type Group } from "../graph/graph.js";
+import type { Kind } from "../kinds/kind.js";
+import { checkRequiredText, invalid } from "../values/check.js";
+import type { Logger } from "../values/logger.js";
+import { uuidText } from "../values/uuid.js";
+import type { Attempt } from "./attempt.js";
+import type { JobContext, JobInfo } from "./context.js";
+import { jobKey } from "./keys.js";
+import { jobLogger } from "./logs.js";
+import { markHandled } from "./middleware.js";
+import { News } from "./outbox.js";
+import { Steps } from "./steps.js";
+
+type Build = (group: Group) => unknown;
+
+/** The context of a running handler. All its members are getters, so a job pays only for those that it uses. */
+export class AttemptContext implements JobContext {
+  readonly #attempt: Attempt;
+  #client: Client | undefined;
+  #runId: string | undefined;
+  #key: string | undefined;
+  #job: JobInfo | undefined;
+  #signal: AbortSignal | undefined;
+  #log: Logger | undefined;
+  #continuations: Build[] | undefined;
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt;
+  }
+
+  get client(): Client {
+    return (this.#client ??= this.#attempt.runtime.client.forRun(this.runId, this.#leaseRef));
+  }
+
+  get runId(): string {
+    return (this.#runId ??= uuidText(this.#attempt.lease.workflowId));
+  }
+
+  get node(): number {
+    return this.#attempt.lease.node;
+  }
+
+  get job(): JobInfo {
+    return (this.#job ??= jobInfo(this.#attempt.lease));
+  }
+
+  get key(): string {
+    return (this.#key ??= jobKey(this.#attempt.lease));
+  }
+
+  get signal(): AbortSignal {
+    if (!this.#signal) {
+      const controller = new AbortController();
+      if (this.#attempt.abortReason) controller.abort(this.#attempt.abortReason);
+      else this.#attempt.onAbort((reason) => controller.abort(reason));
+      this.#signal = controller.signal;
+    }
+    return this.#signal;
+  }
+
+  /** What names the job in the worker's log. */
+  get logFields(): Record<string, unknown> {
+    const { kind, id, attempt } = this.job;
+    return { kind, job: id, attempt };
+  }
+
+  get log(): Logger {
+    const { logger, jobLogs } = this.#attempt.runtime.settings;
+    return (this.#log ??= jobLogger(logger, this.logFields, jobLogs ? (level, text) => this.#news.addLine(level, text) : undefined));
+  }
+
+  get progress(): JobContext["progress"] {
+    return (done, total = 0, note = "") => {
+      if (this.#attempt.hasEnded) return;
+      this.#news.setProgress(done, total, String(note));
+      const shownNote = this.#attempt.grant.hidesPayloads ? "" : note;
+      this.#attempt.restartWatchdog(`${total > 0 ? `${done} of ${total}` : done} ${shownNote}`.trim());
+    };
+  }
+
+  get step(): JobContext["step"] {
+    return (name, work, options) => {
+      this.#checkIsJob("step");
+      this.#attempt.steps ??= new Steps(this.#attempt);
+      return markHandled(this.#attempt.steps.run(name, work, options));
+    };
+  }
+
+  get continueWith(): JobContext["continueWith"] {
+    return (build) => {
+      this.#checkIsJob("continueWith");
+      if (this.#attempt.hasEnded) this.#attempt.checkRunning();
+      if (this.#attempt.steps?.isWorking) {
+        throw noRetry("continueWith: a step is running, and a later attempt would skip it; call this after the step, or use addNow");
+      }
+      (this.#continuations ??= []).push(build);
+    };
+  }
+
+  get addNow(): JobContext["addNow"] {
+    return (key, build) => markHandled(this.#addNow(key, build));
+  }
+
+  get lastResult(): JobContext["lastResult"] {
+    return (kind) => markHandled(this.#readLastResult(kind));
+  }
+
+  /** Returns the nodes of `continueWith`. A mistake in them is final, because the next attempt would make it again. */
+  buildContinuation(): Graph | undefined {
+    const builds = this.#continuations;
+    if (!builds) return undefined;
+    try {
+      // buildGraph has to see the promise of an async function, in order to refuse it.
+      return this.#buildGraph((group) => {
+        const promises = builds.map((build) => build(group)).filter((returned) => returned instanceof Promise);
+        return promises.length > 0 && Promise.all(promises);
+      });
+    } catch (error) {
+      throw noRetry(new InvalidError(`continueWith: ${messageOf(error)}`, { cause: error }));
+    }
+  }
+
+  get #news(): News {
+    return (this.#attempt.news ??= new News(this.#attempt));
+  }
+
+  get #leaseRef() {
+    const { workflowId, node, lease } = this.#attempt.lease;
+    return { workflowId, node, lease, session: this.#attempt.session.id };
+  }
+
+  #checkIsJob(what: string): void {
+    if (this.#attempt.lease.flow) throw new InvalidError(`${what}: this job is a flow; use a step of the flow, or start a child`);
+  }
+
+  #buildGraph(build: Build): Graph | undefined {
+    const graph = buildGraph(build, this.client.codecs);
+    const headers = this.#attempt.outgoingHeaders();
+    for (const { node } of Object.keys(headers).length > 0 ? graph.nodes : []) {
+      if (node.case !== "job" && node.case !== "flow") continue;
+      const options = node.value.options ?? create(JobOptionsSchema);
+      node.value = { ...node.value, options: { ...options, headers: { ...headers, ...options.headers } } };
+    }
+    return graph.nodes.length > 0 ? graph : undefined;
+  }
+
+  async #addNow(key: string, build: Build): Promise<void> {
+    this.#checkIsJob("addNow");
+    checkRequiredText("addNow: key", key);
+    const plain = this.#buildGraph(build);
+    if (!plain) return;
+    const graph = await this.client.codecs.encodeMessage(GraphSchema, plain);
+    const request = { workflowId: this.runId, graph, key, lease: this.#leaseRef };
+    await this.client.connection.ask("addNow", WorkflowService.method.append, request, { signal: this.signal });
+  }
+
+  async #readLastResult<A, R>(kind: Kind<A, R>): Promise<R | undefined> {
+    if (!kind?.wireName) throw invalid("lastResult: kind", kind, "must be what job or flow has returned");
+    const { lease, heldLease, session, runtime, codec } = this.#attempt;
+    const what = `last result of "${kind.name}"`;
+    const request = { session: session.id, lease: heldLease, kind: kind.wireName, name: lease.kind === kind.wireName ? lease.name : "" };
+    const last = await runtime.link.repeat(what, WorkerService.method.lastResult, request, () => this.#attempt.checkRunning());
+    if (!last.scheduled) throw noRetry(new NoResultError(`${what}: this run belongs to no schedule; trigger the schedule instead`));
+    if (last.ambiguous) throw noRetry(new InvalidError(`${what}: run ${last.workflowId} has several such jobs; give each its own name`));
+    return last.workflowId === "" ? undefined : kind.readResult(await codec.decode(last.result));
+  }
+}
+
+/** Describes the job of a lease. */
+export function jobInfo(lease: Lease): JobInfo {
+  const { kind, name, queue, attempt, maxAttempts, priority, uses } = lease;
+  const headers = { ...lease.options?.headers };
+  const fireTime = headers["heddle-fire-time"];
+  return {
+    id: `${uuidText(lease.workflowId)}/${lease.node}`, kind, name, queue, attempt, maxAttempts, priority, headers, uses,
+    tags: lease.options?.tags ?? [],
+    createdAt: new Date(Number(lease.createdUs) / 1000),
+    runAt: new Date(Number(lease.runAtUs) / 1000),
+    fireTime: fireTime ? new Date(fireTime) : undefined,
+  };
+}

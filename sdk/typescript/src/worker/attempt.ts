@@ -1,0 +1,277 @@
+import { performance } from "node:perf_hooks";
+import { isEncoded } from "../codec/stored-form.js";
+import { controlOf } from "../control.js";
+import { causesOf, CodecError, LeaseLostError, messageOf, NotFoundError, TimeoutError } from "../errors.js";
+import { playRound } from "../flow/play.js";
+import type { Graph } from "../gen/heddle/v1/common_pb.js";
+import { type AttemptReport, Ending, type HeldLease, type Lease, type PollResponse } from "../gen/heddle/v1/worker_pb.js";
+import { millisOf } from "../values/duration.js";
+import { decodeValue } from "../values/json.js";
+import { encodeResult } from "../values/result.js";
+import { AttemptCodec } from "./attempt-codec.js";
+import { AttemptContext } from "./attempt-context.js";
+import { AttemptFlowHost } from "./attempt-flow.js";
+import { classify, type End, hasFailed } from "./ending.js";
+import type { RoundResult } from "./flow-host.js";
+import { type RunningAttempt, throughMiddleware } from "./middleware.js";
+import type { News } from "./outbox.js";
+import { reportOf } from "./report.js";
+import type { Runtime } from "./runtime.js";
+import type { Session } from "./session.js";
+import type { Steps } from "./steps.js";
+import { startTimer } from "./timers.js";
+
+/** What the answer to a poll says about all its leases, and the `sharedNow` at which it arrived. */
+export type Grant = Omit<PollResponse, "leases"> & { arrivedAt: number };
+
+// So long after an abort, a result may still be stored. Its work is done, and would otherwise be repeated.
+const lingerMs = 5000;
+
+const succeeded: End = { ending: Ending.SUCCEEDED };
+const parked: End = { ending: Ending.PARKED };
+
+/** One run of a handler. What most handlers never use, such as the signal, is made at its first use. */
+export class Attempt implements RunningAttempt {
+  readonly lease: Lease;
+  readonly grant: Grant;
+  readonly context = new AttemptContext(this);
+  abortReason: Error | undefined;
+  /** The handler has returned, or the worker has given it up. */
+  hasEnded = false;
+  steps: Steps | undefined;
+  news: News | undefined;
+  roundResult: RoundResult | undefined;
+  readonly #session: Session;
+  #codec: AttemptCodec | undefined;
+  #abortListeners: Set<(reason: Error) => void> | undefined;
+  #abortedAt = 0;
+  #startedAt = 0;
+  #stopTimeLimit: (() => void) | undefined;
+  #stopWatchdog: (() => void) | undefined;
+  #result: Uint8Array | undefined;
+  #continuation: Graph | undefined;
+
+  constructor(session: Session, lease: Lease, grant: Grant) {
+    this.#session = session;
+    this.lease = lease;
+    this.grant = grant;
+  }
+
+  /** This is a getter, so that middleware which logs the attempt does not print the whole worker. */
+  get session(): Session {
+    return this.#session;
+  }
+
+  get runtime(): Runtime {
+    return this.#session.runtime;
+  }
+
+  get codec(): AttemptCodec {
+    return (this.#codec ??= new AttemptCodec(this));
+  }
+
+  get heldLease(): HeldLease {
+    const { workflowId, node, lease } = this.lease;
+    return { $typeName: "heddle.v1.HeldLease", workflowId, node, lease };
+  }
+
+  get args(): unknown {
+    return decodeValue(this.lease.args);
+  }
+
+  get parked(): boolean {
+    return this.roundResult?.parked === true;
+  }
+
+  /** Runs the handler, and queues the report. `now` is a time from `performance.now`. */
+  async run(now: number): Promise<void> {
+    if (this.abortReason) return this.#finish(reportOf(this, classify(this.abortReason, this.abortReason)));
+    const { client, settings } = this.runtime;
+    this.#startedAt = now;
+    this.#startTimeLimits();
+    let report: AttemptReport;
+    try {
+      if (isEncoded(this.lease.args)) this.lease.args = await this.codec.decode(this.lease.args);
+      await (settings.middleware.length === 0 ? this.#callHandler() : this.#callMiddleware());
+      report = this.#reportOfSuccess();
+    } catch (thrown) {
+      report = this.#reportOfFailure(thrown);
+    }
+    this.#stopTimers();
+    if (report.round) this.runtime.callCache.removeIfChanged(this, report.round);
+    if (!client.codecs.isEmpty) report = await this.#encodeReport(report);
+    this.#finish(report);
+  }
+
+  /** Tells the handler to stop. The first reason counts. */
+  abort(reason: Error): void {
+    if (this.abortReason || this.hasEnded) return;
+    this.abortReason = reason;
+    this.#abortedAt = performance.now();
+    this.#abortListeners?.forEach((listener) => listener(reason));
+  }
+
+  /** Forgets a lease that the engine has taken away, and aborts the handler. It returns the error that says so. */
+  loseLease(): Error {
+    const reason = new LeaseLostError("lease lost");
+    this.#session.leased.delete(this);
+    this.abort(reason);
+    return reason;
+  }
+
+  /** Calls the listener at a later abort. It returns a function that removes the listener. */
+  onAbort(listener: (reason: Error) => void): () => void {
+    const listeners = (this.#abortListeners ??= new Set());
+    listeners.add(listener);
+    return () => listeners.delete(listener);
+  }
+
+  /** Gives the job back although its handler has not returned. */
+  giveUp(): void {
+    this.#stopTimers();
+    const report = reportOf(this, { ending: Ending.RELEASED, error: "the handler did not return when the worker stopped" });
+    this.#finish({ ...report, cutOff: true });
+  }
+
+  /** Throws if the handler should begin nothing new. */
+  checkRunning(): void {
+    if (this.abortReason) throw this.abortReason;
+    if (this.hasEnded) throw new LeaseLostError("the handler has returned already; await all its work before it returns");
+  }
+
+  /** Throws if the attempt should no longer try to store what it has done. */
+  checkMayStore(): void {
+    const isOver = this.hasEnded || this.abortReason instanceof LeaseLostError;
+    if (isOver || performance.now() - this.#abortedAt > lingerMs) this.checkRunning();
+  }
+
+  /** Starts the heartbeat timeout anew. */
+  restartWatchdog(lastProgress: string): void {
+    const limitMs = millisOf(this.lease.options?.heartbeatTimeout);
+    if (limitMs === 0 || this.lease.flow) return;
+    this.#stopWatchdog?.();
+    this.#stopWatchdog = this.#timeOutAfter(limitMs, `no progress for ${limitMs / 1000}s; last progress: ${lastProgress}`);
+  }
+
+  /** Runs one try of a step inside the middleware. */
+  wrapStep<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const { middleware } = this.runtime.settings;
+    if (middleware.length === 0) return work();
+    return throughMiddleware(middleware, (each, next) => (each.step ? each.step({ name, attempt: this }, next) : next()), work);
+  }
+
+  /** Returns the middleware's headers for the jobs that the handler adds. */
+  outgoingHeaders(): Record<string, string> {
+    return Object.assign({}, ...this.runtime.settings.middleware.map((each) => each.headers?.(this)));
+  }
+
+  /** Writes a line about the job to the worker's log, unless many jobs of its kind have just had the same problem. */
+  logProblem(level: "warn" | "error", message: string, error: string, stack?: string): void {
+    this.runtime.throttledLog.write(level, message, { ...this.context.logFields, error, ...(stack && { stack }) });
+  }
+
+  endAfter(thrown: unknown): End {
+    const end = classify(thrown, this.abortReason);
+    if (!this.lease.flow) return this.#snoozeIfCodecFailed(thrown, end);
+    // Middleware may fail a round, and change the text of its error. It cannot end a flow, because that would skip the undoing.
+    if (!this.roundResult?.error) return end.ending === Ending.FAILED_NO_RETRY ? { ...end, ending: Ending.FAILED } : end;
+    const own = classify(this.roundResult.error, this.abortReason);
+    return { ...own, error: thrown === this.roundResult.error ? messageOf(thrown) : end.error };
+  }
+
+  #callMiddleware(): Promise<void> {
+    const { middleware } = this.runtime.settings;
+    return throughMiddleware(middleware, (each, next) => (each.attempt ? each.attempt(this, next) : next()), () => this.#callHandler());
+  }
+
+  async #callHandler(): Promise<void> {
+    const handler = this.runtime.settings.handlers.get(this.lease.kind);
+    if (!handler) throw new NotFoundError(`no handler for kind "${this.lease.kind}" on worker "${this.runtime.settings.name}"`);
+    if (handler.type === "flow") {
+      this.roundResult = await playRound(handler, new AttemptFlowHost(this));
+      if (this.roundResult.error) throw this.roundResult.error;
+      this.#result = this.roundResult.result;
+      return;
+    }
+    const value = await handler.fn(handler.kind.readArgs(this.lease.args), this.context);
+    this.#continuation = this.context.buildContinuation();
+    if (value === undefined) return;
+    this.#result = encodeResult(value, (why) => this.logProblem("warn", "job succeeded, but its result is lost", why));
+  }
+
+  #reportOfSuccess(): AttemptReport {
+    const report = reportOf(this, this.parked ? parked : succeeded);
+    if (this.#result) report.result = this.#result;
+    if (this.roundResult) report.round = this.roundResult.round;
+    // oxlint-disable-next-line unicorn/no-thenable -- The field holds a message, which await does not call.
+    if (this.#continuation) report.then = this.#continuation;
+    return report;
+  }
+
+  #reportOfFailure(thrown: unknown): AttemptReport {
+    const end = this.endAfter(thrown);
+    const report = reportOf(this, end);
+    if (hasFailed(end) && !(this.abortReason instanceof LeaseLostError)) this.#logFailure(end, thrown);
+    const played = this.roundResult;
+    if (!this.lease.flow) return { ...report, cutOff: end.ending === Ending.RELEASED };
+    if (!played?.error || !played.round) return { ...report, cutOff: played?.cutOff ?? false, undos: played?.undos };
+    return { ...report, round: played.round, stepTries: end.ending === Ending.FAILED ? (played.stepTries ?? 0) : 0 };
+  }
+
+  #logFailure({ ending, error = "" }: End, thrown: unknown): void {
+    const isFinal = ending === Ending.FAILED_NO_RETRY || (!this.lease.flow && this.lease.attempt >= this.lease.maxAttempts);
+    const stack = thrown instanceof Error && !/^ +at /m.test(error) ? thrown.stack : undefined;
+    this.logProblem(isFinal ? "error" : "warn", isFinal ? "job failed for good" : "attempt failed", error, stack);
+  }
+
+  // The job is not to blame, so it keeps its attempts for a worker that has the key. It waits for a tenth of its age.
+  #snoozeIfCodecFailed(thrown: unknown, end: End): End {
+    const isOfCodec = causesOf(thrown).some((cause) => cause instanceof CodecError);
+    if (!isOfCodec || !hasFailed(end) || controlOf(thrown)) return end;
+    this.logProblem("error", "job cannot read or write a payload", messageOf(thrown));
+    const ageMs = Date.now() - Number(this.lease.createdUs) / 1000;
+    return { ...end, ending: Ending.SNOOZED, delayMs: Math.min(Math.max(ageMs / 10, 1000), 60_000) };
+  }
+
+  async #encodeReport(plain: AttemptReport): Promise<AttemptReport> {
+    try {
+      return await this.codec.encodeReport(plain);
+    } catch (error) {
+      return { ...reportOf(this, classify(error, this.abortReason)), cutOff: true, undos: this.roundResult?.undos };
+    }
+  }
+
+  #finish(report: AttemptReport): void {
+    if (this.hasEnded) return;
+    this.hasEnded = true;
+    this.news?.resendProgress();
+    if (!(this.abortReason instanceof LeaseLostError)) {
+      const now = performance.now();
+      if (this.#startedAt > 0) report.ranUs = BigInt(Math.round((now - this.#startedAt) * 1000));
+      this.#session.reporter.add(this, report, now);
+    }
+    this.runtime.releaseSlot();
+  }
+
+  // The time limits of a flow apply to each step, so its round enforces them.
+  #startTimeLimits(): void {
+    const { flow, options, deadlineIn } = this.lease;
+    if (flow) return;
+    const timeoutMs = millisOf(options?.timeout) || Infinity;
+    if (deadlineIn && millisOf(deadlineIn) < timeoutMs) {
+      this.#stopTimeLimit = this.#timeOutAfter(millisOf(deadlineIn), `the deadline of ${millisOf(options?.deadline) / 1000}s has expired`);
+    } else if (timeoutMs < Infinity) {
+      this.#stopTimeLimit = this.#timeOutAfter(timeoutMs, `the timeout of ${timeoutMs / 1000}s has expired`);
+    }
+    this.restartWatchdog("none");
+  }
+
+  #timeOutAfter(millis: number, why: string): () => void {
+    return startTimer(millis, () => this.abort(new TimeoutError(`attempt timed out: ${why}`)));
+  }
+
+  #stopTimers(): void {
+    this.#stopTimeLimit?.();
+    this.#stopWatchdog?.();
+  }
+}

@@ -1,0 +1,90 @@
+import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import { Code, ConnectError } from "@connectrpc/connect";
+import { ShutdownError } from "../errors.js";
+import type { Engine, Engines } from "../rpc/engines.js";
+import { canRetry, toHeddleError } from "../rpc/failures.js";
+import { partBytes } from "../rpc/http.js";
+import { Retries } from "../rpc/retries.js";
+import { Wakeup } from "./timers.js";
+
+/** A request of this size passes a proxy in one part. */
+export const maxRequestBytes = partBytes - (16 << 10);
+
+/** How long one request about steps or the calls of a flow may take. */
+export const storeTimeoutMs = 15_000;
+
+/** Makes the calls of the main thread. They go to the engine that answers the heartbeats, which is the leader if that can be reached. */
+export class Link {
+  /** The worker has stopped. */
+  isClosed = false;
+  readonly #engines: Engines;
+  readonly #inFlight = new Map<AbortController, Engine>();
+  readonly #reconnected = new Wakeup();
+  #engine: Engine;
+
+  constructor(engines: Engines) {
+    this.#engines = engines;
+    this.#engine = engines.current;
+  }
+
+  get engineCount(): number {
+    return this.#engines.count;
+  }
+
+  /** Sends further calls to this engine. */
+  follow(address: string): void {
+    this.#engine = this.#engines.byAddress(address);
+  }
+
+  /** Ends all pauses, and fails the requests that may hang: those at other engines and, if there is a new leader, all. */
+  reconnect(hasNewLeader: boolean): void {
+    for (const [request, engine] of this.#inFlight) {
+      if (hasNewLeader || engine !== this.#engine) request.abort();
+    }
+    this.#reconnected.notify();
+  }
+
+  /** Ends all requests and pauses for good. */
+  close(): void {
+    this.isClosed = true;
+    this.reconnect(true);
+  }
+
+  /** Tries a call once. */
+  async send<I extends DescMessage, O extends DescMessage>(
+    method: DescMethodUnary<I, O>, input: MessageInitShape<I>, timeoutMs: number, request = new AbortController(),
+  ): Promise<MessageShape<O>> {
+    if (this.isClosed) throw new ShutdownError("the worker has stopped");
+    const engine = this.#engine;
+    this.#inFlight.set(request, engine);
+    try {
+      return (await engine.transport.unary(method, request.signal, timeoutMs, undefined, input)).message;
+    } catch (error) {
+      if (request.signal.aborted) throw new ConnectError(`${engine.address}: the worker has given up the call`, Code.Unavailable);
+      if (this.#engine === engine) this.#engine = this.#engines.next(engine);
+      throw error;
+    } finally {
+      this.#inFlight.delete(request);
+    }
+  }
+
+  /** Repeats a call until it succeeds or fails for good. To give up, `checkWanted` throws. */
+  async repeat<I extends DescMessage, O extends DescMessage>(
+    operation: string, method: DescMethodUnary<I, O>, input: MessageInitShape<I>, checkWanted: () => void,
+  ): Promise<MessageShape<O>> {
+    for (const retries = new Retries(); ; ) {
+      checkWanted();
+      try {
+        return await this.send(method, input, storeTimeoutMs);
+      } catch (error) {
+        if (!canRetry(error)) throw toHeddleError(operation, error);
+        await this.pause(retries, error);
+      }
+    }
+  }
+
+  /** Waits before the next try of a call, but only until the heartbeats have found an engine again. */
+  async pause(retries: Retries, error?: unknown): Promise<void> {
+    if (!this.isClosed) await this.#reconnected.sleep(retries.nextPause(this.engineCount, error));
+  }
+}

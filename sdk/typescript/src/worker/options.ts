@@ -1,0 +1,110 @@
+import { constants, hostname } from "node:os";
+import { InvalidError } from "../errors.js";
+import type { Handler } from "../kinds/handler.js";
+import { checkBoolean, checkFields, checkInteger, checkList, checkRequiredText, type Checks, invalid } from "../values/check.js";
+import { type Duration, toMillis } from "../values/duration.js";
+import type { Logger } from "../values/logger.js";
+import { guardedLogger } from "./logs.js";
+import type { WorkerMiddleware } from "./middleware.js";
+
+/** What a worker runs, and how it stops. */
+export interface WorkerOptions {
+  /** What the `handle` of each kind has returned. The worker gets only jobs of these kinds. */
+  handlers: readonly Handler[];
+  /**
+   * In a list, a queue only gets the slots that those before it leave free. With weights, as in `{ images: 3, default: 1 }`, the
+   * queues share the worker. Default: the queue "default".
+   */
+  queues?: readonly string[] | Readonly<Record<string, number>>;
+  /** How many jobs run at once. Default 100, which suits handlers that mostly wait. If they compute on the main thread, use 1. */
+  slots?: number;
+  /** The name that people see. Default: the host name and the process id. */
+  name?: string;
+  /** How long handlers may continue once the worker is stopping. Default 15 seconds. */
+  stopTimeout?: Duration;
+  /** How long handlers may take to return after their signals have then aborted. Default 3 seconds. */
+  stopGrace?: Duration;
+  /** The signals of the process that stop the worker. Default: SIGTERM and SIGINT. */
+  signals?: readonly `SIG${string}`[];
+  /** Wraps attempts and steps, the first one outermost. */
+  middleware?: readonly WorkerMiddleware[];
+  /** The log of the worker and its handlers. Default: the client's. */
+  logger?: Logger;
+  /** With false, what handlers log stays on this machine. By default, the engine stores it with the job. */
+  jobLogs?: boolean;
+}
+
+/** Checked options with their defaults. */
+export type WorkerSettings = ReturnType<typeof workerSettings>;
+
+const checks: Checks<WorkerOptions> = {
+  handlers: (field, value) => checkList(field, value, 10_000, checkHandler),
+  queues: checkQueues,
+  slots: (field, value) => checkInteger(field, value, 1, 100_000),
+  name: checkRequiredText,
+  stopTimeout: (field, value) => toMillis(value, field),
+  stopGrace: (field, value) => toMillis(value, field),
+  signals: (field, value) => checkList(field, value, 100, checkSignal),
+  middleware: (field, value) => checkList(field, value, 100, checkMiddleware),
+  logger: checkLogger,
+  jobLogs: checkBoolean,
+};
+
+/** Checks the options, and fills in the defaults. */
+export function workerSettings(options: WorkerOptions, clientLogger: Logger) {
+  checkFields("options", options, checks);
+  const handlers = new Map<string, Handler>();
+  for (const handler of options.handlers ?? []) {
+    if (handlers.has(handler.kind.wireName)) throw new InvalidError(`handlers: kind "${handler.kind.wireName}" has two; keep one`);
+    handlers.set(handler.kind.wireName, handler);
+  }
+  if (handlers.size === 0) throw new InvalidError("handlers: there are none; list at least one, such as Kind.handle(fn)");
+  const { queues = ["default"] } = options;
+  const weights: [string, number][] = Array.isArray(queues) ? queues.map((queue) => [queue, 0]) : Object.entries(queues);
+  return {
+    handlers,
+    kinds: [...handlers.keys()],
+    queues: weights.map(([queue, weight]) => ({ queue, weight })),
+    slots: options.slots ?? 100,
+    name: options.name ?? `${hostname()}:${process.pid}`,
+    stopTimeoutMs: toMillis(options.stopTimeout ?? "15s"),
+    stopGraceMs: toMillis(options.stopGrace ?? "3s"),
+    signals: options.signals ?? ["SIGTERM", "SIGINT"],
+    middleware: options.middleware ?? [],
+    logger: guardedLogger(options.logger ?? clientLogger),
+    jobLogs: options.jobLogs ?? true,
+  };
+}
+
+function hasMethod(value: unknown, name: string): boolean {
+  return typeof Object(value)[name] === "function";
+}
+
+function checkHandler(field: string, value: unknown): void {
+  if (!hasMethod(value, "fn")) throw invalid(field, value, "must be what Kind.handle(fn) has returned");
+}
+
+function checkMiddleware(field: string, value: unknown): void {
+  const methods = ["attempt", "step", "headers"];
+  if (!methods.some((name) => hasMethod(value, name))) throw invalid(field, value, `must have one of the methods ${methods.join(", ")}`);
+}
+
+function checkLogger(field: string, value: unknown): void {
+  const methods = ["debug", "info", "warn", "error"];
+  if (!methods.every((name) => hasMethod(value, name))) throw invalid(field, value, `must have the methods ${methods.join(", ")}`);
+}
+
+function checkSignal(field: string, value: unknown): void {
+  const canBeCaught = Object.hasOwn(constants.signals, String(value)) && value !== "SIGKILL" && value !== "SIGSTOP";
+  if (!canBeCaught) throw invalid(field, value, 'must be a signal that a process can catch, such as "SIGTERM"');
+}
+
+function checkQueues(field: string, value: unknown): void {
+  if (typeof value !== "object" || value === null) throw invalid(field, value, 'must be a list such as ["default"], or an object of weights');
+  const names: unknown[] = Array.isArray(value) ? value : Object.keys(value);
+  checkList(field, names, 1000, checkRequiredText);
+  if (names.length === 0) throw new InvalidError(`${field}: there are none; name at least one, such as "default"`);
+  const repeated = names.find((name, i) => names.indexOf(name) < i);
+  if (repeated) throw invalid(field, repeated, "is listed twice");
+  if (!Array.isArray(value)) for (const [name, weight] of Object.entries(value)) checkInteger(`${field}.${name}`, weight, 1, 1_000_000);
+}

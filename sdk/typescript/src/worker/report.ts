@@ -1,0 +1,64 @@
+// Builds the report of an attempt.
+import { create, toBinary } from "@bufbuild/protobuf";
+import { type Graph, GraphSchema } from "../gen/heddle/v1/common_pb.js";
+import type { Round } from "../gen/heddle/v1/flow_pb.js";
+import { type AttemptReport, AttemptReportSchema, Ending } from "../gen/heddle/v1/worker_pb.js";
+import { durationProto } from "../values/duration.js";
+import { lostResult, whyLost } from "../values/result.js";
+import type { Attempt } from "./attempt.js";
+import { type End, storableText } from "./ending.js";
+
+const maxErrorBytes = 32 << 10;
+
+// A copy of this is much cheaper than a call of create. The copies share its empty lists, which nothing changes.
+const emptyReport = { ...create(AttemptReportSchema) };
+
+/** Returns a report without payloads. */
+export function reportOf(attempt: Attempt, end: End): AttemptReport {
+  const { workflowId, node, lease, flow } = attempt.lease;
+  const report = { ...emptyReport, workflowId, node, lease, ending: end.ending, steps: attempt.steps !== undefined };
+  if (end.error) report.error = storableText(end.error, maxErrorBytes);
+  if (end.delayMs) report.after = durationProto(end.delayMs);
+  if (end.throttled && !flow) report.throttled = end.throttled;
+  if (end.codes?.length) {
+    if (attempt.grant.together) report.errorCodes = end.codes;
+    else report.error += ` (the codes ${end.codes.join(", ")} are lost; upgrade all engines of the cluster)`;
+  }
+  return report;
+}
+
+/**
+ * Returns what to send in place of a report that the engine has refused. A success goes again without its result, which may be too
+ * large. If that is refused too, the nodes that it adds are at fault, and the job fails for good. Anything else becomes a plain failure.
+ */
+export function replaceRefusedReport(attempt: Attempt, refused: AttemptReport, why: string): AttemptReport {
+  const failure = (end: End) => ({ ...reportOf(attempt, end), ranUs: refused.ranUs });
+  if (attempt.lease.flow) return { ...failure({ ending: Ending.FAILED, error: why }), undos: attempt.roundResult?.undos };
+  if (refused.ending !== Ending.SUCCEEDED) {
+    const error = `${storableText(refused.error, 1000)} (the report was refused: ${why})`;
+    return failure({ ending: Ending.FAILED, error, codes: refused.errorCodes });
+  }
+  if (refused.result.length > 0 && whyLost(refused.result) === undefined) return { ...refused, result: lostResult(why) };
+  return failure({ ending: Ending.FAILED_NO_RETRY, error: why });
+}
+
+// The sizes are estimates, because encoding a message twice would cost too much.
+const fixedFieldBytes = 96;
+
+/** Estimates the size of a report. */
+export function reportBytes({ result, error, then, round }: AttemptReport): number {
+  return fixedFieldBytes + result.length + error.length + graphBytes(then) + (round ? roundBytes(round) : 0);
+}
+
+/** Estimates the size of a round. */
+export function roundBytes(round: Round): number {
+  let bytes = fixedFieldBytes + (round.published?.length ?? 0) + (round.again?.length ?? 0);
+  for (const call of round.calls) bytes += fixedFieldBytes + call.result.length + call.args.length + call.error.length;
+  for (const reply of round.replies) bytes += fixedFieldBytes + reply.value.length;
+  for (const { graph } of round.nodes) bytes += graphBytes(graph);
+  return bytes;
+}
+
+function graphBytes(graph: Graph | undefined): number {
+  return graph ? toBinary(GraphSchema, graph).length : 0;
+}

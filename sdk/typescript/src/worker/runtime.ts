@@ -1,0 +1,183 @@
+import { performance } from "node:perf_hooks";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { Worker as Thread } from "node:worker_threads";
+import { ConnectError } from "@connectrpc/connect";
+import type { Client } from "../client/client.js";
+import { HeddleError, messageOf, ShutdownError } from "../errors.js";
+import { toHeddleError } from "../rpc/failures.js";
+import type { Attempt } from "./attempt.js";
+import { CallCache } from "./call-cache.js";
+import { Link } from "./link.js";
+import { ThrottledLog } from "./logs.js";
+import type { WorkerSettings } from "./options.js";
+import { Outbox } from "./outbox.js";
+import type { Answered, FromThread, Opened, ThreadSettings, ToThread } from "./session-messages.js";
+import { Session } from "./session.js";
+import { Wakeup } from "./timers.js";
+
+// With the defaults of stopTimeout and stopGrace, a stop takes at most 28 seconds. Kubernetes kills a program after 30.
+const reportsAtStopMs = 5000;
+const closeAtStopMs = 5000;
+// Once handlers have kept the event loop for so long, reports and cancels get their turn before the next handler starts.
+const maxBusyMs = 20;
+
+/** A running worker. It has one session after the other, and the slots that those share. */
+export class Runtime {
+  readonly client: Client;
+  readonly settings: WorkerSettings;
+  readonly link: Link;
+  readonly throttledLog: ThrottledLog;
+  readonly outbox = new Outbox(this);
+  readonly callCache = new CallCache();
+  /** Is notified of everything that a stop waits for. */
+  readonly changed = new Wakeup();
+  readonly #thread: Thread;
+  #session: Session | undefined;
+  /** Handlers of lost sessions count too. */
+  #usedSlots = 0;
+  #isDraining = false;
+  #mustStop = false;
+  #threadIsDone = false;
+  #outageIsLogged = false;
+  #failure: Error | undefined;
+
+  constructor(client: Client, settings: WorkerSettings) {
+    this.client = client;
+    this.settings = settings;
+    this.link = new Link(client.connection.engines);
+    this.throttledLog = new ThrottledLog(settings.logger);
+    const workerData: ThreadSettings = { connection: client.connection.settings, name: settings.name, slots: settings.slots };
+    // The thread needs none of the program's loaders, and Node refuses flags such as --input-type in it.
+    this.#thread = new Thread(new URL("./session-thread.js", import.meta.url), { workerData, execArgv: [] });
+    this.#thread.on("message", (message: FromThread) => this.#handleMessage(message));
+    this.#thread.on("error", (cause) => {
+      this.#threadIsDone = true;
+      const advice = "if you use a bundler, keep @heddle-io/sdk out of the bundle";
+      this.fail(new HeddleError(`the thread of the session has failed: ${messageOf(cause)}; ${advice}`, { cause }));
+    });
+  }
+
+  /** The worker takes no more jobs. */
+  get isStopping(): boolean {
+    return this.#mustStop || this.#isDraining;
+  }
+
+  get freeSlots(): number {
+    return this.settings.slots - this.#usedSlots;
+  }
+
+  /** Waits until the worker is asked to stop, and then stops it gracefully. */
+  async run(): Promise<void> {
+    const { logger } = this.settings;
+    await this.changed.until(() => this.isStopping);
+    logger.info(this.#mustStop ? "worker stopping" : "worker draining");
+    this.#session?.closePolls();
+    const stuck = await this.#stopHandlers();
+    this.outbox.flush();
+    const allIsSent = await this.changed.until(() => !this.#session?.reporter.count && this.outbox.isIdle, reportsAtStopMs);
+    if (!allIsSent) logger.warn("the engine has not acknowledged all reports and log lines");
+    this.link.close();
+    this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
+    const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
+    if (!isClosed) logger.warn("session not closed", { error: "no engine has answered in time" });
+    await this.#thread.terminate();
+    logger.info("worker stopped");
+    if (this.#failure) throw this.#failure;
+    if (stuck > 0) throw new ShutdownError(`the worker has stopped, but ${stuck} of its handlers did not return; let them watch their signal`);
+  }
+
+  requestStop(): void {
+    this.#mustStop = true;
+    this.changed.notify();
+  }
+
+  /** Stops the worker gracefully, and lets `run` throw this error. */
+  fail(error: Error): void {
+    this.#failure ??= error;
+    this.requestStop();
+  }
+
+  tellThread(message: ToThread): void {
+    this.#thread.postMessage(message);
+  }
+
+  /** Gives each attempt a slot at once, and starts them in their order. */
+  async startAttempts(attempts: Attempt[]): Promise<void> {
+    this.#usedSlots += attempts.length;
+    let busySince = performance.now();
+    for (const attempt of attempts) {
+      let now = performance.now();
+      if (now - busySince > maxBusyMs) {
+        // In the first turn, the handlers that have returned queue their reports. In the second, those are sent.
+        await nextTurn();
+        await nextTurn();
+        now = busySince = performance.now();
+      }
+      if (this.#mustStop) attempt.abort(new ShutdownError("worker is stopping"));
+      void attempt.run(now);
+    }
+  }
+
+  releaseSlot(): void {
+    this.#usedSlots--;
+    if (this.isStopping) this.changed.notify();
+    else this.#session?.pollSoon();
+  }
+
+  // Waits for the handlers, then aborts them, and at last gives their jobs back. It returns how many have not returned.
+  async #stopHandlers(): Promise<number> {
+    const isIdle = () => this.#usedSlots === 0;
+    await this.changed.until(() => isIdle() || this.#mustStop); // A drain has no time limit.
+    await this.changed.until(isIdle, this.settings.stopTimeoutMs);
+    const leased = this.#session?.leased ?? [];
+    const reason = new ShutdownError("worker is stopping");
+    for (const attempt of leased) attempt.abort(reason);
+    await nextTurn();
+    await this.changed.until(isIdle, this.settings.stopGraceMs);
+    const stuck = this.#usedSlots;
+    for (const attempt of leased) attempt.giveUp();
+    return stuck;
+  }
+
+  #handleMessage(message: FromThread): void {
+    const { logger } = this.settings;
+    switch (message.type) {
+      case "opened":
+        return this.#beginSession(message);
+      case "answered":
+        return this.#applyAnswer(message);
+      case "wantSnapshot":
+        return this.#session?.sendSnapshot(false);
+      case "gone":
+        logger.warn("session lost", { session: String(this.#session?.id) });
+        return this.#session?.abandon();
+      case "outage":
+        if (!this.#outageIsLogged) logger.warn("no engine answers the worker; trying again", { error: message.error });
+        this.#outageIsLogged = true;
+        return;
+      case "refused":
+        return this.fail(toHeddleError("open session", new ConnectError(message.error, message.code)));
+      case "closed":
+        if (message.error) logger.warn("session not closed", { error: message.error });
+        this.#threadIsDone = true;
+        return this.changed.notify();
+    }
+  }
+
+  #beginSession(opened: Opened): void {
+    this.settings.logger.info("session opened", { session: String(opened.session), worker: this.settings.name });
+    this.#outageIsLogged = false;
+    this.link.follow(opened.engine);
+    this.#session = new Session(this, opened);
+    this.#session.pollSoon();
+  }
+
+  #applyAnswer(answer: Answered): void {
+    if (this.#outageIsLogged) this.settings.logger.info("an engine answers the worker again", { engine: answer.engine });
+    this.#outageIsLogged = false;
+    this.#isDraining ||= answer.drain;
+    this.link.follow(answer.engine);
+    this.#session?.applyAnswer(answer);
+    this.changed.notify();
+  }
+}

@@ -1,0 +1,44 @@
+// What the main thread and the session's thread tell each other.
+import type { Code } from "@connectrpc/connect";
+import type { ConnectionSettings } from "../rpc/settings.js";
+
+/** What the session's thread starts with. */
+export interface ThreadSettings {
+  connection: ConnectionSettings;
+  name: string;
+  slots: number;
+}
+
+/** A session has begun. */
+export interface Opened {
+  type: "opened";
+  session: bigint;
+  epoch: bigint;
+  engine: string;
+  /** In shared memory: the `sharedNow` until which the session surely lasts. A message with that time could be read too late. */
+  aliveUntil: BigInt64Array;
+}
+
+/** A heartbeat was answered. Leases are named by their `leaseKey`. */
+export interface Answered {
+  type: "answered";
+  epoch: bigint;
+  engine: string;
+  afterOutage: boolean;
+  cancel: string[];
+  lost: string[];
+  drain: boolean;
+}
+
+/** What the session's thread sends. */
+export type FromThread =
+  | Opened
+  | Answered
+  | { type: "wantSnapshot" }
+  | { type: "gone" }
+  | { type: "outage"; error: string }
+  | { type: "refused"; code: Code; error: string }
+  | { type: "closed"; error?: string };
+
+/** What the main thread sends. A snapshot is an encoded HeartbeatRequest with the closed polls and the leases of one instant. */
+export type ToThread = { type: "snapshot"; snapshot: Uint8Array; urgent: boolean } | { type: "close"; pollsClosed: bigint };

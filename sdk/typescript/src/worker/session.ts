@@ -1,0 +1,167 @@
+import { setImmediate } from "node:timers";
+import { create, toBinary } from "@bufbuild/protobuf";
+import { CancelledError } from "../errors.js";
+import { HeartbeatRequestSchema, type PollResponse, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { toHeddleError } from "../rpc/failures.js";
+import { Retries } from "../rpc/retries.js";
+import { durationProto } from "../values/duration.js";
+import { Attempt } from "./attempt.js";
+import { sharedRequests, type SharedRequests } from "./group-sender.js";
+import { leaseKey } from "./keys.js";
+import { isRefusal, isRefusedEverywhere } from "./refusals.js";
+import { Reporter } from "./reporter.js";
+import type { Runtime } from "./runtime.js";
+import type { Answered, Opened } from "./session-messages.js";
+import { sharedNow } from "./timers.js";
+
+// While the answer to one poll is on its way, the engine can give jobs to the other.
+const maxOpenPolls = 2;
+const maxJobsPerPoll = 10_000;
+// Some load balancers give up a call after 30 seconds.
+const pollWait = durationProto(25_000);
+const pollTimeoutMs = 40_000;
+
+interface Poll {
+  number: bigint;
+  /** So many slots are reserved for it. */
+  maxJobs: number;
+  request: AbortController;
+  /** Cancels that have come since it was sent. One may overtake the answer with its lease, and the engine does not repeat it. */
+  cancels: Set<string>;
+}
+
+/** The main thread's side of a session: its polls, and the leases that they have brought. */
+export class Session {
+  readonly id: bigint;
+  readonly runtime: Runtime;
+  readonly reporter: Reporter;
+  readonly shared: SharedRequests;
+  /** An attempt stays here until its report is acknowledged. */
+  readonly leased = new Set<Attempt>();
+  readonly #aliveUntil: BigInt64Array;
+  /** The open ones, in the order of their numbers. */
+  readonly #polls = new Set<Poll>();
+  readonly #retries = new Retries();
+  #epoch: bigint;
+  #lastPoll = 0n;
+  #refusals = 0;
+  #isPausing = false;
+  #pollIsPlanned = false;
+
+  constructor(runtime: Runtime, opened: Opened) {
+    this.id = opened.session;
+    this.runtime = runtime;
+    this.reporter = new Reporter(this);
+    this.shared = sharedRequests(runtime.link, this.id);
+    this.#aliveUntil = opened.aliveUntil;
+    this.#epoch = opened.epoch;
+  }
+
+  /** All polls up to this number are closed. */
+  get pollsClosed(): bigint {
+    const [oldest] = this.#polls;
+    return oldest ? oldest.number - 1n : this.#lastPoll;
+  }
+
+  /** Gives the session's thread what a heartbeat says. If it is urgent, the thread sends one at once. */
+  sendSnapshot(urgent: boolean): void {
+    const held = Array.from(this.leased, (attempt) => attempt.heldLease);
+    const request = create(HeartbeatRequestSchema, { session: this.id, pollsClosed: this.pollsClosed, held });
+    this.runtime.tellThread({ type: "snapshot", snapshot: toBinary(HeartbeatRequestSchema, request), urgent });
+  }
+
+  /** Carries out the answer to a heartbeat. */
+  applyAnswer(answer: Answered): void {
+    const hasNewLeader = answer.epoch !== this.#epoch;
+    this.#epoch = answer.epoch;
+    if (hasNewLeader || answer.afterOutage) {
+      this.#retries.reset();
+      this.runtime.link.reconnect(hasNewLeader);
+    }
+    if (hasNewLeader) for (const attempt of this.leased) attempt.news?.resendProgress();
+    for (const poll of this.#polls) for (const key of answer.cancel) poll.cancels.add(key);
+    this.#cancel(new Set(answer.cancel));
+    for (const attempt of this.#findRunning(new Set(answer.lost))) attempt.loseLease();
+    this.pollSoon();
+  }
+
+  /** Gives up the polls and the leases of a session that the engine no longer knows. */
+  abandon(): void {
+    this.closePolls();
+    for (const attempt of this.leased) attempt.loseLease();
+  }
+
+  /** Gives up all polls. If an answer still arrives, its jobs do not run, and the engine hands them out again. */
+  closePolls(): void {
+    for (const poll of this.#polls) poll.request.abort();
+    this.#polls.clear();
+    this.sendSnapshot(true);
+  }
+
+  /** Polls for the free slots at the end of this turn of the event loop. Slots come free in bursts, and one poll asks for all. */
+  pollSoon(): void {
+    if (this.#pollIsPlanned) return;
+    this.#pollIsPlanned = true;
+    setImmediate(() => {
+      this.#pollIsPlanned = false;
+      for (let size = this.#nextPollSize(); size > 0; size = this.#nextPollSize()) void this.#poll(size);
+    });
+  }
+
+  // Once the time of the last heartbeat is over, the engine may have given the session's jobs to others.
+  get #mayStartJobs(): boolean {
+    return !this.runtime.isStopping && sharedNow() < Atomics.load(this.#aliveUntil, 0);
+  }
+
+  #nextPollSize(): number {
+    if (this.#polls.size >= maxOpenPolls || this.#isPausing || this.reporter.isFull || !this.#mayStartJobs) return 0;
+    let free = this.runtime.freeSlots;
+    for (const poll of this.#polls) free -= poll.maxJobs;
+    return Math.min(this.#polls.size === 0 ? Math.ceil(free / 2) : free, maxJobsPerPoll);
+  }
+
+  async #poll(maxJobs: number): Promise<void> {
+    const { link, settings } = this.runtime;
+    const poll = { number: ++this.#lastPoll, maxJobs, request: new AbortController(), cancels: new Set<string>() };
+    const input = { session: this.id, poll: poll.number, maxJobs, queues: settings.queues, kinds: settings.kinds, wait: pollWait };
+    this.#polls.add(poll);
+    await link.send(WorkerService.method.poll, input, pollTimeoutMs, poll.request).then(
+      (answer) => this.#acceptLeases(poll, answer),
+      (error: unknown) => this.#handlePollFailure(poll, error),
+    );
+    this.pollSoon();
+  }
+
+  // This must not await anything: no snapshot may show the poll as closed without its leases.
+  #acceptLeases(poll: Poll, { leases, ...terms }: PollResponse): void {
+    if (!this.#polls.delete(poll)) return;
+    if (!this.#mayStartJobs) return this.closePolls();
+    this.#retries.reset();
+    this.#refusals = 0;
+    const grant = { ...terms, arrivedAt: sharedNow() };
+    const attempts = leases.map((lease) => new Attempt(this, lease, grant));
+    for (const attempt of attempts) this.leased.add(attempt);
+    this.#cancel(poll.cancels);
+    void this.runtime.startAttempts(attempts);
+  }
+
+  // The other poll is closed too, because a heartbeat can only say up to which number all are closed.
+  async #handlePollFailure(poll: Poll, error: unknown): Promise<void> {
+    if (!this.#polls.has(poll)) return;
+    const { link } = this.runtime;
+    this.closePolls();
+    this.#refusals = isRefusal(error) ? this.#refusals + 1 : 0;
+    if (isRefusedEverywhere(this.#refusals, link.engineCount)) return this.runtime.fail(toHeddleError("poll", error));
+    this.#isPausing = true;
+    await link.pause(this.#retries, error);
+    this.#isPausing = false;
+  }
+
+  #findRunning(keys: Set<string>): Attempt[] {
+    return keys.size === 0 ? [] : [...this.leased].filter((attempt) => !attempt.hasEnded && keys.has(leaseKey(attempt.lease)));
+  }
+
+  #cancel(keys: Set<string>): void {
+    for (const attempt of this.#findRunning(keys)) attempt.abort(new CancelledError("job cancelled"));
+  }
+}

@@ -1,0 +1,54 @@
+import type { Client } from "../client/client.js";
+import { InvalidError, withLocation } from "../errors.js";
+import { onAbort } from "../rpc/abort.js";
+import { checkKeys, invalid } from "../values/check.js";
+import { type WorkerOptions, type WorkerSettings, workerSettings } from "./options.js";
+import { Runtime } from "./runtime.js";
+
+/** Returns a worker, which does nothing until you call `run`. It throws an InvalidError if an option is wrong. */
+export function createWorker(client: Client, options: WorkerOptions): Worker {
+  if (!client?.connection) throw new InvalidError("createWorker: pass the client first, as in createWorker(createClient(), { handlers })");
+  return new Worker(client, withLocation("createWorker", () => workerSettings(options, client.logger)));
+}
+
+/** Runs jobs and flows. Create one with {@link createWorker}. */
+export class Worker {
+  readonly #client: Client;
+  readonly #settings: WorkerSettings;
+  readonly #stopRequest = new AbortController();
+  #running: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(client: Client, settings: WorkerSettings) {
+    this.#client = client;
+    this.#settings = settings;
+  }
+
+  /**
+   * Runs jobs until SIGTERM or SIGINT, a call of `stop`, an abort of the signal, or a drain, and then stops gracefully. It keeps going
+   * while engines come and go. It throws if they refuse the worker, or if a handler has not returned by the end of the stop.
+   */
+  async run(options: { signal?: AbortSignal } = {}): Promise<void> {
+    checkKeys("options of run", options, ["signal"]);
+    if (options instanceof AbortSignal) throw invalid("options of run", options, "must be an object, as in run({ signal })");
+    if (this.#running) throw new InvalidError("run was called already; create another worker to run again");
+    if (options.signal?.aborted || this.#stopRequest.signal.aborted) return;
+    const requestStop = () => this.#stopRequest.abort();
+    const stopListening = onAbort(options.signal, requestStop);
+    const runtime = new Runtime(this.#client, this.#settings);
+    onAbort(this.#stopRequest.signal, () => runtime.requestStop());
+    // The listeners stay during the stop, because npm passes on a signal that the terminal has also sent.
+    for (const name of this.#settings.signals) process.on(name, requestStop);
+    this.#running = runtime.run().finally(() => {
+      stopListening();
+      for (const name of this.#settings.signals) process.off(name, requestStop);
+    });
+    return this.#running;
+  }
+
+  /** Stops the worker gracefully, and waits for that. An error goes to the caller of `run`. */
+  async stop(): Promise<void> {
+    this.#stopRequest.abort();
+    await this.#running?.catch(() => {});
+  }
+}
