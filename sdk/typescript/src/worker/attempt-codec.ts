@@ -75,7 +75,9 @@ export class AttemptCodec {
   /** Returns an encoded copy of a round. */
   async encodeRound(plain: Round): Promise<Round> {
     const round = await this.#encodeCopy(RoundSchema, { ...plain, calls: [] });
-    for (const call of plain.calls) round.calls.push({ ...call, args: await this.encode(call.args), result: await this.#encodeAnswer(call) });
+    for (const call of plain.calls) {
+      round.calls.push({ ...call, args: await this.encode(call.args), result: await this.#encodeAnswer(call) });
+    }
     if (round.published) {
       // The round cannot tell whether the state has changed, because the engine's sum is that of the stored form.
       const sum = sha256(round.published);

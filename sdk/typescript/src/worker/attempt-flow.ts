@@ -67,9 +67,10 @@ export class AttemptFlowHost implements FlowHost {
     runtime.callCache.removeIfChanged(attempt, plain);
     const round = runtime.client.codecs.isEmpty ? plain : await attempt.codec.encodeRound(plain);
     const item: LeasedRound = { $typeName: "heddle.v1.LeasedRound", lease: attempt.heldLease, round };
+    const alone = { session: session.id, rounds: [item] };
     for (const retries = new Retries(); ; ) {
       let stored = await session.shared.rounds.submit(item, roundBytes(round));
-      stored ??= (await runtime.link.repeat("store", WorkerService.method.storeCalls, { session: session.id, rounds: [item] }, check)).rounds[0];
+      stored ??= (await runtime.link.repeat("store", WorkerService.method.storeCalls, alone, check)).rounds[0];
       if (stored?.status === ReportStatus.DONE) return stored;
       if (stored?.status === ReportStatus.STALE) throw attempt.loseLease();
       if (stored?.status === ReportStatus.INVALID) throw new InvalidError(reasonText(stored.reason));
@@ -110,7 +111,8 @@ export class AttemptFlowHost implements FlowHost {
     while (state.more) {
       const lastRead = state.calls.at(-1)?.place ?? -1;
       const left = places.filter((place) => place > lastRead);
-      const { writes, life, calls, rejected, unbound, mail, more, stopping, overdue } = await this.#readPage(left[0] ? left : [lastRead + 1]);
+      if (left.length === 0) left.push(lastRead + 1);
+      const { writes, life, calls, rejected, unbound, mail, more, stopping, overdue } = await this.#readPage(left);
       if (writes !== state.writes || life !== state.life) return undefined;
       state = {
         ...state, mail, more, stopping, overdue,

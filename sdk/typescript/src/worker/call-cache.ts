@@ -21,7 +21,7 @@ export class CallCache {
   readonly #flows = new Map<string, CachedCalls>();
   #bytes = 0;
 
-  /** Returns the complete state of a flow. `readAt` reads the calls at some places and all after them, or returns undefined to start anew. */
+  /** Returns a flow's whole state. `readAt` reads the calls at some places and all after them, or returns undefined to start anew. */
   async read(attempt: Attempt, readAt: (places: number[]) => Promise<FlowState | undefined>): Promise<FlowState> {
     const id = idOf(attempt);
     for (let cached = this.#remove(id); ; cached = undefined) {

@@ -100,7 +100,7 @@ function checkSignal(field: string, value: unknown): void {
 }
 
 function checkQueues(field: string, value: unknown): void {
-  if (typeof value !== "object" || value === null) throw invalid(field, value, 'must be a list such as ["default"], or an object of weights');
+  if (typeof value !== "object" || value === null) throw invalid(field, value, 'must be a list such as ["default"], or weights');
   const names: unknown[] = Array.isArray(value) ? value : Object.keys(value);
   checkList(field, names, 1000, checkRequiredText);
   if (names.length === 0) throw new InvalidError(`${field}: there are none; name at least one, such as "default"`);

@@ -83,7 +83,7 @@ export class Runtime {
     await this.#thread.terminate();
     logger.info("worker stopped");
     if (this.#failure) throw this.#failure;
-    if (stuck > 0) throw new ShutdownError(`the worker has stopped, but ${stuck} of its handlers did not return; let them watch their signal`);
+    if (stuck > 0) throw new ShutdownError(`${stuck} of the handlers did not return at the stop; let them watch their signal`);
   }
 
   requestStop(): void {

@@ -79,7 +79,7 @@ export class Steps {
 
   async #workAndStore<T>(name: string, work: Work<T>, schema: Schema<T> | undefined): Promise<Uint8Array> {
     if (this.#stored.size + this.#working >= maxSteps || this.#storedBytes >= maxStepBytes) {
-      throw new InvalidError(`step "${name}": a job can store ${maxSteps} steps with ${maxStepBytes >> 20} MiB; divide it into several jobs`);
+      throw new InvalidError(`step "${name}": a job can store ${maxSteps} steps with ${maxStepBytes >> 20} MiB; use several jobs`);
     }
     const startedAt = performance.now();
     let result: Uint8Array;

@@ -59,7 +59,7 @@ async function carryOut(command: Command, client: heddle.Client, worker: heddle.
       return ScriptJob.resultOf(client.run(command.run), command.path);
     case "results": {
       const results = [];
-      for await (const member of ScriptJob.resultsOf(client.run(command.run), command.path)) results.push(member.result ?? null);
+      for await (const member of ScriptJob.resultsOf(client.run(command.run), command.path)) results.push(member.value ?? null);
       return results;
     }
     case "wait":
