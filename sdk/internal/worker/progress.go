@@ -57,6 +57,9 @@ func (w *worker) sendNews(ctx context.Context, req *heddlev1.TellRequest) {
 		case err == nil:
 			w.noteResponse(e, res.Header())
 			w.outbox.SetFollowed(res.Msg.GetFollowed())
+			if refused := res.Msg.GetReasons(); len(refused) > 0 {
+				w.log.Warn("the engine refuses what jobs have logged", "jobs", len(refused), "error", refused[0].GetText())
+			}
 			return
 		case ctx.Err() != nil:
 			return
