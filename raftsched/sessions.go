@@ -69,7 +69,7 @@ func (l *loop) ensureSession(logged fsm.Session) *session {
 		return s
 	}
 	base := commandBase(l.reign.epoch.Load())
-	ttl := max(logged.TTL, l.cfg.SessionTTL)
+	ttl := max(time.Duration(logged.TTLMicros)*time.Microsecond, l.cfg.SessionTTL)
 	s := &session{
 		id:             logged.ID,
 		worker:         logged.Worker,

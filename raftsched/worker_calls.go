@@ -17,9 +17,9 @@ func (n *Node) OpenSession(ctx context.Context, w Worker) (session, epoch uint64
 	if err != nil {
 		return 0, 0, err
 	}
-	open := fsm.OpenSession{Worker: w.Name, Process: w.Process, Version: fsm.WithTTL(w.Version, w.TTL), Slots: int32(min(max(w.Slots, 0), math.MaxInt32)), At: w.At}
+	open := fsm.OpenSession{Worker: w.Name, Process: w.Process, Version: fsm.WithTTL(w.Version, w.TTL.Microseconds()), Slots: int32(min(max(w.Slots, 0), math.MaxInt32)), At: w.At}
 	res, err := r.commitOnLoop(ctx, open, func(l *loop, res *fsm.Result) {
-		l.ensureSession(fsm.Session{ID: res.Session, Worker: w.Name, Process: w.Process, TTL: w.TTL})
+		l.ensureSession(fsm.Session{ID: res.Session, Worker: w.Name, Process: w.Process, TTLMicros: w.TTL.Microseconds()})
 	})
 	if err != nil {
 		return 0, 0, err

@@ -14,6 +14,6 @@ func WithOwner(process, owner string) string { return process + ownerMark + owne
 func (se *session) shown() Session {
 	out := se.Session
 	out.Process, out.Owner, _ = strings.Cut(se.Process, ownerMark)
-	out.Version, out.TTL = splitTTL(se.Version)
+	out.Version, out.TTLMicros = splitTTL(se.Version)
 	return out
 }

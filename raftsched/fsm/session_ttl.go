@@ -1,8 +1,8 @@
 package fsm
 
 import (
+	"strconv"
 	"strings"
-	"time"
 )
 
 // ttlMark stands between the version of a session and its TTL. The API has never accepted it in a version.
@@ -10,22 +10,22 @@ const ttlMark = "\x00"
 
 // WithTTL returns the Version of an OpenSession whose session has a TTL of its own. The TTL is
 // part of that field so that earlier releases can read the log, and compute the same hash.
-func WithTTL(version string, ttl time.Duration) string {
-	if ttl <= 0 {
+func WithTTL(version string, micros int64) string {
+	if micros <= 0 {
 		return version
 	}
-	return version + ttlMark + ttl.String()
+	return version + ttlMark + strconv.FormatInt(micros, 10)
 }
 
 // splitTTL reverses WithTTL.
-func splitTTL(logged string) (version string, ttl time.Duration) {
+func splitTTL(logged string) (version string, micros int64) {
 	version, text, found := strings.Cut(logged, ttlMark)
 	if !found {
 		return logged, 0
 	}
-	ttl, err := time.ParseDuration(text)
+	micros, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return logged, 0
 	}
-	return version, ttl
+	return version, micros
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -18,8 +17,8 @@ type Session struct {
 	// Owner is who opened it: see WithOwner. Empty: not told.
 	Owner   string
 	Version string
-	// TTL is what its worker has asked for, or 0. See WithTTL.
-	TTL time.Duration
+	// TTLMicros is the TTL that its worker has asked for, or 0. See WithTTL.
+	TTLMicros int64
 	// Slots: jobs it takes at once; 0: not told.
 	Slots int32
 	// OpenedAt in microseconds of the database clock; 0: not told.
