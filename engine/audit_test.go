@@ -189,6 +189,8 @@ func (r *auditedRing) testEveryChange(t *testing.T) {
 	r.changeRuns(t, call)
 	call("QueueService/Pause", `{"queue": "q"}`)
 	call("QueueService/Resume", `{"queue": "q"}`)
+	call("KindService/Put", `{"defaults": {"kind": "charge", "queue": "payments"}}`)
+	call("KindService/Delete", `{"kind": "charge"}`)
 	call("LimitService/Put", `{"limit": {"match": "gpu", "running": 1}}`)
 	call("LimitService/Delete", `{"match": "gpu"}`)
 	call("LimitService/Close", `{"resource": "gpu", "for": "3600s"}`)

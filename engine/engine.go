@@ -64,6 +64,7 @@ type Engine struct {
 	newsWatchers *live.Watchers // wake those who wait for its progress and log lines
 	pages        *live.Pages
 	limits       *rules.Limits
+	kinds        *rules.Kinds
 	completer    *finish.Completer
 	node         *raftsched.Current
 	newNode      func(raftsched.Config) (*raftsched.Node, error) // a replica needs a new node for each term

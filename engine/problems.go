@@ -13,7 +13,7 @@ import (
 type ProblemJob struct {
 	// Kind is required: "http" or "smtp" for the ready-made worker, or a kind of your own.
 	Kind string `json:"kind"`
-	// Queue is "default" if it is empty.
+	// Queue may be empty. It is then the stored default of the kind, or "default".
 	Queue string `json:"queue"`
 	// Args are the job's arguments. Their strings may have placeholders, such as
 	// ${problem.title}, ${problem.text} and ${problem.link}. If empty, the arguments are
@@ -47,6 +47,7 @@ func (e *Engine) newProblemNotifier() (*problems.Teller, error) {
 	if err != nil {
 		return nil, err
 	}
+	job.Kinds = e.kinds.Table()
 	job.Page = cmp.Or(e.cfg.PublicURL, e.URL()+e.cfg.Prefix)
 	find := func(ctx context.Context) (*model.Problems, error) {
 		return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})

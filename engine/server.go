@@ -99,7 +99,7 @@ func (s *server) listen() error {
 func (s *server) openAPI() error {
 	e := s.engine
 	config := api.DefaultConfig()
-	config.Limits = e.cfg.sizeLimits()
+	config.Limits = e.wireLimits()
 	config.SessionTTL = e.cfg.SessionTTL
 	config.HidePayloads = e.cfg.HidePayloads
 	config.Logger = e.log
@@ -129,6 +129,7 @@ func (s *server) openAPI() error {
 		Operations: e.leader.Operations(),
 		Schedules:  e.leader.Schedules(),
 		Limits:     e.pages.Limits(e.leader.Limits()),
+		Kinds:      e.leader.Kinds(),
 		Ping:       e.cluster.Ping,
 		Cluster:    e.cluster,
 		Metrics:    e.metrics.handler(),

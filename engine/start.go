@@ -9,6 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/cluster"
 	"github.com/heddle-io/heddle/engine/link"
+	"github.com/heddle-io/heddle/engine/rules"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/port"
 	"github.com/heddle-io/heddle/raftsched"
@@ -60,6 +61,10 @@ func (e *Engine) start(ctx context.Context) error {
 		e.log.Warn(warning)
 	}
 	if err := e.openStorage(ctx); err != nil {
+		return err
+	}
+	e.kinds = rules.NewKinds(e.store, e.pg)
+	if _, err := e.kinds.Reload(ctx); err != nil {
 		return err
 	}
 	firstNode, err := e.buildServices()
@@ -123,6 +128,7 @@ func (e *Engine) startScheduler(ctx context.Context, firstNode *raftsched.Node) 
 	}
 	e.background.Go(func() { e.cluster.Run(e.backgroundCtx) })
 	e.background.Go(func() { e.leader.Run(e.backgroundCtx) })
+	e.background.Go(func() { e.leader.PollKinds(e.backgroundCtx) })
 	if err := e.cluster.Within(); err != nil {
 		return err
 	}

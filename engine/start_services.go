@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/finish"
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/live"
@@ -128,7 +129,7 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 	return lead.New(lead.Config{
 		Store:              e.store,
 		Views:              e.views,
-		Schedules:          schedule.New(e.store, e.cfg.sizeLimits(), e.pg),
+		Schedules:          schedule.New(e.store, e.wireLimits(), e.pg),
 		CountScheduleTimes: e.metrics.countScheduleTimes,
 		Rules:              e.limits,
 		Waits:              waits.New(e.store, e.pg),
@@ -138,7 +139,7 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 		Workers:            e.scheduler(),
 		Reign:              e.cluster.Reign,
 		Now:                e.clock.now,
-		Limits:             e.cfg.sizeLimits(),
+		Limits:             e.wireLimits(),
 		Retention:          e.cfg.retentionPolicy(),
 		AuditRetention:     e.cfg.AuditRetention,
 		Problems:           problemNotifier,
@@ -147,5 +148,15 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 		Replace:            e.cluster.Peers().Replace,
 		Abilities:          e.cluster.Abilities(),
 		Logger:             e.log,
+
+		Kinds:               e.kinds,
+		ReloadKindsOfOthers: e.cluster.ReloadKindsOfOthers,
 	}), nil
+}
+
+// wireLimits returns what converts the jobs that this engine creates: its size limits, with the stored defaults of kinds.
+func (e *Engine) wireLimits() wire.Limits {
+	limits := e.cfg.sizeLimits()
+	limits.Kinds = e.kinds.Table()
+	return limits
 }

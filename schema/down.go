@@ -158,6 +158,7 @@ var contents = map[string]string{
 	"unique_keys.next_id": "submissions that wait for a unique key",
 	"keyed.held_until":    "notes that a failure frees a unique key",
 	"limits":              "limits",
+	"kinds":               "stored defaults of kinds",
 	"closings":            "closings of resources",
 	"signals":             "signals that no node has taken",
 	"links":               "approval links",
@@ -297,6 +298,11 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
 		what:      "operations have not ended, and the earlier release may take them for others",
 		cure:      "let them end, or stop them on the admin page, while the engines are running",
+	},
+	49: {
+		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND position('"uniqueByArgs": true' IN body) > 0`,
+		what:      "no engine has imported submissions with uniqueByArgs, which the earlier release would refuse",
+		cure:      "stop using that option, and let an engine run for a moment",
 	},
 	33: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND substring(body FOR 1) = '{'`,

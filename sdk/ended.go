@@ -112,6 +112,7 @@ func (c *Client) SubmitAfter(ctx context.Context, job Job, id string) (*Run, err
 	})
 	o.Name = ""
 	o.Unique, o.UniqueByArgs, o.UniqueFor, o.OnConflict, o.FreeOnFailure = "", false, 0, ConflictJoin, false
+	o.UniqueByValues = false
 	job.opts = &o
 	continuation := w.Add(job) // it has to be node 1, as if it had been submitted alone
 	continuation.After(w.Add(Ended(id, EndedOptions{Name: target.ShortFormName})))

@@ -73,7 +73,7 @@ func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T
 		return nil, fmt.Errorf("post: %w", invalid(errNoContext))
 	case !flow.isFlow:
 		return nil, invalid(fmt.Errorf("post %s: the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", s.name, flow.kind))
-	case flow.opts.Unique == "" && !flow.opts.UniqueByArgs:
+	case flow.opts.Unique == "" && flow.opts.keyFromArgsOption() == "":
 		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
 	}
 	var run *Run

@@ -188,7 +188,7 @@ func (j *Job) checkStartedByMessage() error {
 	switch {
 	case !j.isFlow:
 		return fmt.Errorf("the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", j.kind)
-	case j.opts.Unique == "" && !j.opts.UniqueByArgs:
+	case j.opts.Unique == "" && j.opts.keyFromArgsOption() == "":
 		return fmt.Errorf("the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", j.kind)
 	case j.opts.OnConflict != ConflictJoin:
 		return fmt.Errorf("the flow %q sets OnConflict, but the message goes to the run that holds the key; leave it out", j.kind)

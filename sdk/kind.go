@@ -30,7 +30,8 @@ type Kind[A, R any] struct {
 
 // NewKind returns a kind with this name, which has 1 to 200 bytes. The name is
 // stored with every job, so do not change it while jobs of the kind are
-// unfinished. The defaults apply to every job of the kind.
+// unfinished. The defaults apply to every job that is made with this value. To have
+// them apply to jobs from other programs too, call [Client.PutKind].
 func NewKind[A, R any](name string, defaults ...JobOptions) Kind[A, R] {
 	var o JobOptions
 	for _, d := range defaults {
@@ -72,18 +73,20 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 	if len(opts) > 0 {
 		o := *j.opts
 		o.UniqueByArgs = false // the kind's default only applies if the job has no key of its own
+		o.UniqueByValues = false
 		for _, p := range opts {
 			o = o.merge(p)
 			j.hasOwnName = j.hasOwnName || p.Name != ""
 		}
 		o.UniqueByArgs = o.UniqueByArgs || (j.opts.UniqueByArgs && o.Unique == "")
+		o.UniqueByValues = o.UniqueByValues || (j.opts.UniqueByValues && o.Unique == "")
 		j.opts = &o
 	}
 	j.args, j.err = encode(args)
 	if j.err != nil {
 		j.err = fmt.Errorf("arguments of kind %q: %w", k.name, j.err)
 	}
-	if d := k.defaults; d != nil && (d.Unique != "" || !d.UniqueByArgs && d.uniqueOptions() != (uniqueOptions{})) {
+	if d := k.defaults; d != nil && !d.uniqueOptions().suitKind() {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}
 	return j

@@ -114,10 +114,15 @@ func (c *Client) OpenResource(ctx context.Context, name string) error {
 
 // callLimitService calls the LimitService. All of its methods may be repeated.
 func callLimitService[T any](ctx context.Context, c *Client, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
+	return callFeature(ctx, c, "limits", what, do)
+}
+
+// callFeature makes a repeatable call of a method that older engines lack. feature names what they do not support.
+func callFeature[T any](ctx context.Context, c *Client, feature, what string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	return call(ctx, c, what, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*T, error) {
 		msg, err := messageOf(do(ctx, e))
 		if rpc.IsUnknownMethod(err) {
-			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support limits; upgrade it"))
+			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support "+feature+"; upgrade it"))
 		}
 		return msg, err
 	})

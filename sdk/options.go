@@ -19,8 +19,8 @@ import (
 )
 
 // JobOptions are the settings of a job. A field that is zero takes its value
-// from the options before it, then from the defaults of the kind, then from the
-// engine's default. No duration may be longer than ten years.
+// from the options before it, then from the defaults of the kind, then from those that
+// [Client.PutKind] has stored, then from the engine's default. No duration may be longer than ten years.
 type JobOptions struct {
 	// Name of the node: at most 200 bytes, without "/", and unique in its batch.
 	// Paths are made of these names. A job submitted on its own has no name; one
@@ -86,6 +86,9 @@ type JobOptions struct {
 	// both; but if UniqueByArgs is a default of the kind, a job's own Unique takes its place. Like any
 	// job with a key, such a job is refused in a graph and as the child of a flow.
 	UniqueByArgs bool
+	// UniqueByValues is like UniqueByArgs, but makes the key that other languages get with uniqueByArgs. A field that is
+	// empty, 0 or false counts as left out, also in a map, and the zone of a time does not count. If both are set, this one applies.
+	UniqueByValues bool
 }
 
 // Retry is a retry policy. A field that is zero takes its value from the policy
@@ -145,6 +148,7 @@ func (o JobOptions) merge(p JobOptions) JobOptions {
 	o.OnConflict = cmp.Or(p.OnConflict, o.OnConflict)
 	o.FreeOnFailure = o.FreeOnFailure || p.FreeOnFailure
 	o.UniqueByArgs = o.UniqueByArgs || p.UniqueByArgs
+	o.UniqueByValues = o.UniqueByValues || p.UniqueByValues
 	if !p.RunAt.IsZero() {
 		o.RunAt = p.RunAt
 	}

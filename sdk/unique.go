@@ -46,11 +46,12 @@ type uniqueOptions struct {
 	period        time.Duration
 	conflict      Conflict
 	freeOnFailure bool
-	byArgs        bool
+	// byArgs names the option that makes the key from the arguments. It is empty if there is none.
+	byArgs string
 }
 
 func (o *JobOptions) uniqueOptions() uniqueOptions {
-	return uniqueOptions{key: o.Unique, period: o.UniqueFor, conflict: o.OnConflict, freeOnFailure: o.FreeOnFailure, byArgs: o.UniqueByArgs}
+	return uniqueOptions{key: o.Unique, period: o.UniqueFor, conflict: o.OnConflict, freeOnFailure: o.FreeOnFailure, byArgs: o.keyFromArgsOption()}
 }
 
 func (o *WorkflowOptions) uniqueOptions() uniqueOptions {
@@ -62,11 +63,16 @@ var (
 	errKeyOfKind     = errors.New("unique: Unique is set, or its options without UniqueByArgs, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or give each job its Unique")
 )
 
+// suitKind reports whether the options can be the defaults of a kind.
+func (o uniqueOptions) suitKind() bool {
+	return o.key == "" && (o.byArgs != "" || o == uniqueOptions{})
+}
+
 // checkInGraph returns an error if any of the options is set, because a job in a graph cannot have a unique key.
 func (o uniqueOptions) checkInGraph() error {
 	switch {
-	case o.byArgs:
-		return errors.New("unique: UniqueByArgs is set, but only a workflow, or a job that is submitted on its own, can have a unique key; " +
+	case o.byArgs != "":
+		return errors.New("unique: " + o.byArgs + " is set, but only a workflow, or a job that is submitted on its own, can have a unique key; " +
 			"leave it out or, if it is a default of the kind, use a second Kind of the same name without it")
 	case o != uniqueOptions{}:
 		return errUniqueInGraph
@@ -77,11 +83,11 @@ func (o uniqueOptions) checkInGraph() error {
 // addUniqueKey adds the unique key of a job that is submitted on its own, and its options, to the job's submission.
 func (j *Job) addUniqueKey(s *heddlev1.Submission, codecs payload.Chain) error {
 	o := j.opts.uniqueOptions()
-	if o.byArgs && o.key != "" {
-		return fmt.Errorf("unique %q: set Unique or UniqueByArgs, not both", o.key)
+	if o.byArgs != "" && o.key != "" {
+		return fmt.Errorf("unique %q: set Unique or %s, not both", o.key, o.byArgs)
 	}
 	o.key = j.UniqueKey()
-	if o.byArgs {
+	if o.byArgs != "" {
 		o.key = codecs.UniqueKey(o.key)
 	}
 	return o.addTo(s)

@@ -224,6 +224,7 @@ func TestExamples(t *testing.T) {
 			t.Fatal(got.err)
 		}
 	}
+	storeChargeDefaults(t, address)
 	logged(t, c, id, 2, 412)
 	withWork := exampleWork(t, c, address)
 	try := func(example string) {

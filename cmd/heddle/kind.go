@@ -16,8 +16,8 @@ import (
 )
 
 func (p *program) kind() *cobra.Command {
-	noun := &cobra.Command{Use: "kind COMMAND", Short: "how each kind of job is doing", Example: "heddle kind list"}
-	group(noun, p.kindList())
+	noun := &cobra.Command{Use: "kind COMMAND", Short: "how each kind of job is doing, and its stored defaults", Example: "heddle kind list"}
+	group(noun, p.kindList(), p.kindDefaults(), p.kindReset())
 	return noun
 }
 

@@ -212,12 +212,14 @@ func (r *fileRun) missingWorkers(ctx context.Context, samples []sample) (notes [
 		return nil, err
 	}
 	notes = append(notes, missingReaders(r.file, workers.Msg.GetSessions())...)
+	defaults := visibleKindDefaults(ctx, r.e)
 	for _, s := range samples {
-		kinds, queue := []string{s.job.GetKind()}, cmp.Or(s.job.GetQueue(), "default")
+		kinds := []string{s.job.GetKind()}
 		if s.isRow && placeholder.Ready(s.job.GetKind()) {
 			kinds = append(kinds, placeholder.Kind)
 		}
 		for _, kind := range kinds {
+			queue := cmp.Or(s.job.GetQueue(), defaults.Get(kind).GetQueue(), "default")
 			note := fmt.Sprintf("no worker serves the kind %s in the queue %s", kind, queue)
 			if !slices.Contains(notes, note) && !slices.ContainsFunc(workers.Msg.GetSessions(), func(w *heddlev1.Session) bool { return serves(w, kind, queue) }) {
 				notes = append(notes, note)

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/kinds"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/retry"
@@ -51,8 +52,10 @@ func (r *fileRun) try(ctx context.Context) error {
 	}
 	graph := &heddlev1.Graph{}
 	var used []string
+	defaults := visibleKindDefaults(ctx, r.e).Get("smtp")
 	for _, s := range mails {
 		makeTrial(s.job, r.tryTo)
+		s.job = kinds.Apply(defaults, s.job)
 		used = append(append(used, s.job.GetUses()...), resource.Kind+s.job.GetKind(), resource.Queue+cmp.Or(s.job.GetQueue(), "default"))
 		graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: strings.ReplaceAll(s.title, "/", ", "), Node: &heddlev1.NodeSpec_Job{Job: s.job}})
 	}

@@ -150,6 +150,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views, deps.Audit}, compressed))
 	mux.Handle(rpc.NewBatchServiceHandler(&batchService{deps.Views, deps.Backlogs, deps.Scheduler}, compressed))
 	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Views, deps.Flows, deps.Commander, config.Limits}, compressed))
+	mux.Handle(rpc.NewKindServiceHandler(&kindService{deps.Kinds, config.Limits}, compressed))
 	mux.Handle(rpc.NewLimitServiceHandler(&limitService{deps.Limits, deps.Backlogs}, compressed))
 	mux.Handle(rpc.NewLiveServiceHandler(&liveService{deps.Live}, compressed))
 	mux.Handle(rpc.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, compressed))
@@ -159,7 +160,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Views}, compressed))
 	if deps.Cluster != nil {
 		mux.Handle(rpc.NewClusterServiceHandler(&clusterService{deps.Cluster}, compressed))
-		path, peers := rpc.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits}, uncompressed)
+		path, peers := rpc.NewPeerServiceHandler(&peerService{deps.Cluster, deps.Commander, config.Limits, deps.Kinds}, uncompressed)
 		mux.Handle(path, withPeerCertificate(peers))
 	}
 	registerReflection(mux, connect.WithInterceptors(outerInterceptors...))
@@ -173,7 +174,7 @@ func registerReflection(mux *http.ServeMux, option connect.HandlerOption) {
 		rpc.ClusterServiceName, rpc.BatchServiceName, rpc.StatsServiceName, rpc.LiveServiceName,
 		rpc.SessionServiceName, rpc.OperationServiceName, rpc.ScheduleServiceName, rpc.LimitServiceName,
 		rpc.ApprovalServiceName, rpc.ProgressServiceName, rpc.AccessServiceName, rpc.FlowServiceName,
-		rpc.AuditServiceName,
+		rpc.AuditServiceName, rpc.KindServiceName,
 	)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, option))
 	mux.Handle(grpcreflect.NewHandlerV1Alpha(reflector, option))

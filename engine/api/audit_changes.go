@@ -59,6 +59,8 @@ var auditedChanges = map[string]auditedChange{
 	rpc.FlowServiceRedirectMessagesProcedure: {audit.Change, "redirect messages", byCommand},
 	rpc.JobServiceRunNowProcedure:            {audit.Change, "run now", byCommand},
 	rpc.JobServiceRetryWithProcedure:         {audit.Change, "change arguments", byCommand},
+	rpc.KindServicePutProcedure:              {audit.Change, "put kind", byCommand},
+	rpc.KindServiceDeleteProcedure:           {audit.Change, "delete kind", byCommand},
 	rpc.LimitServicePutProcedure:             {audit.Change, "set limit", byCommand},
 	rpc.LimitServiceDeleteProcedure:          {audit.Change, "delete limit", byCommand},
 	rpc.LimitServiceCloseProcedure:           {audit.Change, "close resource", byCommand},

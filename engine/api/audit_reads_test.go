@@ -30,6 +30,9 @@ func filledWithRun(t *testing.T, descriptor protoreflect.MessageDescriptor, run 
 		switch {
 		case field.IsMap() && field.MapValue().Message() != nil && mayHoldPayload(field.MapValue().Message(), nil):
 			t.Fatalf("payloadSearch does not look into the map %s", field.FullName())
+		case field.IsMap() && isPayloadField(field):
+			message.Mutable(field).Map().Set(protoreflect.ValueOfString("run").MapKey(), protoreflect.ValueOfString(run.String()))
+			continue
 		case field.Kind() == protoreflect.StringKind:
 			value = protoreflect.ValueOfString(run.String())
 		case field.Kind() == protoreflect.BytesKind:

@@ -56,6 +56,10 @@ func subjectOf(request proto.Message) string {
 		subject = m.GetTo()
 	case *heddlev1.SessionServiceDrainRequest:
 		subject = "session " + strconv.FormatUint(m.GetSession(), 10)
+	case *heddlev1.KindServicePutRequest:
+		subject = m.GetDefaults().GetKind()
+	case *heddlev1.KindServiceDeleteRequest:
+		subject = m.GetKind()
 	case *heddlev1.LimitServicePutRequest:
 		subject = m.GetLimit().GetMatch()
 	case *heddlev1.LimitServiceDeleteRequest:

@@ -91,7 +91,7 @@ func (c checkedConn) Receive(into any) error {
 
 // checkRequest refuses the request of a restricted caller if it names a queue or a run that is not the caller's.
 func (g reachGuard) checkRequest(ctx context.Context, method methodInfo, request any) error {
-	caller := scopedCaller(access.From(ctx))
+	caller := scopedCaller{Caller: access.From(ctx)}
 	switch method.limitedBy {
 	case byQueue:
 		for _, queue := range queuesNamedBy(request) {

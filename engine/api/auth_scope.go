@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 
@@ -10,13 +11,21 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/kinds"
 	"github.com/heddle-io/heddle/internal/resource"
 )
 
 // scopedCaller keeps the queues and the new jobs in a request within the scope of its caller. It does no I/O, and lets
 // everything pass if the caller has no scope. Its methods come before the conversion of a message, because they give
 // the scope's tenant to the jobs that name none.
-type scopedCaller access.Caller
+type scopedCaller struct {
+	access.Caller
+	kinds *kinds.Table // the stored defaults, from which a job may get its queue
+}
+
+func scopedCallerOf(ctx context.Context, limits wire.Limits) scopedCaller {
+	return scopedCaller{access.From(ctx), limits.Kinds}
+}
 
 func (c scopedCaller) deny(format string, args ...any) error {
 	return fmt.Errorf("%w: %s is limited to %s, %s", model.ErrDenied, c.Name, c.Scope, fmt.Sprintf(format, args...))
@@ -29,9 +38,10 @@ func (c scopedCaller) checkQueue(queue string) error {
 	return c.deny("so it cannot use the queue %.200q; name one of its queues, or add this one to the token", queue)
 }
 
-// confineJob accepts nil, which stands for a node that is not a job.
-func (c scopedCaller) confineJob(job *heddlev1.JobSpec) error {
-	if job == nil {
+// confineJob checks the job or flow of a submission or node, if it has one.
+func (c scopedCaller) confineJob(work kinds.Work) error {
+	job := flow.Spec(work)
+	if job == nil || c.Scope.IsZero() {
 		return nil
 	}
 	if tenant := c.Scope.Tenant(); tenant != "" {
@@ -40,16 +50,21 @@ func (c scopedCaller) confineJob(job *heddlev1.JobSpec) error {
 			return c.deny("so it cannot submit for the tenant %.200q; leave the tenant out, or use that tenant's token", job.GetTenant())
 		}
 	}
-	return c.checkQueue(cmp.Or(job.GetQueue(), wire.DefaultQueue))
+	if len(c.Scope.Queues()) == 0 {
+		return nil
+	}
+	// The job keeps the queue that is checked here, even if the defaults of its kind change before it is created.
+	job.Queue = cmp.Or(job.GetQueue(), c.kinds.Of(work).GetQueue(), wire.DefaultQueue)
+	return c.checkQueue(job.GetQueue())
 }
 
 func (c scopedCaller) confineGraph(graph *heddlev1.Graph) error {
-	if !access.Caller(c).IsRestricted() {
+	if !c.IsRestricted() {
 		return nil
 	}
 	for _, node := range graph.GetNodes() {
 		c.confineTarget(node.GetWait().GetEnded())
-		if err := c.confineJob(flow.Spec(node)); err != nil {
+		if err := c.confineJob(node); err != nil {
 			return err
 		}
 	}
@@ -57,7 +72,7 @@ func (c scopedCaller) confineGraph(graph *heddlev1.Graph) error {
 }
 
 func (c scopedCaller) confineSubmission(sub *heddlev1.Submission) error {
-	return cmp.Or(c.confineJob(flow.Spec(sub)), c.confineGraph(sub.GetGraph()))
+	return cmp.Or(c.confineJob(sub), c.confineGraph(sub.GetGraph()))
 }
 
 // confineRound checks the children of a flow, and the queue to which Again moves it.
@@ -79,7 +94,7 @@ func (c scopedCaller) confineRound(round *heddlev1.Round) error {
 }
 
 func (c scopedCaller) confineReport(report *heddlev1.AttemptReport) error {
-	if !access.Caller(c).IsRestricted() {
+	if !c.IsRestricted() {
 		return nil
 	}
 	return cmp.Or(c.confineGraph(report.GetThen()), c.confineRound(report.GetRound()))

@@ -45,6 +45,7 @@ type Deps struct {
 	Operations Operations
 	Schedules  Schedules
 	Limits     Limits
+	Kinds      Kinds
 	Scheduler  Scheduler
 	Completer  Completer
 	Steps      Steps

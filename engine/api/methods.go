@@ -105,6 +105,10 @@ var methods = map[string]methodInfo{
 	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun, byRun},
 
+	rpc.KindServiceListProcedure:   {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.KindServicePutProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.KindServiceDeleteProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+
 	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun, byQueue}, // the job that runs a workflow file reads the limits
 	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 	rpc.LimitServiceDeleteProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
@@ -122,12 +126,13 @@ var methods = map[string]methodInfo{
 	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun, unscopedOnly},
 	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 
-	rpc.PeerServiceMeetProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
-	rpc.PeerServiceJoinProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
-	rpc.PeerServiceHintProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
-	rpc.PeerServiceDescribeProcedure: {forPeers, anyNode, brief, noRun, unscopedOnly},
-	rpc.PeerServiceReachProcedure:    {forPeers, anyNode, brief, noRun, unscopedOnly},
-	rpc.PeerServiceReplaceProcedure:  {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceMeetProcedure:        {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceJoinProcedure:        {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceHintProcedure:        {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceDescribeProcedure:    {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceReachProcedure:       {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceReplaceProcedure:     {forPeers, anyNode, brief, noRun, unscopedOnly},
+	rpc.PeerServiceReloadKindsProcedure: {forPeers, anyNode, brief, noRun, unscopedOnly},
 
 	rpc.ProgressServiceGetProcedure:         {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
 	rpc.ProgressServicePublishedProcedure:   {forViewersAndSubmitters, preferLeader, long, liveRun, byRun},

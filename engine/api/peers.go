@@ -20,6 +20,7 @@ type peerService struct {
 	cluster   Cluster
 	commander Commander
 	limits    wire.Limits
+	kinds     Kinds
 }
 
 var _ heddlev1connect.PeerServiceHandler = (*peerService)(nil)
@@ -100,6 +101,14 @@ func (s *peerService) Replace(ctx context.Context, req *connect.Request[heddlev1
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.PeerServiceReplaceResponse{Run: run.String()}), nil
+}
+
+// ReloadKinds reads the stored defaults of kinds, because the leader has changed them.
+func (s *peerService) ReloadKinds(ctx context.Context, _ *connect.Request[heddlev1.PeerServiceReloadKindsRequest]) (*connect.Response[heddlev1.PeerServiceReloadKindsResponse], error) {
+	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
+		return nil, err
+	}
+	return respond(&heddlev1.PeerServiceReloadKindsResponse{}, s.kinds.Reload(ctx))
 }
 
 // Reach succeeds if the database answers this engine. A leader that gets no answer from the

@@ -122,7 +122,7 @@ var (
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply
 		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill
 		LimitService/Put LimitService/Delete LimitService/Close LimitService/Open ApprovalService/Decide ApprovalService/Link
-		ProgressService/CreateToken`)
+		KindService/Put KindService/Delete ProgressService/CreateToken`)
 	admins  = words(`ClusterService/Remove ClusterService/Transfer ClusterService/Adopt`)
 	viewers = words(`WorkflowService/Get WorkflowService/FindIds WorkflowService/List WorkflowService/Graph WorkflowService/Nodes WorkflowService/Watch
 		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/ListResults WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
@@ -131,11 +131,11 @@ var (
 		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
 		StatsService/History StatsService/Kinds StatsService/Failures StatsService/Database LiveService/Watch LiveService/Look
 		WorkflowService/Find WorkflowService/FindIds ScheduleService/Get ScheduleService/List ScheduleService/Runs
-		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources ApprovalService/List
+		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources KindService/List ApprovalService/List
 		ProgressService/Get ProgressService/Published ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
 		WorkerService/LastResult WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
-	peerService = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace`)
+	peerService = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace PeerService/ReloadKinds`)
 	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.

@@ -9,7 +9,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -162,7 +161,7 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 	if m.GetRound() == nil {
 		return model.Report{}, wire.Invalid("round", "is not set")
 	}
-	if err := scopedCaller(access.From(ctx)).confineRound(m.GetRound()); err != nil {
+	if err := scopedCallerOf(ctx, s.limits).confineRound(m.GetRound()); err != nil {
 		return model.Report{}, auditRefusal(ctx, err)
 	}
 	if err := checkTargetsOfRound(ctx, s.flows, lease.Job.Workflow[:], m.GetRound()); err != nil {

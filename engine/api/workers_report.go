@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -65,7 +64,7 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 	valid = make([]model.Report, 0, len(reports))
 	parents := &parentResolver{reader: s.reader}
 	resolve := func(id uid.Workflow, path string) (dag.ID, error) { return parents.resolve(ctx, id, path) }
-	caller := scopedCaller(access.From(ctx))
+	caller := scopedCallerOf(ctx, s.limits)
 	for i, message := range reports {
 		var report model.Report
 		fault := auditRefusal(ctx, cmp.Or(caller.confineReport(message), checkTargetsOfReport(ctx, s.flows, message)))

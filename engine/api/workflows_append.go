@@ -28,7 +28,7 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	if err := scopedCaller(access.From(ctx)).confineGraph(m.GetGraph()); err != nil {
+	if err := scopedCallerOf(ctx, s.limits).confineGraph(m.GetGraph()); err != nil {
 		return nil, err
 	}
 	if err := s.checkMayAppend(ctx, id, lease); err != nil {

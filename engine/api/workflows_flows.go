@@ -80,7 +80,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	case start != nil && (m.GetWorkflowId() != "" || post.Key != "" || namesInnerFlow):
 		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
 	case start != nil:
-		if err := scopedCaller(access.From(ctx)).confineSubmission(start); err != nil {
+		if err := scopedCallerOf(ctx, s.limits).confineSubmission(start); err != nil {
 			return err
 		}
 		post.Start, err = s.limits.FlowToStart(start, post.Sender)

@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -28,7 +27,7 @@ func (s *workflowService) Submit(ctx context.Context, req *connect.Request[heddl
 	if len(messages) > maxSubmissions {
 		return nil, wire.Invalid("submissions", "%d submissions are over the limit of %d", len(messages), maxSubmissions)
 	}
-	caller := scopedCaller(access.From(ctx))
+	caller := scopedCallerOf(ctx, s.limits)
 	by := restrictionOf(ctx)
 	isForeign, err := s.reach.foreignIDs(ctx, by, messages...)
 	if err != nil {
@@ -128,7 +127,7 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 			return nil, io.EOF
 		}
 		var chunk *model.Chunk
-		chunk, chunkErr = nextChunk(stream, decoder, scopedCaller(access.From(ctx)))
+		chunk, chunkErr = nextChunk(stream, decoder, scopedCallerOf(ctx, s.limits))
 		if chunkErr != nil {
 			return nil, chunkErr
 		}

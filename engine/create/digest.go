@@ -2,6 +2,7 @@ package create
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
@@ -112,7 +113,7 @@ func (d *Digest) AddNode(n *model.NewNode) {
 		d.number(tagBatch)
 		d.batch(n.Batch)
 	} else {
-		j := n.Job
+		j := cmp.Or(n.Job.AsSent, n.Job)
 		d.number(tagJob)
 		d.text(j.Kind)
 		d.text(j.Queue)

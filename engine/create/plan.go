@@ -21,6 +21,8 @@ type Plan struct {
 	Nodes   int32         // the number of nodes, without the root
 	// By is set if a restricted caller submits it.
 	By *model.Restriction
+	// QueueFromKind is true for a lone job that leaves its queue to the stored defaults of its kind.
+	QueueFromKind bool
 
 	Batches  []BatchRow // the root comes first; a lone job has none
 	Jobs     []JobRow

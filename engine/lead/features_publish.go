@@ -25,6 +25,7 @@ func (l *Leader) publishFeatures(ctx context.Context) {
 		{&published.Tags, func() error { return l.requireTags(ctx) }},
 		{&published.JSON, func() error { return l.requireLevel(ctx, fsm.AbilitiesJSON, "submissions from SQL") }},
 		{&published.Together, func() error { return l.RequireRunWaits(ctx) }},
+		{&published.UniqueByArgs, func() error { return l.requireLevel(ctx, fsm.AbilitiesLanguages, "unique_by_args") }},
 	} {
 		for f.require() != nil {
 			if !pace.Wait(ctx, nil, featureTimeout) {

@@ -4,7 +4,7 @@
 //
 // Every engine has a Leader, whether it leads or not. Any engine writes submissions, and only the one that leads
 // does the rest. Lead starts a goroutine for each kind of background work, and waits for them. The caller starts one
-// for Run. Posts and signals each have a goroutine while some are waiting to be written.
+// for Run and one for PollKinds. Posts and signals each have a goroutine while some are waiting to be written.
 package lead
 
 import (
@@ -76,6 +76,7 @@ type Config struct {
 	// Problems submits a job when a problem begins or ends. If nil, no such jobs are submitted.
 	Problems  *problems.Teller
 	Rules     *rules.Limits
+	Kinds     *rules.Kinds
 	Waits     *waits.Waits
 	Node      *raftsched.Current
 	Completer *finish.Completer
@@ -94,6 +95,8 @@ type Config struct {
 	AuditRetention time.Duration
 	// Leadership knows where the leader is.
 	Leadership api.Leadership
+	// ReloadKindsOfOthers returns once the other engines in reach have read the stored defaults of kinds.
+	ReloadKindsOfOthers func(ctx context.Context)
 	// SendHint sends a hint to the leader at an address.
 	SendHint func(ctx context.Context, leader string, hint api.Hint) error
 	// Replace asks the leader at an address to replace holder, the run that has a unique key, by a submission.

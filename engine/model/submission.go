@@ -23,6 +23,9 @@ type Job struct {
 	Delay       time.Duration // the job is not due before this time has passed since its submission
 	Flow        bool          // the job is a flow
 	Target      *Target       // set if the job is a wait for another run
+	// AsSent is the job without the stored defaults of its kind, or nil if there are none. A repeated submission is compared
+	// by it, because the defaults may have changed in between (I8).
+	AsSent *Job
 }
 
 // NewNode describes a node that is to be created. Exactly one of Job and Batch is set.

@@ -1,4 +1,4 @@
-// Package rules (internal to the engine, not API) stores the limits that people set, which resources are
+// Package rules (internal to the engine, not API) stores the defaults of kinds, the limits that people set, which resources are
 // closed, and the starts that long rates count. It has nothing to do with the rules of graphs in package dag.
 //
 // Only the leader writes them. It passes all limits to its dispatcher after each change, and a new leader

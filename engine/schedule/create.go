@@ -171,8 +171,12 @@ func (k *Keeper) submissionFor(s *runToStart) (model.Submission, error) {
 		return model.Submission{}, explainDamage(err)
 	}
 	s.rules.Stamp(&work, s.At, s.lastRan)
+	if err := k.limits.ResolveUnique(&work, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
+		return model.Submission{}, err
+	}
 	sub, err := k.limits.Submission(&work)
 	if err == nil {
+		k.limits.Kinds.FillSubmission(&work) // a default delay does not make the run late
 		s.startBy = s.rules.StartBy(s.At, &work)
 	}
 	return sub, err

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/kinds"
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
@@ -39,6 +40,10 @@ func (k *Keeper) checkSchedule(s *heddlev1.Schedule, now time.Time) (*checkedSch
 	nodes, err := checkWork(s.GetWork())
 	if err != nil {
 		return nil, err
+	}
+	// The stored work has the key, which leaders of any release understand. Each run gets the defaults of its own time.
+	if err := kinds.ApplyUnique(nil, s.GetWork()); err != nil {
+		return nil, wire.Invalid("work.unique_by_args", "%v", err)
 	}
 	if _, err := k.limits.Submission(proto.CloneOf(s.GetWork())); err != nil {
 		return nil, wire.Within("work", err)

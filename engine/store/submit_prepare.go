@@ -67,6 +67,8 @@ func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, er
 	}
 	row.Flags |= create.RunFlags(sub)
 	plan := &create.Plan{ID: sub.ID, Lone: true, Repeat: sub.Repeat, Now: now.UnixMicro(), Nodes: 1, Jobs: []create.JobRow{row}, RowCount: 1}
+	asSent := sub.Nodes[0].Job.AsSent
+	plan.QueueFromKind = asSent != nil && asSent.Queue == create.DefaultQueue
 	plan.AddReady(&row)
 	return plan, nil
 }

@@ -95,7 +95,27 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 		if p.Jobs[0].Payload != nil {
 			submittedArgs = p.Jobs[0].Payload
 		}
-		same[p.ID] = ok && row.Route == p.Jobs[0].Route && bytes.Equal(args, submittedArgs)
+		if !ok || !bytes.Equal(args, submittedArgs) {
+			continue
+		}
+		same[p.ID], err = s.fitsRoute(ctx, p, row.Route)
+		if err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// fitsRoute reports whether a lone job may have got a route when it was first submitted. The default queue of its kind
+// may have been another one then.
+func (s *Store) fitsRoute(ctx context.Context, p *create.Plan, storedRoute int32) (bool, error) {
+	if isSame := storedRoute == p.Jobs[0].Route; isSame || !p.QueueFromKind {
+		return isSame, nil
+	}
+	stored, err := s.Route(ctx, storedRoute)
+	if err != nil {
+		return false, err
+	}
+	planned, err := s.Route(ctx, p.Jobs[0].Route)
+	return stored.Kind == planned.Kind, err
 }

@@ -29,6 +29,8 @@ type Engine struct {
 	JSON bool
 	// Together: all that needs fsm.AbilitiesTogether may be used, such as waits for other runs.
 	Together bool
+	// UniqueByArgs: submissions may ask for a unique key from their arguments.
+	UniqueByArgs bool
 	// LooksAgain: after a notification, the leader looks for submissions that were committed
 	// without one. Only the leader needs to do so.
 	LooksAgain bool
@@ -54,6 +56,7 @@ const (
 	withTags   = " and tags workflows"
 	withJSON   = " and reads JSON"
 	withLinks  = " and links runs"
+	withHashes = " and hashes arguments"
 	withKeys   = " and takes unique keys"
 )
 
@@ -84,6 +87,9 @@ func (e Engine) String() string {
 	if e.Together {
 		text += withLinks
 	}
+	if e.UniqueByArgs {
+		text += withHashes
+	}
 	if e.Unique {
 		text += withKeys
 	}
@@ -101,6 +107,7 @@ func ReadEngine(text string) Engine {
 	e.LooksAgain, e.Frees, e.Flows = strings.Contains(text, withLooks), strings.Contains(text, withFrees), strings.Contains(text, withFlows)
 	e.Tags, e.JSON = strings.Contains(text, withTags), strings.Contains(text, withJSON)
 	e.Together = strings.Contains(text, withLinks)
+	e.UniqueByArgs = strings.Contains(text, withHashes)
 	return e
 }
 
@@ -110,5 +117,6 @@ func (e Engine) With(other Engine) Engine {
 	e.LooksAgain, e.Frees, e.Flows = e.LooksAgain || other.LooksAgain, e.Frees || other.Frees, e.Flows || other.Flows
 	e.Tags, e.JSON = e.Tags || other.Tags, e.JSON || other.JSON
 	e.Together = e.Together || other.Together
+	e.UniqueByArgs = e.UniqueByArgs || other.UniqueByArgs
 	return e
 }

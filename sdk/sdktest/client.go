@@ -19,7 +19,7 @@ import (
 
 // Client returns a client for code under test that submits work. What it submits arrives in
 // this engine: check it with [Engine.WantSubmitted] or [Submitted], or run it with Drain.
-// Unique keys work as on a real engine. The client can also post messages, send signals, find a run by its key, and
+// Unique keys and PutKind work as on a real engine. The client can also post messages, send signals, find a run by its key, and
 // read a published state. A post that waits for a reply calls Drain. WatchPublished drains until the state changes, and
 // yields an error if the flow has to wait for the test. Any other call of the client or its runs returns an error.
 //
@@ -36,6 +36,9 @@ func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	serveMethod(e, mux, heddlev1connect.WorkflowServiceFindProcedure, e.serveFind)
 	serveMethod(e, mux, heddlev1connect.WorkflowServicePublishedProcedure, e.servePublished)
 	serveMethod(e, mux, heddlev1connect.ProgressServicePublishedProcedure, e.serveNextPublished)
+	serveMethod(e, mux, heddlev1connect.KindServicePutProcedure, e.servePutKind)
+	serveMethod(e, mux, heddlev1connect.KindServiceListProcedure, e.serveListKinds)
+	serveMethod(e, mux, heddlev1connect.KindServiceDeleteProcedure, e.serveDeleteKind)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		why := fmt.Errorf("the client of sdktest only submits, posts, sends and finds, and cannot call %s; use the methods of sdktest.Run in the test, or a real engine", path.Base(r.URL.Path))
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeFailedPrecondition, why)) // into memory

@@ -39,7 +39,7 @@ func (e *Engine) clientCodecs() (codecs []heddle.Codec) {
 
 // hashUniqueKeys gives the plain submission of a work the keys that a client with the engine's codecs would send.
 func (e *Engine) hashUniqueKeys(w heddle.Work, s *heddlev1.Submission) {
-	if job, isJob := w.(heddle.Job); isJob && job.Options().UniqueByArgs {
+	if job, isJob := w.(heddle.Job); isJob && (job.Options().UniqueByArgs || job.Options().UniqueByValues) {
 		s.Unique = e.codecChain().UniqueKey(s.GetUnique())
 	}
 	for _, node := range s.GetGraph().GetNodes() {

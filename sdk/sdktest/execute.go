@@ -185,6 +185,7 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end
 		events = slices.Insert(events, 0, dag.Event{Kind: dag.Cancel, Node: dag.Root})
 	}
 	before := len(r.jobs)
+	r.e.kinds.FillGraph(wire)
 	r.record(wire, graph, first) // apply queues the new jobs
 	r.stampKeys(first, scope.Nodes(keyNodes(wire)))
 	for _, j := range r.jobs[before:] {

@@ -288,6 +288,7 @@ func (r *Run) addNodes(id, into dag.ID, wire *heddlev1.Graph, filling bool) erro
 		return err
 	}
 	nodes[0].Filling = filling
+	r.e.kinds.FillGraph(wire)
 	r.record(wire, graph, first)
 	for _, j := range r.jobs[first:] {
 		j.inherit(r.jobs[id].spec)

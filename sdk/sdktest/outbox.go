@@ -116,6 +116,9 @@ func (e *Engine) deliverOne(d *delivery) (address string, err error) {
 
 // detach starts a child of the run as a run of its own, and returns its id.
 func (r *Run) detach(child *heddlev1.Submission) (string, error) {
+	if err := r.e.kinds.applyTo(child, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
+		return "", err
+	}
 	switch h := r.e.holder(child.GetUnique()); {
 	case h == nil:
 	case h.run.state == r.state:

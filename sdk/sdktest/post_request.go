@@ -46,6 +46,9 @@ func (e *Engine) postRequest(req *heddlev1.PostRequest) (m *message, started boo
 
 // postOrStart posts to the holder of a flow's unique key, which it starts if there is none.
 func (e *Engine) postOrStart(start *heddlev1.Submission, m *message, id string) (stored *message, started bool, err error) {
+	if err := e.kinds.applyTo(start, heddlev1.OnConflict_ON_CONFLICT_JOIN); err != nil {
+		return nil, false, err
+	}
 	key := messageKey{unique: start.GetUnique(), node: 1, signal: m.signal, id: id}
 	h := e.holder(key.unique)
 	switch {

@@ -149,6 +149,9 @@ func (s *Schedule) start(at time.Time) {
 	s.e.t.Helper()
 	work := proto.CloneOf(s.work)
 	work.Id = uuid.Must(uuid.NewV7()).String()
+	if err := s.e.kinds.applyTo(work, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
+		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
+	}
 	s.rules.Stamp(work, at, s.lastRan())
 	if uniqueFor := work.GetUniqueFor(); uniqueFor != nil {
 		work.UniqueFor = durationpb.New(s.rules.KeyHoldTime(at, s.e.now, uniqueFor.AsDuration()))

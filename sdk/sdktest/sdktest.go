@@ -117,6 +117,7 @@ type Engine struct {
 
 	schedules []*Schedule
 	limits    limits
+	kinds     storedKinds
 	targets   targets
 }
 

@@ -178,6 +178,9 @@ func (e *Engine) accept(s *heddlev1.Submission) (*Run, error) {
 	if r := e.accepted[s.GetId()]; r != nil {
 		return r, nil
 	}
+	if err := e.kinds.applyTo(s, heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN); err != nil {
+		return nil, err
+	}
 	r, err := e.submit(s)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,9 @@ func (l Limits) convertDeliveries(all []*heddlev1.Delivery, callByPlace map[int3
 	var out []model.Delivery
 	for i, m := range all {
 		call := callByPlace[m.GetPlace()]
+		if err := l.resolveUniqueOfDelivery(m); err != nil { // the stored body has the key, which leaders of any release understand
+			return nil, withinItem("deliveries", i, err)
+		}
 		body, err := proto.Marshal(m) // before the check, which may change the message
 		if err == nil {
 			err = l.checkDelivery(m, call)
@@ -44,6 +47,9 @@ func (l Limits) checkDelivery(m *heddlev1.Delivery, call *heddlev1.Call) error {
 
 // DetachedChild checks and converts the job or flow of a detach.
 func (l Limits) DetachedChild(m *heddlev1.Submission) (*model.Submission, error) {
+	if err := l.ResolveUnique(m, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
+		return nil, err
+	}
 	switch {
 	case flow.Spec(m) == nil:
 		return nil, Invalid("", "has no job or flow; set one of them")
@@ -83,8 +89,8 @@ func (l Limits) OutboxMessage(d *heddlev1.Delivery) (*model.Post, error) {
 	case m.GetPath() != "" || m.GetNode() != 0:
 		return nil, Invalid("workflow_id", "is empty, but path or node is set; name the run by its id")
 	case m.GetStart() != nil:
-		post.Key = m.GetStart().GetUnique()
 		post.Start, err = l.FlowToStart(m.GetStart(), nil)
+		post.Key = m.GetStart().GetUnique()
 	}
 	return &post, Within("start", err)
 }
@@ -104,6 +110,9 @@ func (l Limits) Message(m *heddlev1.PostRequest) (post model.Post, err error) {
 
 // FlowToStart checks and converts the flow that a message starts if no run holds its unique key.
 func (l Limits) FlowToStart(m *heddlev1.Submission, by *model.Restriction) (*model.Submission, error) {
+	if err := l.ResolveUnique(m, heddlev1.OnConflict_ON_CONFLICT_JOIN); err != nil {
+		return nil, err
+	}
 	switch {
 	case m.GetFlow() == nil:
 		return nil, Invalid("flow", "is not set; only a flow has a mailbox")

@@ -47,8 +47,8 @@ func newJobDefaults(headers map[string]string) (jobDefaults, error) {
 	return jobDefaults{headers: headers, encodedOptions: encoded}, nil
 }
 
-// convertJob checks a job and writes it to out. It may change the options in spec.
-func (l Limits) convertJob(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
+// convertJobAsSent is like convertJob, but ignores the stored defaults of the kind.
+func (l Limits) convertJobAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
 	if err := CheckKnownFields(spec); err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (l Limits) convertJob(spec *heddlev1.JobSpec, defaults *jobDefaults, out *m
 	return Within("options", convertOptions(spec.Options, defaults, out))
 }
 
-// convertFlow is like convertJob for a flow. A flow is stored as a job whose kind has flow.Prefix.
-func (l Limits) convertFlow(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
+// convertFlowAsSent is like convertJobAsSent for a flow. A flow is stored as a job whose kind has flow.Prefix.
+func (l Limits) convertFlowAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults, out *model.Job) error {
 	if err := checkRequiredText("kind", spec.GetKind(), maxTextBytes-len(flow.Prefix)); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (l Limits) convertFlow(spec *heddlev1.JobSpec, defaults *jobDefaults, out *
 	if len(spec.GetUses()) > 0 {
 		return Invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
 	}
-	if err := l.convertJob(spec, defaults, out); err != nil {
+	if err := l.convertJobAsSent(spec, defaults, out); err != nil {
 		return err
 	}
 	out.Kind = flow.Prefix + out.Kind

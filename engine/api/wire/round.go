@@ -89,7 +89,8 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 	}
 	if spec := m.GetAgainWith(); spec != nil {
 		round.ContinueOptions = &model.Job{}
-		if err := l.convertFlow(spec, &jobDefaults{}, round.ContinueOptions); err != nil {
+		// What again_with leaves unset stays as it is in this run, whatever defaults the kind has.
+		if err := l.convertFlowAsSent(spec, &jobDefaults{}, round.ContinueOptions); err != nil {
 			return nil, Within("again_with", err)
 		}
 		round.ContinueOptions.Queue = spec.GetQueue() // here, an empty queue means the current one, and not the default

@@ -51,6 +51,9 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 	if err := checkName("name", s.GetName()); err != nil {
 		return sub, jobDefaults{}, err
 	}
+	if err := l.ResolveUnique(s, heddlev1.OnConflict_ON_CONFLICT_RUN_AGAIN); err != nil {
+		return sub, jobDefaults{}, err
+	}
 	// convertUnique removes a header that the jobs must not get, so it comes before newJobDefaults.
 	sub.Unique, err = convertUnique(s, id.String())
 	if err != nil {

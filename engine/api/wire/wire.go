@@ -6,7 +6,10 @@
 // Postgres, such as those that users write in their own transactions.
 package wire
 
-import "github.com/heddle-io/heddle/internal/bounds"
+import (
+	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/kinds"
+)
 
 // These bound the fields of messages. Unlike Limits, they cannot be configured.
 const (
@@ -24,10 +27,17 @@ const DefaultQueue = "default"
 // Limits has the configurable bounds: the size of arguments and results, which are called bodies,
 // and the number of nodes in a graph. Its methods convert the messages that these bounds apply to.
 // The zero value refuses every body, so start from DefaultLimits.
-type Limits bounds.Engine
+type Limits struct {
+	MaxBody, MaxNodes int
+	// Kinds has the stored defaults, which every converted job gets. It may be nil.
+	Kinds *kinds.Table
+}
 
 // DefaultLimits returns the limits of an engine whose configuration sets none.
-func DefaultLimits() Limits { return Limits(bounds.DefaultEngine()) }
+func DefaultLimits() Limits {
+	defaults := bounds.DefaultEngine()
+	return Limits{MaxBody: defaults.MaxBody, MaxNodes: defaults.MaxNodes}
+}
 
 // CheckNodeCount refuses a graph that has more than MaxNodes nodes.
 func (l Limits) CheckNodeCount(nodes int) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/kinds"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
@@ -29,11 +30,13 @@ type Job struct {
 	limits      wire.Limits
 	// Page is the address of the admin page.
 	Page string
+	// Kinds has the stored defaults. The job gets no unique key from them, since that could swallow a message.
+	Kinds *kinds.Table
 }
 
 // NewJob checks the job that a configuration names. Its args are JSON, or empty.
 func NewJob(kind, queue string, args []byte, limits wire.Limits) (*Job, error) {
-	j := &Job{kind: kind, queue: cmp.Or(queue, "default"), limits: limits, Page: "http://localhost"}
+	j := &Job{kind: kind, queue: queue, limits: limits, Page: "http://localhost"}
 	switch {
 	case kind == "":
 		return nil, errors.New("kind is empty; name the kind of the job, such as http or smtp")
@@ -89,9 +92,16 @@ func (j *Job) submission(m message) (model.Submission, error) {
 			return model.Submission{}, fmt.Errorf("args: %w", err)
 		}
 	}
-	return j.limits.Submission(&heddlev1.Submission{Work: &heddlev1.Submission_Job{Job: &heddlev1.JobSpec{
-		Kind: j.kind, Queue: j.queue, Key: Key, Priority: 1, ArgsJson: string(args),
-	}}})
+	spec := kinds.Apply(j.Kinds.Get(j.kind), &heddlev1.JobSpec{Kind: j.kind, Queue: j.queue, Key: Key, Priority: 1, ArgsJson: string(args)})
+	// These would be packed into the column key, by which the search for problems recognizes these jobs.
+	spec.Tenant = ""
+	spec.Uses = nil
+	return j.limits.Submission(&heddlev1.Submission{Work: &heddlev1.Submission_Job{Job: spec}})
+}
+
+// currentQueue returns the queue to which the next job goes.
+func (j *Job) currentQueue() string {
+	return cmp.Or(j.queue, j.Kinds.Get(j.kind).GetQueue(), wire.DefaultQueue)
 }
 
 // slackText escapes what Slack reads as a mention or a link.

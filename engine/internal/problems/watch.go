@@ -61,7 +61,7 @@ func (w *Watch) due(found *model.Problems, job *Job) (due []*heddlev1.Problem) {
 			waiting[p.GetSubject()], worth = since, found.At.Sub(since) >= workerAway
 		case heddlev1.ProblemType_PROBLEM_TYPE_CLOSED:
 			worth = p.GetUntil().AsTime().Sub(p.GetFirst().AsTime()) > shortClosing &&
-				!slices.Contains([]string{resource.Kind + job.kind, resource.Queue + job.queue}, p.GetSubject())
+				!slices.Contains([]string{resource.Kind + job.kind, resource.Queue + job.currentQueue()}, p.GetSubject())
 		case heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK:
 			worth = found.At.Sub(p.GetFirst().AsTime()) > shortClosing
 		}

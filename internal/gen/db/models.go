@@ -330,6 +330,13 @@ type Keyed struct {
 	HeldUntil  pgtype.Timestamptz
 }
 
+type Kind struct {
+	Kind      string
+	Defaults  []byte
+	ChangedAt pgtype.Timestamptz
+	ChangedBy string
+}
+
 type LastResult struct {
 	Schedule int64
 	Kind     string

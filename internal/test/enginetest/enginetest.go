@@ -34,6 +34,7 @@ type Client struct {
 	Sessions  heddlev1connect.SessionServiceClient
 	Cluster   heddlev1connect.ClusterServiceClient
 	Limits    heddlev1connect.LimitServiceClient
+	Kinds     heddlev1connect.KindServiceClient
 	Approvals heddlev1connect.ApprovalServiceClient
 	t         testing.TB
 }
@@ -67,6 +68,7 @@ func dial(t testing.TB, url string, config *tls.Config) *Client {
 		Batches:               heddlev1connect.NewBatchServiceClient(h, url),
 		Sessions:              heddlev1connect.NewSessionServiceClient(h, url),
 		Limits:                heddlev1connect.NewLimitServiceClient(h, url),
+		Kinds:                 heddlev1connect.NewKindServiceClient(h, url),
 		Approvals:             heddlev1connect.NewApprovalServiceClient(h, url),
 		Cluster:               heddlev1connect.NewClusterServiceClient(h, url),
 		t:                     t,

@@ -260,7 +260,7 @@ func TestFiltersBehindACommit(t *testing.T) {
 func TestSQLRefuses(t *testing.T) {
 	t.Parallel()
 	conn := connectTo(t, enginetest.Database(t))
-	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, Together: true, LooksAgain: true})
+	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, Together: true, UniqueByArgs: true, LooksAgain: true})
 	var said string
 	if err := conn.QueryRow(t.Context(), "SELECT obj_description('heddle.submissions'::regclass, 'pg_class')").Scan(&said); err != nil || said != all.String() {
 		t.Errorf("new tables say %q, want %q: %v", said, all, err)

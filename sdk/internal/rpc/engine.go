@@ -35,6 +35,7 @@ type Services struct {
 	Batches    heddlev1connect.BatchServiceClient
 	Schedules  heddlev1connect.ScheduleServiceClient
 	Limits     heddlev1connect.LimitServiceClient
+	Kinds      heddlev1connect.KindServiceClient
 	Progress   heddlev1connect.ProgressServiceClient
 	Approvals  heddlev1connect.ApprovalServiceClient
 	Cluster    heddlev1connect.ClusterServiceClient
@@ -53,6 +54,7 @@ func NewEngine(client connect.HTTPClient, addr string, opts ...connect.ClientOpt
 		Progress:   heddlev1connect.NewProgressServiceClient(client, addr, opts...),
 		Schedules:  heddlev1connect.NewScheduleServiceClient(client, addr, opts...),
 		Limits:     heddlev1connect.NewLimitServiceClient(client, addr, opts...),
+		Kinds:      heddlev1connect.NewKindServiceClient(client, addr, opts...),
 		Approvals:  heddlev1connect.NewApprovalServiceClient(client, addr, opts...),
 		Cluster:    heddlev1connect.NewClusterServiceClient(client, addr, opts...),
 		Flows:      heddlev1connect.NewFlowServiceClient(client, addr, opts...),

@@ -50,6 +50,7 @@ type Engine struct {
 	Progress   heddlev1connect.ProgressServiceClient
 	Schedules  heddlev1connect.ScheduleServiceClient
 	Limits     heddlev1connect.LimitServiceClient
+	Kinds      heddlev1connect.KindServiceClient
 	Approvals  heddlev1connect.ApprovalServiceClient
 	Workflows  heddlev1connect.WorkflowServiceClient
 	Sessions   heddlev1connect.SessionServiceClient
@@ -106,6 +107,7 @@ func (t Target) Open() (*Engine, error) {
 		Progress:   heddlev1connect.NewProgressServiceClient(caller, at, options...),
 		Schedules:  heddlev1connect.NewScheduleServiceClient(caller, at, options...),
 		Limits:     heddlev1connect.NewLimitServiceClient(caller, at, options...),
+		Kinds:      heddlev1connect.NewKindServiceClient(caller, at, options...),
 		Approvals:  heddlev1connect.NewApprovalServiceClient(caller, at, options...),
 		Workflows:  heddlev1connect.NewWorkflowServiceClient(caller, at, options...),
 		Stats:      heddlev1connect.NewStatsServiceClient(caller, at, options...),

@@ -1507,6 +1507,78 @@ func (x *PeerServiceDescribeResponse) GetStatus() *ClusterServiceStatusResponse 
 	return nil
 }
 
+type PeerServiceReloadKindsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerServiceReloadKindsRequest) Reset() {
+	*x = PeerServiceReloadKindsRequest{}
+	mi := &file_heddle_v1_cluster_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerServiceReloadKindsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerServiceReloadKindsRequest) ProtoMessage() {}
+
+func (x *PeerServiceReloadKindsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_cluster_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerServiceReloadKindsRequest.ProtoReflect.Descriptor instead.
+func (*PeerServiceReloadKindsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{22}
+}
+
+type PeerServiceReloadKindsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerServiceReloadKindsResponse) Reset() {
+	*x = PeerServiceReloadKindsResponse{}
+	mi := &file_heddle_v1_cluster_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerServiceReloadKindsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerServiceReloadKindsResponse) ProtoMessage() {}
+
+func (x *PeerServiceReloadKindsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_cluster_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerServiceReloadKindsResponse.ProtoReflect.Descriptor instead.
+func (*PeerServiceReloadKindsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_cluster_proto_rawDescGZIP(), []int{23}
+}
+
 var File_heddle_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_cluster_proto_rawDesc = "" +
@@ -1630,7 +1702,9 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\x1aPeerServiceDescribeRequest\x12\x18\n" +
 	"\aexamine\x18\x01 \x01(\bR\aexamine\"^\n" +
 	"\x1bPeerServiceDescribeResponse\x12?\n" +
-	"\x06status\x18\x01 \x01(\v2'.heddle.v1.ClusterServiceStatusResponseR\x06status*O\n" +
+	"\x06status\x18\x01 \x01(\v2'.heddle.v1.ClusterServiceStatusResponseR\x06status\"\x1f\n" +
+	"\x1dPeerServiceReloadKindsRequest\" \n" +
+	"\x1ePeerServiceReloadKindsResponse*O\n" +
 	"\bSuffrage\x12\x18\n" +
 	"\x14SUFFRAGE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSUFFRAGE_VOTER\x10\x01\x12\x15\n" +
@@ -1639,14 +1713,15 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"\x06Status\x12&.heddle.v1.ClusterServiceStatusRequest\x1a'.heddle.v1.ClusterServiceStatusResponse\"\x03\x90\x02\x01\x12Y\n" +
 	"\x06Remove\x12&.heddle.v1.ClusterServiceRemoveRequest\x1a'.heddle.v1.ClusterServiceRemoveResponse\x12_\n" +
 	"\bTransfer\x12(.heddle.v1.ClusterServiceTransferRequest\x1a).heddle.v1.ClusterServiceTransferResponse\x12V\n" +
-	"\x05Adopt\x12%.heddle.v1.ClusterServiceAdoptRequest\x1a&.heddle.v1.ClusterServiceAdoptResponse2\x84\x04\n" +
+	"\x05Adopt\x12%.heddle.v1.ClusterServiceAdoptRequest\x1a&.heddle.v1.ClusterServiceAdoptResponse2\xe8\x04\n" +
 	"\vPeerService\x12M\n" +
 	"\x04Meet\x12!.heddle.v1.PeerServiceMeetRequest\x1a\".heddle.v1.PeerServiceMeetResponse\x12M\n" +
 	"\x04Join\x12!.heddle.v1.PeerServiceJoinRequest\x1a\".heddle.v1.PeerServiceJoinResponse\x12M\n" +
 	"\x04Hint\x12!.heddle.v1.PeerServiceHintRequest\x1a\".heddle.v1.PeerServiceHintResponse\x12^\n" +
 	"\bDescribe\x12%.heddle.v1.PeerServiceDescribeRequest\x1a&.heddle.v1.PeerServiceDescribeResponse\"\x03\x90\x02\x01\x12P\n" +
 	"\x05Reach\x12\".heddle.v1.PeerServiceReachRequest\x1a#.heddle.v1.PeerServiceReachResponse\x12V\n" +
-	"\aReplace\x12$.heddle.v1.PeerServiceReplaceRequest\x1a%.heddle.v1.PeerServiceReplaceResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\aReplace\x12$.heddle.v1.PeerServiceReplaceRequest\x1a%.heddle.v1.PeerServiceReplaceResponse\x12b\n" +
+	"\vReloadKinds\x12(.heddle.v1.PeerServiceReloadKindsRequest\x1a).heddle.v1.PeerServiceReloadKindsResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_cluster_proto_rawDescOnce sync.Once
@@ -1661,7 +1736,7 @@ func file_heddle_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_heddle_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_heddle_v1_cluster_proto_goTypes = []any{
 	(Suffrage)(0),                          // 0: heddle.v1.Suffrage
 	(*Member)(nil),                         // 1: heddle.v1.Member
@@ -1686,18 +1761,20 @@ var file_heddle_v1_cluster_proto_goTypes = []any{
 	(*PeerServiceReplaceResponse)(nil),     // 20: heddle.v1.PeerServiceReplaceResponse
 	(*PeerServiceDescribeRequest)(nil),     // 21: heddle.v1.PeerServiceDescribeRequest
 	(*PeerServiceDescribeResponse)(nil),    // 22: heddle.v1.PeerServiceDescribeResponse
-	nil,                                    // 23: heddle.v1.Member.FeaturesEntry
-	nil,                                    // 24: heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
-	(*durationpb.Duration)(nil),            // 25: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),          // 26: google.protobuf.Timestamp
+	(*PeerServiceReloadKindsRequest)(nil),  // 23: heddle.v1.PeerServiceReloadKindsRequest
+	(*PeerServiceReloadKindsResponse)(nil), // 24: heddle.v1.PeerServiceReloadKindsResponse
+	nil,                                    // 25: heddle.v1.Member.FeaturesEntry
+	nil,                                    // 26: heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
+	(*durationpb.Duration)(nil),            // 27: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),          // 28: google.protobuf.Timestamp
 }
 var file_heddle_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Member.suffrage:type_name -> heddle.v1.Suffrage
-	25, // 1: heddle.v1.Member.last_contact:type_name -> google.protobuf.Duration
-	23, // 2: heddle.v1.Member.features:type_name -> heddle.v1.Member.FeaturesEntry
-	26, // 3: heddle.v1.Member.started_at:type_name -> google.protobuf.Timestamp
+	27, // 1: heddle.v1.Member.last_contact:type_name -> google.protobuf.Duration
+	25, // 2: heddle.v1.Member.features:type_name -> heddle.v1.Member.FeaturesEntry
+	28, // 3: heddle.v1.Member.started_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: heddle.v1.ClusterServiceStatusResponse.members:type_name -> heddle.v1.Member
-	24, // 5: heddle.v1.ClusterServiceStatusResponse.features:type_name -> heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
+	26, // 5: heddle.v1.ClusterServiceStatusResponse.features:type_name -> heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
 	11, // 6: heddle.v1.PeerServiceMeetRequest.from:type_name -> heddle.v1.PeerServiceMeetResponse
 	1,  // 7: heddle.v1.PeerServiceJoinRequest.member:type_name -> heddle.v1.Member
 	14, // 8: heddle.v1.PeerServiceHintRequest.lanes:type_name -> heddle.v1.Lane
@@ -1712,18 +1789,20 @@ var file_heddle_v1_cluster_proto_depIdxs = []int32{
 	21, // 17: heddle.v1.PeerService.Describe:input_type -> heddle.v1.PeerServiceDescribeRequest
 	17, // 18: heddle.v1.PeerService.Reach:input_type -> heddle.v1.PeerServiceReachRequest
 	19, // 19: heddle.v1.PeerService.Replace:input_type -> heddle.v1.PeerServiceReplaceRequest
-	3,  // 20: heddle.v1.ClusterService.Status:output_type -> heddle.v1.ClusterServiceStatusResponse
-	5,  // 21: heddle.v1.ClusterService.Remove:output_type -> heddle.v1.ClusterServiceRemoveResponse
-	7,  // 22: heddle.v1.ClusterService.Transfer:output_type -> heddle.v1.ClusterServiceTransferResponse
-	9,  // 23: heddle.v1.ClusterService.Adopt:output_type -> heddle.v1.ClusterServiceAdoptResponse
-	11, // 24: heddle.v1.PeerService.Meet:output_type -> heddle.v1.PeerServiceMeetResponse
-	13, // 25: heddle.v1.PeerService.Join:output_type -> heddle.v1.PeerServiceJoinResponse
-	16, // 26: heddle.v1.PeerService.Hint:output_type -> heddle.v1.PeerServiceHintResponse
-	22, // 27: heddle.v1.PeerService.Describe:output_type -> heddle.v1.PeerServiceDescribeResponse
-	18, // 28: heddle.v1.PeerService.Reach:output_type -> heddle.v1.PeerServiceReachResponse
-	20, // 29: heddle.v1.PeerService.Replace:output_type -> heddle.v1.PeerServiceReplaceResponse
-	20, // [20:30] is the sub-list for method output_type
-	10, // [10:20] is the sub-list for method input_type
+	23, // 20: heddle.v1.PeerService.ReloadKinds:input_type -> heddle.v1.PeerServiceReloadKindsRequest
+	3,  // 21: heddle.v1.ClusterService.Status:output_type -> heddle.v1.ClusterServiceStatusResponse
+	5,  // 22: heddle.v1.ClusterService.Remove:output_type -> heddle.v1.ClusterServiceRemoveResponse
+	7,  // 23: heddle.v1.ClusterService.Transfer:output_type -> heddle.v1.ClusterServiceTransferResponse
+	9,  // 24: heddle.v1.ClusterService.Adopt:output_type -> heddle.v1.ClusterServiceAdoptResponse
+	11, // 25: heddle.v1.PeerService.Meet:output_type -> heddle.v1.PeerServiceMeetResponse
+	13, // 26: heddle.v1.PeerService.Join:output_type -> heddle.v1.PeerServiceJoinResponse
+	16, // 27: heddle.v1.PeerService.Hint:output_type -> heddle.v1.PeerServiceHintResponse
+	22, // 28: heddle.v1.PeerService.Describe:output_type -> heddle.v1.PeerServiceDescribeResponse
+	18, // 29: heddle.v1.PeerService.Reach:output_type -> heddle.v1.PeerServiceReachResponse
+	20, // 30: heddle.v1.PeerService.Replace:output_type -> heddle.v1.PeerServiceReplaceResponse
+	24, // 31: heddle.v1.PeerService.ReloadKinds:output_type -> heddle.v1.PeerServiceReloadKindsResponse
+	21, // [21:32] is the sub-list for method output_type
+	10, // [10:21] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1740,7 +1819,7 @@ func file_heddle_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_cluster_proto_rawDesc), len(file_heddle_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

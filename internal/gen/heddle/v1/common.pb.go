@@ -624,7 +624,7 @@ func (x *JobOptions) GetKeyStamp() []byte {
 	return nil
 }
 
-// JobSpec describes a job to submit.
+// JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService).
 type JobSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name that selects the handler: 1 to 200 bytes.

@@ -186,7 +186,10 @@ type Submission struct {
 	FreeOnFailure bool `protobuf:"varint,12,opt,name=free_on_failure,json=freeOnFailure,proto3" json:"free_on_failure,omitempty"`
 	// Labels by which people find the workflow: at most 50, of at most 200 bytes.
 	// The jobs of a graph do not get them. A single job or flow gets them as its own.
-	Tags          []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
+	Tags []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
+	// The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
+	// same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
+	UniqueByArgs  bool `protobuf:"varint,70,opt,name=unique_by_args,json=uniqueByArgs,proto3" json:"unique_by_args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -330,6 +333,13 @@ func (x *Submission) GetTags() []string {
 		return x.Tags
 	}
 	return nil
+}
+
+func (x *Submission) GetUniqueByArgs() bool {
+	if x != nil {
+		return x.UniqueByArgs
+	}
+	return false
 }
 
 type isSubmission_Work interface {
@@ -4766,7 +4776,7 @@ var File_heddle_v1_workflow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
-	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\xe9\x04\n" +
+	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\x8f\x05\n" +
 	"\n" +
 	"Submission\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -4785,7 +4795,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\von_conflict\x18\v \x01(\x0e2\x15.heddle.v1.OnConflictR\n" +
 	"onConflict\x12&\n" +
 	"\x0ffree_on_failure\x18\f \x01(\bR\rfreeOnFailure\x12\x12\n" +
-	"\x04tags\x18\x0e \x03(\tR\x04tags\x1a:\n" +
+	"\x04tags\x18\x0e \x03(\tR\x04tags\x12$\n" +
+	"\x0eunique_by_args\x18F \x01(\bR\funiqueByArgs\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x06\n" +

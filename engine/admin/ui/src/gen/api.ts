@@ -131,7 +131,7 @@ export interface JobOptions {
   keyStamp?: Bytes;
 }
 
-/** JobSpec describes a job to submit. */
+/** JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService). */
 export interface JobSpec {
   /** The name that selects the handler: 1 to 200 bytes. */
   kind?: string;
@@ -1228,6 +1228,11 @@ export interface Submission {
    * The jobs of a graph do not get them. A single job or flow gets them as its own.
    */
   tags?: string[];
+  /**
+   * The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
+   * same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
+   */
+  uniqueByArgs?: boolean;
 }
 
 export interface SubmitRequest {
@@ -2174,6 +2179,12 @@ export interface PeerServiceDescribeRequest {
 
 export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
+}
+
+export interface PeerServiceReloadKindsRequest {
+}
+
+export interface PeerServiceReloadKindsResponse {
 }
 
 export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE" | "CALL_TYPE_AWAIT" | "CALL_TYPE_TELL" | "CALL_TYPE_DETACH";
@@ -3465,6 +3476,61 @@ export interface FlowServiceRedirectMessagesResponse {
 }
 
 /**
+ * KindDefaults fill in what a JobSpec leaves unset. What the job sets wins, even the queue "default" or a duration of 0.
+ * Uses, tags and headers are combined. Retry policies are merged field by field, without the fields that the job's own backoff does not use.
+ */
+export interface KindDefaults {
+  /** The kind of a job, or "flow:" and the kind of a flow. */
+  kind?: string;
+  /** These are as in JobSpec. The priority comes before that of a batch or workflow. */
+  queue?: string;
+  priority?: number;
+  key?: string;
+  tenant?: string;
+  uses?: string[];
+  options?: JobOptions;
+  /** As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it. */
+  uniqueByArgs?: boolean;
+  /** As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own. */
+  uniqueFor?: Duration;
+  onConflict?: OnConflict;
+  freeOnFailure?: boolean;
+}
+
+export interface KindServicePutRequest {
+  defaults?: KindDefaults;
+}
+
+export interface KindServicePutResponse {
+  /** False if the kind had these defaults already. */
+  changed?: boolean;
+}
+
+export interface KindServiceListRequest {
+}
+
+export interface KindServiceListResponse {
+  kinds?: StoredKind[];
+}
+
+/** StoredKind has the defaults of a kind, and says who has stored them. */
+export interface StoredKind {
+  defaults?: KindDefaults;
+  changedAt?: Timestamp;
+  changedBy?: string;
+}
+
+export interface KindServiceDeleteRequest {
+  /** As in KindDefaults. */
+  kind?: string;
+}
+
+export interface KindServiceDeleteResponse {
+  /** False if the kind had no defaults. */
+  deleted?: boolean;
+}
+
+/**
  * Limit is a rule about the resources that match it. If several rules match a
  * resource, the most specific one that sets a field decides about that field.
  */
@@ -4433,6 +4499,7 @@ export interface Methods {
   "PeerService/Describe": { request: PeerServiceDescribeRequest; response: PeerServiceDescribeResponse; stream: false };
   "PeerService/Reach": { request: PeerServiceReachRequest; response: PeerServiceReachResponse; stream: false };
   "PeerService/Replace": { request: PeerServiceReplaceRequest; response: PeerServiceReplaceResponse; stream: false };
+  "PeerService/ReloadKinds": { request: PeerServiceReloadKindsRequest; response: PeerServiceReloadKindsResponse; stream: false };
   "LiveService/Watch": { request: LiveServiceWatchRequest; response: LiveServiceWatchResponse; stream: true };
   "LiveService/Look": { request: LiveServiceLookRequest; response: LiveServiceLookResponse; stream: false };
   "WorkerService/OpenSession": { request: OpenSessionRequest; response: OpenSessionResponse; stream: false };
@@ -4453,6 +4520,9 @@ export interface Methods {
   "FlowService/Standings": { request: FlowServiceStandingsRequest; response: FlowServiceStandingsResponse; stream: false };
   "FlowService/DropMessages": { request: FlowServiceDropMessagesRequest; response: FlowServiceDropMessagesResponse; stream: false };
   "FlowService/RedirectMessages": { request: FlowServiceRedirectMessagesRequest; response: FlowServiceRedirectMessagesResponse; stream: false };
+  "KindService/Put": { request: KindServicePutRequest; response: KindServicePutResponse; stream: false };
+  "KindService/List": { request: KindServiceListRequest; response: KindServiceListResponse; stream: false };
+  "KindService/Delete": { request: KindServiceDeleteRequest; response: KindServiceDeleteResponse; stream: false };
   "LimitService/List": { request: LimitServiceListRequest; response: LimitServiceListResponse; stream: false };
   "LimitService/Put": { request: LimitServicePutRequest; response: LimitServicePutResponse; stream: false };
   "LimitService/Delete": { request: LimitServiceDeleteRequest; response: LimitServiceDeleteResponse; stream: false };

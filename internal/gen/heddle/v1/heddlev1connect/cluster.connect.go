@@ -55,6 +55,8 @@ const (
 	PeerServiceReachProcedure = "/heddle.v1.PeerService/Reach"
 	// PeerServiceReplaceProcedure is the fully-qualified name of the PeerService's Replace RPC.
 	PeerServiceReplaceProcedure = "/heddle.v1.PeerService/Replace"
+	// PeerServiceReloadKindsProcedure is the fully-qualified name of the PeerService's ReloadKinds RPC.
+	PeerServiceReloadKindsProcedure = "/heddle.v1.PeerService/ReloadKinds"
 )
 
 // ClusterServiceClient is a client for the heddle.v1.ClusterService service.
@@ -237,6 +239,8 @@ type PeerServiceClient interface {
 	// Replace asks the leader to let a submission take the place of the run that
 	// holds its unique key.
 	Replace(context.Context, *connect.Request[v1.PeerServiceReplaceRequest]) (*connect.Response[v1.PeerServiceReplaceResponse], error)
+	// ReloadKinds is answered once this very node has read the stored defaults of kinds again.
+	ReloadKinds(context.Context, *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error)
 }
 
 // NewPeerServiceClient constructs a client for the heddle.v1.PeerService service. By default, it
@@ -287,17 +291,24 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(peerServiceMethods.ByName("Replace")),
 			connect.WithClientOptions(opts...),
 		),
+		reloadKinds: connect.NewClient[v1.PeerServiceReloadKindsRequest, v1.PeerServiceReloadKindsResponse](
+			httpClient,
+			baseURL+PeerServiceReloadKindsProcedure,
+			connect.WithSchema(peerServiceMethods.ByName("ReloadKinds")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // peerServiceClient implements PeerServiceClient.
 type peerServiceClient struct {
-	meet     *connect.Client[v1.PeerServiceMeetRequest, v1.PeerServiceMeetResponse]
-	join     *connect.Client[v1.PeerServiceJoinRequest, v1.PeerServiceJoinResponse]
-	hint     *connect.Client[v1.PeerServiceHintRequest, v1.PeerServiceHintResponse]
-	describe *connect.Client[v1.PeerServiceDescribeRequest, v1.PeerServiceDescribeResponse]
-	reach    *connect.Client[v1.PeerServiceReachRequest, v1.PeerServiceReachResponse]
-	replace  *connect.Client[v1.PeerServiceReplaceRequest, v1.PeerServiceReplaceResponse]
+	meet        *connect.Client[v1.PeerServiceMeetRequest, v1.PeerServiceMeetResponse]
+	join        *connect.Client[v1.PeerServiceJoinRequest, v1.PeerServiceJoinResponse]
+	hint        *connect.Client[v1.PeerServiceHintRequest, v1.PeerServiceHintResponse]
+	describe    *connect.Client[v1.PeerServiceDescribeRequest, v1.PeerServiceDescribeResponse]
+	reach       *connect.Client[v1.PeerServiceReachRequest, v1.PeerServiceReachResponse]
+	replace     *connect.Client[v1.PeerServiceReplaceRequest, v1.PeerServiceReplaceResponse]
+	reloadKinds *connect.Client[v1.PeerServiceReloadKindsRequest, v1.PeerServiceReloadKindsResponse]
 }
 
 // Meet calls heddle.v1.PeerService.Meet.
@@ -330,6 +341,11 @@ func (c *peerServiceClient) Replace(ctx context.Context, req *connect.Request[v1
 	return c.replace.CallUnary(ctx, req)
 }
 
+// ReloadKinds calls heddle.v1.PeerService.ReloadKinds.
+func (c *peerServiceClient) ReloadKinds(ctx context.Context, req *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error) {
+	return c.reloadKinds.CallUnary(ctx, req)
+}
+
 // PeerServiceHandler is an implementation of the heddle.v1.PeerService service.
 type PeerServiceHandler interface {
 	// Meet asks a node who it is; fresh nodes find each other by it.
@@ -348,6 +364,8 @@ type PeerServiceHandler interface {
 	// Replace asks the leader to let a submission take the place of the run that
 	// holds its unique key.
 	Replace(context.Context, *connect.Request[v1.PeerServiceReplaceRequest]) (*connect.Response[v1.PeerServiceReplaceResponse], error)
+	// ReloadKinds is answered once this very node has read the stored defaults of kinds again.
+	ReloadKinds(context.Context, *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error)
 }
 
 // NewPeerServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -394,6 +412,12 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(peerServiceMethods.ByName("Replace")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerServiceReloadKindsHandler := connect.NewUnaryHandler(
+		PeerServiceReloadKindsProcedure,
+		svc.ReloadKinds,
+		connect.WithSchema(peerServiceMethods.ByName("ReloadKinds")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.PeerService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case PeerServiceMeetProcedure:
@@ -408,6 +432,8 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 			peerServiceReachHandler.ServeHTTP(w, r)
 		case PeerServiceReplaceProcedure:
 			peerServiceReplaceHandler.ServeHTTP(w, r)
+		case PeerServiceReloadKindsProcedure:
+			peerServiceReloadKindsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -439,4 +465,8 @@ func (UnimplementedPeerServiceHandler) Reach(context.Context, *connect.Request[v
 
 func (UnimplementedPeerServiceHandler) Replace(context.Context, *connect.Request[v1.PeerServiceReplaceRequest]) (*connect.Response[v1.PeerServiceReplaceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.PeerService.Replace is not implemented"))
+}
+
+func (UnimplementedPeerServiceHandler) ReloadKinds(context.Context, *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.PeerService.ReloadKinds is not implemented"))
 }

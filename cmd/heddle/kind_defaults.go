@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/kinds"
+)
+
+func (p *program) kindDefaults() *cobra.Command {
+	return p.calls(&cobra.Command{
+		Use:         "defaults",
+		Short:       "the default options that programs have stored for their kinds",
+		Example:     "heddle kind defaults",
+		SuggestFor:  []string{"options"},
+		Annotations: withRows,
+		Args:        takes(),
+	}, func(ctx context.Context, e *dial.Engine, _ []string) error {
+		res, err := e.Kinds.List(ctx, connect.NewRequest(&heddlev1.KindServiceListRequest{}))
+		if err != nil {
+			return err
+		}
+		name := func(k *heddlev1.StoredKind) string { return k.GetDefaults().GetKind() }
+		return listing[*heddlev1.StoredKind]{
+			id: name, none: "no kind has stored defaults",
+			columns: []output.Column{{Title: "kind"}, {Title: "changed"}, {Title: "by"}, {Title: "defaults"}},
+			ifUsed:  "by",
+			row: func(k *heddlev1.StoredKind) []string {
+				return []string{name(k), p.ago(k.GetChangedAt()), k.GetChangedBy(), kinds.Describe(k.GetDefaults())}
+			},
+			fields: "kind,changed_at,changed_by,defaults",
+			record: func(k *heddlev1.StoredKind) []string {
+				return []string{name(k), utc(k.GetChangedAt()), k.GetChangedBy(), kinds.Describe(k.GetDefaults())}
+			},
+		}.print(p, res.Msg.GetKinds(), res.Msg)
+	})
+}
+
+func (p *program) kindReset() *cobra.Command {
+	var agreed bool
+	cmd := p.calls(&cobra.Command{
+		Use:   "reset KIND",
+		Short: "remove the stored defaults of a kind",
+		Long: `Removes the stored defaults of a kind, until a program stores them again. Jobs that exist keep their options.
+For a flow, write "flow:" before its kind.`,
+		Example:           "heddle kind reset charge --yes",
+		SuggestFor:        []string{"rm", "remove", "delete"},
+		Args:              takes("KIND"),
+		ValidArgsFunction: p.completeKinds(),
+	}, func(ctx context.Context, e *dial.Engine, args []string) error {
+		if err := p.confirm(agreed, "%sRemove the stored defaults of %s?", p.on(), args[0]); err != nil {
+			return err
+		}
+		res, err := e.Kinds.Delete(ctx, connect.NewRequest(&heddlev1.KindServiceDeleteRequest{Kind: args[0]}))
+		if err != nil {
+			return err
+		}
+		if !res.Msg.GetDeleted() {
+			return fmt.Errorf("the kind %q has no stored defaults; to see which have: %s", args[0], p.command("kind", "defaults"))
+		}
+		return p.done(res.Msg, args[0], "the stored defaults of %s are removed", args[0])
+	})
+	cmd.Flags().BoolVarP(&agreed, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+// visibleKindDefaults returns the stored defaults, for warnings about where jobs will go. The table is empty if they cannot be
+// read, as with an older engine or a token with a scope.
+func visibleKindDefaults(ctx context.Context, e *dial.Engine) *kinds.Table {
+	var table kinds.Table
+	if res, err := e.Kinds.List(ctx, connect.NewRequest(&heddlev1.KindServiceListRequest{})); err == nil {
+		table.Replace(res.Msg.GetKinds())
+	}
+	return &table
+}

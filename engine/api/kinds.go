@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/engine/api/wire"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+)
+
+// Kinds keeps the stored defaults of kinds. Only the leader can change them.
+type Kinds interface {
+	List(ctx context.Context) ([]*heddlev1.StoredKind, error)
+	// Put and Delete return once all engines in reach know of the change.
+	Put(ctx context.Context, defaults *heddlev1.KindDefaults) (changed bool, err error)
+	Delete(ctx context.Context, kind string) (deleted bool, err error)
+	// Reload brings this engine's copy up to date.
+	Reload(ctx context.Context) error
+}
+
+// kindService implements the KindService.
+type kindService struct {
+	kinds  Kinds
+	limits wire.Limits
+}
+
+var _ heddlev1connect.KindServiceHandler = (*kindService)(nil)
+
+// Put replaces the defaults of a kind.
+func (s *kindService) Put(ctx context.Context, req *connect.Request[heddlev1.KindServicePutRequest]) (*connect.Response[heddlev1.KindServicePutResponse], error) {
+	if err := s.limits.KindDefaults(req.Msg.GetDefaults()); err != nil {
+		return nil, wire.Within("defaults", err)
+	}
+	changed, err := s.kinds.Put(ctx, req.Msg.GetDefaults())
+	return respond(&heddlev1.KindServicePutResponse{Changed: changed}, err)
+}
+
+// List returns all stored defaults.
+func (s *kindService) List(ctx context.Context, _ *connect.Request[heddlev1.KindServiceListRequest]) (*connect.Response[heddlev1.KindServiceListResponse], error) {
+	all, err := s.kinds.List(ctx)
+	return respond(&heddlev1.KindServiceListResponse{Kinds: all}, err)
+}
+
+// Delete removes the defaults of a kind.
+func (s *kindService) Delete(ctx context.Context, req *connect.Request[heddlev1.KindServiceDeleteRequest]) (*connect.Response[heddlev1.KindServiceDeleteResponse], error) {
+	if err := wire.RequiredText("kind", req.Msg.GetKind()); err != nil {
+		return nil, err
+	}
+	deleted, err := s.kinds.Delete(ctx, req.Msg.GetKind())
+	return respond(&heddlev1.KindServiceDeleteResponse{Deleted: deleted}, err)
+}

@@ -1,0 +1,59 @@
+package kinds
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+func parse[M proto.Message](t *testing.T, m M, text string) M {
+	t.Helper()
+	if err := protojson.Unmarshal([]byte(text), m); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestApply(t *testing.T) {
+	const everything = `{"queue": "q", "priority": 1, "key": "k", "tenant": "t", "uses": ["a"], "options": {"timeout": "1s", "heartbeatTimeout": "2s",
+		"waitTimeout": "3s", "deadline": "4s", "delay": "5s", "tags": ["a"], "headers": {"a": "1"},
+		"retry": {"attempts": 1, "backoff": "BACKOFF_EXPONENTIAL", "initial": "6s", "factor": 3, "max": "7s", "jitter": 0.5}}}`
+	const builtIn = `{"queue": "default", "priority": 2, "options": {"timeout": "0s", "retry": {"attempts": 10, "jitter": 0}}}`
+	retry := func(fields string) string { return `{"options": {"retry": {` + fields + `}}}` }
+	for name, c := range map[string]struct{ defaults, job, want string }{
+		"a bare job":      {everything, `{}`, everything},
+		"an empty policy": {everything, retry(``), everything},
+		"empty defaults":  {retry(``), everything, everything},
+		"built-in values": {`{"queue": "q", "priority": 1, "options": {"timeout": "1s", "retry": {"attempts": 1, "jitter": 0.5}}}`, builtIn, builtIn},
+		"combined": {
+			`{"uses": ["a", "b"], "options": {"tags": ["a"], "headers": {"a": "1", "b": "1"}}}`,
+			`{"uses": ["b", "c"], "options": {"tags": ["b"], "headers": {"b": "2"}}}`,
+			`{"uses": ["a", "b", "c"], "options": {"tags": ["a", "b"], "headers": {"a": "1", "b": "2"}}}`,
+		},
+		"the kind's delays": {retry(`"delays": ["1s"]`), retry(`"attempts": 2`), retry(`"attempts": 2, "backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
+		"the job's delays":  {retry(`"backoff": "BACKOFF_FIXED", "initial": "2s"`), retry(`"delays": ["1s"]`), retry(`"backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
+		"another backoff":   {retry(`"attempts": 2, "delays": ["1s"]`), retry(`"backoff": "BACKOFF_FIXED"`), retry(`"attempts": 2, "backoff": "BACKOFF_FIXED"`)},
+	} {
+		defaults := parse(t, &heddlev1.KindDefaults{}, c.defaults)
+		want := parse(t, &heddlev1.JobSpec{}, c.want)
+		once := Apply(defaults, parse(t, &heddlev1.JobSpec{}, c.job))
+		if twice := Apply(defaults, once); !proto.Equal(once, want) || !proto.Equal(twice, want) {
+			t.Errorf("%s: got %v, and then %v; want %v", name, once, twice, want)
+		}
+		if !proto.Equal(defaults, parse(t, &heddlev1.KindDefaults{}, c.defaults)) {
+			t.Errorf("%s: the defaults have changed to %v", name, defaults)
+		}
+	}
+}
+
+// Apply copies field by field, so it would drop a new one.
+func TestApplyKnowsAllFields(t *testing.T) {
+	for message, known := range map[proto.Message]int{&heddlev1.JobSpec{}: 10, &heddlev1.JobOptions{}: 9, &heddlev1.RetryPolicy{}: 7, &heddlev1.KindDefaults{}: 11} {
+		if descriptor := message.ProtoReflect().Descriptor(); descriptor.Fields().Len() != known {
+			t.Errorf("%s has a new field; add it to Apply and Describe", descriptor.Name())
+		}
+	}
+}
