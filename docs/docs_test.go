@@ -160,11 +160,11 @@ func pages(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	operations, err := filepath.Glob("operations/*.md")
+	inFolders, err := filepath.Glob("*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.Concat(manual, operations,
+	return slices.Concat(manual, inFolders,
 		[]string{"../README.md", "../OPERATIONS.md", "../CHANGELOG.md", "../SECURITY.md", "../deploy/README.md", "../bench/README.md",
 			"../cmd/worker/README.md"})
 }

@@ -15,7 +15,7 @@ if (files.length === 0) throw new Error(`no test file matches ${parts.join(" or 
 
 if (!process.env.HEDDLE_BIN) {
   process.env.HEDDLE_BIN = join(outdir, "bin");
-  const build = ["build", "-ldflags=-s", "-o", `${process.env.HEDDLE_BIN}/`, "./cmd/heddle", "./cmd/engine"];
+  const build = ["build", "-ldflags=-s", "-o", `${process.env.HEDDLE_BIN}/`, "./cmd/heddle", "./cmd/engine", "./examples/node/warehouse"];
   execFileSync("go", build, { cwd: join(root, "../.."), stdio: "inherit" });
 }
 

@@ -15,7 +15,7 @@ export interface RunningEngine extends EngineAddress {
 }
 
 /** Returns the path of one of Heddle's programs: in the folder HEDDLE_BIN, or else on the PATH. */
-export function program(name: "heddle" | "engine"): string {
+export function program(name: "heddle" | "engine" | "warehouse"): string {
   return join(process.env.HEDDLE_BIN ?? "", name);
 }
 
