@@ -2,14 +2,16 @@ import { setImmediate } from "node:timers";
 import { JobService } from "../gen/heddle/v1/queue_pb.js";
 import { type RunEnd, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
 import { unlessAborted } from "../rpc/abort.js";
-import { type Connection, longPollMs } from "../rpc/connection.js";
+import type { Connection } from "../rpc/connection.js";
 import { durationProto } from "../values/duration.js";
 import type { Logger } from "../values/logger.js";
 import { uuidBytes, uuidText } from "../values/uuid.js";
 
 const maxRunsPerRequest = 1000;
-// The first request is short, so that a missing worker is soon logged.
-const firstPollMs = 3000;
+// Requests are short, so that a missing worker is soon logged.
+const pollMs = 3000;
+// WaitMany may miss an end when the leader changes. So a run that has reached this age is left to Wait.
+const maxAgeMs = 30_000;
 const explainEveryMs = 60_000;
 
 interface RunWait {
@@ -74,7 +76,12 @@ export class Waiter {
       const wait = waits[end.place];
       if (wait && group.waits.delete(wait)) wait.resolve(end.succeeded ? end : undefined);
     }
+    const now = performance.now();
     for (const wait of group.waits) {
+      if (now - wait.submittedAt > maxAgeMs) {
+        wait.resolve(undefined);
+        continue;
+      }
       wait.group = this.#nextGroup();
       wait.group.waits.add(wait);
     }
@@ -82,7 +89,6 @@ export class Waiter {
 
   async #ask(waits: RunWait[], signal: AbortSignal | undefined): Promise<RunEnd[] | undefined> {
     const now = performance.now();
-    const pollMs = waits.some((wait) => now - wait.submittedAt < firstPollMs) ? firstPollMs : longPollMs;
     const runs = waits.map(({ workflowId, submittedAt }) => ({ workflowId, ageUs: BigInt(Math.ceil((now - submittedAt) * 1000)) }));
     const request = { runs, timeout: durationProto(pollMs) };
     try {
