@@ -17,8 +17,9 @@ BESIDE := /(internal/test/(rig|oracle)|deploy(/.*)?|examples(/.*)?)$$
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
 # Modules of their own, so that users do not get what they require.
 SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
+TYPESCRIPT := sdk/typescript
 
-.PHONY: help build test test-all test-postgres race lint generate verify bench tools ui chaos soak release image
+.PHONY: help build test test-all test-typescript node-modules test-postgres race lint generate verify bench tools ui chaos soak release image
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -37,11 +38,20 @@ image: ## build the container image IMAGE=heddle:local (needs Docker)
 test: ## test every part, with small rounds of the long ones; Postgres is found on the machine or downloaded
 	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s -p $(ATONCE) -timeout 15m $(TESTED)
 
-test-all: ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
+test-all: node-modules ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
 	for module in $(SIDE_MODULES); do $(GO) test -C $$module -count=1 -vet=off -ldflags=-w ./... || exit; done
 	$(GO) test -C internal/test/newest -vet=off -ldflags=-w github.com/heddle-io/heddle/engine/internal/sso
 	cd tools && $(GO) test -vet=off ./apicheck
+	$(MAKE) test-typescript
+
+test-typescript: node-modules ## test the TypeScript SDK, its manual and its example (needs Node 20.19 and npm)
+	cd $(TYPESCRIPT) && npm test
+
+node-modules: $(TYPESCRIPT)/node_modules/.package-lock.json
+
+$(TYPESCRIPT)/node_modules/.package-lock.json: $(TYPESCRIPT)/package-lock.json
+	cd $(TYPESCRIPT) && npm ci --silent
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
 	tools/test-postgres.sh
@@ -49,11 +59,12 @@ test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...
 
-lint: ## golangci-lint, with the rules of .golangci.yml, and oxlint on the admin page (needs Node 20.19 and npm)
+lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and oxlint on the TypeScript (needs Node 20.19 and npm)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
 	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
 	cd engine/admin/ui && npm ci --silent && npm run --silent lint
+	cd $(TYPESCRIPT) && npm run --silent check && npm run --silent lint
 
 # The generators run for seconds, so optimizing them would take longer than it saves.
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
@@ -61,8 +72,9 @@ tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
 		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen ./apicheck
 
-generate: tools ## regenerate internal/gen from proto/, schema/ and queries/
+generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
+	cd $(TYPESCRIPT) && $(BIN)/buf generate
 	$(BIN)/sqlc generate
 	$(BIN)/rowgen internal/gen/db
 
@@ -70,7 +82,7 @@ ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
 	tools/licenses.sh page >tools/page-licenses.txt
 
-verify: tools ## check the API against the releases, that generated code and the page are fresh, that go.mod is tidy
+verify: tools node-modules ## check the API against the releases, that generated code and the page are fresh, that go.mod is tidy
 	cd proto && $(BIN)/buf lint
 	sh tools/verify.sh $(BIN)
 

@@ -21,6 +21,8 @@ rm -f "$copy/engine/admin/ui/src/gen/api.ts"
 "$bin/apicheck" tools/apicheck/released || fail=1
 diff -r internal/gen "$copy/internal/gen" || { echo "internal/gen is stale: run make generate"; fail=1; }
 diff engine/admin/ui/src/gen/api.ts "$copy/engine/admin/ui/src/gen/api.ts" || { echo "engine/admin/ui/src/gen is stale: run make generate"; fail=1; }
+(cd sdk/typescript && "$bin/buf" generate --output "$copy/sdk/typescript")
+diff -r sdk/typescript/src/gen "$copy/sdk/typescript/src/gen" || { echo "sdk/typescript/src/gen is stale: run make generate"; fail=1; }
 (cd "$copy/engine/admin/ui" && npm ci --silent && npm run --silent build -- "$copy/dist") || fail=1
 diff -rq engine/admin/dist "$copy/dist" || { echo "engine/admin/dist is stale: run make ui"; fail=1; }
 for module in . bench examples/shop internal/test/drivers internal/test/newest; do

@@ -39,3 +39,19 @@ jobs:
             /tmp/heddle-chaos-*
             /tmp/heddle-screenshots
           if-no-files-found: ignore
+
+  # The job above has Debian's Node, which is the oldest that the TypeScript SDK supports.
+  newest-node:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - uses: actions/setup-node@v5
+        with:
+          node-version: lts/*
+      - run: make test-typescript

@@ -26,9 +26,9 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// The queries and the page have the same limit for a file as Go.
+// The queries and the TypeScript have the same limit for a file as Go.
 func TestSizesOfOtherSources(t *testing.T) {
-	for _, dir := range []string{"queries", "engine/admin/ui/src"} {
+	for _, dir := range []string{"queries", "engine/admin/ui/src", "sdk/typescript/src"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(file string, entry fs.DirEntry, err error) error {
 			switch {
 			case err != nil:
