@@ -216,7 +216,7 @@ func TestRevisionOfTheProtocolDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	e, c := newEngine(t, func(c *Config) {
-		*c = atLevel(*c, fsm.AbilitiesNow-1)
+		*c = atLevel(*c, fsm.AbilitiesLanguages-1)
 		c.SessionTTL = 10 * time.Minute
 	})
 	c.Put(enginetest.Lone("k", "", nil))

@@ -150,7 +150,7 @@ func (l *Leader) KeepsFlowNotes() bool { return l.cfg.Abilities.InUse() >= fsm.A
 func (l *Leader) FlowsWorkTogether() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesTogether }
 
 // ServesAnyLanguage reports whether workers may use revision 1 of their protocol. It does no I/O.
-func (l *Leader) ServesAnyLanguage() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesNow }
+func (l *Leader) ServesAnyLanguage() bool { return l.cfg.Abilities.InUse() >= fsm.AbilitiesLanguages }
 
 // requireFeature returns nil once the cluster uses a feature, and waits up to featureTimeout for that. It fails at
 // once if a member is known to lack the feature.
