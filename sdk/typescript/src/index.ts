@@ -37,6 +37,6 @@ export type { Outcome, State } from "./values/outcome.js";
 export type { Schema } from "./values/schema.js";
 export { uuidV7 as newRunId } from "./values/uuid.js";
 export type { JobContext, JobInfo, JobStep } from "./worker/context.js";
-export type { RunningAttempt, WorkerMiddleware } from "./worker/middleware.js";
+export type { RunningAttempt, RunningStep, WorkerMiddleware } from "./worker/middleware.js";
 export type { WorkerOptions } from "./worker/options.js";
 export { createWorker, type Worker } from "./worker/worker.js";

@@ -1,5 +1,6 @@
 // What the conformance suite cannot see of the worker: its options, its context, middleware, and the ways of JavaScript.
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -55,6 +56,19 @@ test("a backlog runs once, within the slots", async (t) => {
   assert.equal(await run.wait(), "succeeded");
   assert.deepEqual([ran.length, new Set(ran).size], [1000, 1000]);
   assert.ok(most > 1 && most <= 37, `${most} ran at once`);
+});
+
+test("a handler does not see what another has put into an AsyncLocalStorage", async (t) => {
+  const tenant = new AsyncLocalStorage();
+  t.after(() => tenant.disable());
+  const seen = new Set();
+  const handler = Task.handle((n) => {
+    seen.add(tenant.getStore());
+    tenant.enterWith(n);
+  });
+  const { client, queue } = await startWorker(t, [handler], { slots: 4 });
+  await Promise.all(Array.from({ length: 12 }, (_, n) => Task.call(client, n, { queue })));
+  assert.deepEqual([...seen], [undefined]);
 });
 
 test("whatever a handler throws becomes a readable error", async (t) => {

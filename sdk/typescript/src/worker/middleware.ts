@@ -15,6 +15,21 @@ export interface RunningAttempt {
   endAfter(thrown: unknown): End;
 }
 
+/** One try of a step, as middleware sees it. */
+export interface RunningStep {
+  /** In a flow, a repeated name has its number, as in "charge#2". */
+  readonly name: string;
+  readonly attempt: RunningAttempt;
+}
+
+/** A message that the function of a flow reads. */
+export interface ReceivedMessage {
+  signal: string;
+  headers: Record<string, string>;
+  /** No earlier round has received it. */
+  isNew: boolean;
+}
+
 /**
  * Wraps what a worker runs. A method awaits `next`, which throws if the work does. It may throw an error of its own, before or after.
  * It cannot change a result, or turn a failure into a success.
@@ -23,11 +38,11 @@ export interface WorkerMiddleware {
   /** Wraps every attempt of a job, and every round of a flow. */
   attempt?(attempt: RunningAttempt, next: () => Promise<void>): Promise<void>;
   /** Wraps each try of a step. It does not see a step whose result is stored already. */
-  step?(step: { readonly name: string; readonly attempt: RunningAttempt }, next: () => Promise<void>): Promise<void>;
+  step?(step: RunningStep, next: () => Promise<void>): Promise<void>;
   /** Returns headers for the jobs that a handler or a flow adds to its run. */
   headers?(attempt: RunningAttempt): Record<string, string>;
-  /** @internal A flow reads a message. `isNew` is false if an earlier round has received it. */
-  received?(attempt: RunningAttempt, message: { signal: string; headers: Record<string, string>; isNew: boolean }): void;
+  /** @internal A flow reads a message. */
+  received?(attempt: RunningAttempt, message: ReceivedMessage): void;
 }
 
 /** Runs work inside the method of each middleware that `enter` calls, the first one outermost. */

@@ -1,3 +1,4 @@
+import { AsyncResource } from "node:async_hooks";
 import { performance } from "node:perf_hooks";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Worker as Thread } from "node:worker_threads";
@@ -31,6 +32,7 @@ export class Runtime {
   readonly callCache = new CallCache();
   /** Is notified of everything that a stop waits for. */
   readonly changed = new Wakeup();
+  readonly #asyncScope = new AsyncResource("HeddleWorker");
   readonly #thread: Thread;
   #session: Session | undefined;
   /** Handlers of lost sessions count too. */
@@ -114,7 +116,9 @@ export class Runtime {
         now = busySince = performance.now();
       }
       if (this.#mustStop) attempt.abort(new ShutdownError("worker is stopping"));
-      void attempt.run(now);
+      // Each attempt gets an async scope of its own. Otherwise it would see what others have put into an AsyncLocalStorage.
+      const scope = this.#asyncScope.runInAsyncScope(() => new AsyncResource("HeddleAttempt"));
+      void scope.runInAsyncScope(attempt.run, attempt, now);
     }
   }
 
