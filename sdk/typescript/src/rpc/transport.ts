@@ -1,10 +1,11 @@
 // The Connect protocol in binary protobuf. The transport of connect-node is not used, because it cannot send a request in
 // parts, and does not tell an engine's errors from a proxy's. Whether a call may be repeated depends on that.
 import type { IncomingMessage } from "node:http";
-import { create, type DescMessage, type DescMethod, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { create, type DescMessage, type DescMethod, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type Transport } from "@connectrpc/connect";
 import { InvalidError, messageOf } from "../errors.js";
 import { engineFailure, failure } from "./failures.js";
+import { readMessage, writeMessage } from "./hot-messages.js";
 import type { HttpClient, HttpRequest } from "./http.js";
 
 // Each message of a stream follows a byte of flags and four bytes with its length.
@@ -26,7 +27,7 @@ export function createTransport(http: HttpClient, token: string): Transport {
   return {
     async unary(method, signal, timeoutMs, headers, input) {
       const response = await post(method, headers, { body: serialize(method.input, input), signal, timeoutMs });
-      const message = fromBinary(method.output, await readBody(http, response));
+      const message = readMessage(method.output, await readBody(http, response));
       return new Answer(false, method, message, response);
     },
     async stream(method, signal, timeoutMs, headers, input) {
@@ -70,7 +71,7 @@ function headersOf(response: IncomingMessage): Headers {
 
 function serialize<D extends DescMessage>(schema: D, message: MessageInitShape<D>): Uint8Array {
   try {
-    return toBinary(schema, create(schema, message));
+    return writeMessage(schema, create(schema, message));
   } catch (error) {
     throw new InvalidError(messageOf(error), { cause: error });
   }

@@ -1,6 +1,6 @@
 /** Returns a Buffer that shares the memory of some bytes. */
 export function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** Reports whether bytes begin with a text of ASCII characters. */

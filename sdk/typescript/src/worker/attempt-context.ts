@@ -180,7 +180,7 @@ export function jobInfo(lease: Lease): JobInfo {
   const fireTime = headers["heddle-fire-time"];
   return {
     id: `${uuidText(lease.workflowId)}/${lease.node}`, kind, name, queue, attempt, maxAttempts, priority, headers, uses,
-    tags: lease.options?.tags ?? [],
+    tags: lease.options?.tags.slice() ?? [],
     createdAt: new Date(Number(lease.createdUs) / 1000),
     runAt: new Date(Number(lease.runAtUs) / 1000),
     fireTime: fireTime ? new Date(fireTime) : undefined,

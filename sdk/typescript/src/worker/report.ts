@@ -1,8 +1,8 @@
 // Builds the report of an attempt.
-import { create, toBinary } from "@bufbuild/protobuf";
+import { toBinary } from "@bufbuild/protobuf";
 import { type Graph, GraphSchema } from "../gen/heddle/v1/common_pb.js";
 import type { Round } from "../gen/heddle/v1/flow_pb.js";
-import { type AttemptReport, AttemptReportSchema, Ending } from "../gen/heddle/v1/worker_pb.js";
+import { type AttemptReport, Ending } from "../gen/heddle/v1/worker_pb.js";
 import { durationProto } from "../values/duration.js";
 import { lostResult, whyLost } from "../values/result.js";
 import type { Attempt } from "./attempt.js";
@@ -10,13 +10,17 @@ import { type End, storableText } from "./ending.js";
 
 const maxErrorBytes = 32 << 10;
 
-// A copy of this is much cheaper than a call of create. The copies share its empty lists, which nothing changes.
-const emptyReport = { ...create(AttemptReportSchema) };
+const noBytes = new Uint8Array();
 
 /** Returns a report without payloads. */
 export function reportOf(attempt: Attempt, end: End): AttemptReport {
   const { workflowId, node, lease, flow } = attempt.lease;
-  const report = { ...emptyReport, workflowId, node, lease, ending: end.ending, steps: attempt.steps !== undefined };
+  // A literal is much cheaper than the library's create.
+  const report: AttemptReport = {
+    $typeName: "heddle.v1.AttemptReport", workflowId, node, lease, ending: end.ending, steps: attempt.steps !== undefined,
+    result: noBytes, error: "", errorCodes: [], ranUs: 0n, endedUsAgo: 0n, throttled: "", done: false, cutOff: false,
+    resultJson: "", replaceLargeResult: false, noResult: "", stepTries: 0,
+  };
   if (end.error) report.error = storableText(end.error, maxErrorBytes);
   if (end.delayMs) report.after = durationProto(end.delayMs);
   if (end.throttled && !flow) report.throttled = end.throttled;
