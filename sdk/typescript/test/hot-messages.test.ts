@@ -14,7 +14,9 @@ const samples: Partial<Record<ScalarType, unknown[]>> = {
 };
 
 function samplesOf(field: DescField): unknown[] {
-  const values = field.message ? [{}, { tags: ["a"] }, { tags: ["a"] }, { tags: ["b"] }] : field.enum ? [2] : samples[field.scalar]!;
+  if (field.name === "options") return [{}, { tags: ["a"] }, { tags: ["a"] }, { tags: ["b"] }];
+  if (field.message) return [{}];
+  const values = field.enum ? [2] : samples[field.scalar]!;
   return field.fieldKind === "list" ? [values] : values;
 }
 

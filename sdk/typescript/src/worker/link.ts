@@ -31,16 +31,17 @@ export class Link {
     return this.#engines.count;
   }
 
-  /** Sends further calls to this engine. */
+  /** Sends further calls to this engine, and fails the requests at others. No heartbeat would notice if one of those hangs. */
   follow(address: string): void {
     this.#engine = this.#engines.byAddress(address);
+    for (const [request, engine] of this.#inFlight) {
+      if (engine !== this.#engine) request.abort();
+    }
   }
 
-  /** Ends all pauses, and fails the requests that may hang: those at other engines and, if there is a new leader, all. */
+  /** Ends all pauses. If there is a new leader, it also fails all requests, which may be waiting at the old one. */
   reconnect(hasNewLeader: boolean): void {
-    for (const [request, engine] of this.#inFlight) {
-      if (hasNewLeader || engine !== this.#engine) request.abort();
-    }
+    if (hasNewLeader) for (const request of this.#inFlight.keys()) request.abort();
     this.#reconnected.notify();
   }
 

@@ -15,9 +15,10 @@ function loggerOf(write: (level: keyof Logger, message: string, fields?: Fields)
 
 /** Returns a logger that never throws, so that a broken log cannot keep a job from being reported. */
 export function guardedLogger(logger: Logger): Logger {
-  return loggerOf((level, message, fields = {}) => {
+  return loggerOf((level, message, fields) => {
     try {
-      logger[level](message, fields);
+      if (fields) logger[level](message, fields);
+      else logger[level](message);
     } catch (error) {
       process.emitWarning(`the logger of a Heddle worker has thrown: ${messageOf(error)}`);
     }

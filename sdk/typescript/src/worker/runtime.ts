@@ -160,7 +160,7 @@ export class Runtime {
         this.#outageIsLogged = true;
         return;
       case "refused":
-        return this.fail(toHeddleError("open session", new ConnectError(message.error, message.code)));
+        return this.fail(toHeddleError(message.operation, new ConnectError(message.error, message.code)));
       case "closed":
         if (message.error) logger.warn("session not closed", { error: message.error });
         this.#threadIsDone = true;

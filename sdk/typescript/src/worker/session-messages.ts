@@ -37,7 +37,7 @@ export type FromThread =
   | { type: "wantSnapshot" }
   | { type: "gone" }
   | { type: "outage"; error: string }
-  | { type: "refused"; code: Code; error: string }
+  | { type: "refused"; operation: string; code: Code; error: string }
   | { type: "closed"; error?: string };
 
 /** What the main thread sends. A snapshot is an encoded HeartbeatRequest with the closed polls and the leases of one instant. */

@@ -1,4 +1,4 @@
-// This thread opens the worker's sessions, sends their heartbeats, and finds the leader. It goes on while a handler blocks the main thread.
+// This thread opens sessions, sends their heartbeats, and finds the leader. It goes on while a handler blocks the main thread.
 //
 // Before each heartbeat, it asks the main thread for a snapshot of the closed polls and the leases. If none comes, it repeats
 // the last one. That is safe: the engine only takes back leases of the polls that the snapshot itself calls closed.
@@ -36,6 +36,11 @@ function post(message: FromThread): void {
   parentPort?.postMessage(message);
 }
 
+function postRefusal(operation: string, error: unknown): void {
+  const { code, rawMessage } = ConnectError.from(error);
+  post({ type: "refused", operation, code, error: rawMessage });
+}
+
 async function pauseAfterFailure(engine: Engine, error: unknown, retries: Retries): Promise<void> {
   engines.avoidUnreached(engine, error);
   engines.switchFrom(engine);
@@ -54,6 +59,7 @@ class Heartbeats {
   #epoch: bigint;
   #commandsSeen = 0n;
   #lastOneFailed = false;
+  #refusals = 0;
   #isUrgent = false;
   #isGone = false;
 
@@ -103,6 +109,7 @@ class Heartbeats {
     try {
       const leader = await this.#exchange(engine, waitMs);
       retries.reset();
+      this.#refusals = 0;
       if (leader && leader !== engine) void this.#probe(leader);
       return true;
     } catch (error) {
@@ -111,6 +118,8 @@ class Heartbeats {
         return true;
       }
       this.#lastOneFailed = true;
+      this.#refusals = isRefusal(error) ? this.#refusals + 1 : 0;
+      if (isRefusedEverywhere(this.#refusals, engines.count) && this.#mayHaveExpired) postRefusal("heartbeat", error);
       await pauseAfterFailure(engine, error, retries);
       return false;
     }
@@ -151,6 +160,10 @@ class Heartbeats {
     this.#lastOneFailed = false;
   }
 
+  get #mayHaveExpired(): boolean {
+    return sharedNow() > Atomics.load(this.aliveUntil, 0);
+  }
+
   #extend(sentAt: number): void {
     const until = BigInt(Math.floor(sentAt + this.#ttlMs));
     if (until > Atomics.load(this.aliveUntil, 0)) Atomics.store(this.aliveUntil, 0, until);
@@ -180,8 +193,7 @@ async function open(isFirst: boolean): Promise<Heartbeats | undefined> {
       refusals = isRefusal(error) ? refusals + 1 : 0;
       const noAddressWorks = isMisconfigured(error) && tries >= engines.count;
       if ((isFirst && (refusals > 0 || noAddressWorks)) || isRefusedEverywhere(refusals, engines.count)) {
-        const { code, rawMessage } = ConnectError.from(error);
-        post({ type: "refused", code, error: rawMessage });
+        postRefusal("open session", error);
         break;
       }
       await pauseAfterFailure(engine, error, retries);

@@ -1,0 +1,52 @@
+// The proxy of the conformance suite hides the members of a cluster. Here, proxies before one engine play those members.
+import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
+import { createServer, request as httpRequest } from "node:http";
+import type { AddressInfo } from "node:net";
+import { pipeline } from "node:stream";
+import { test, type TestContext } from "node:test";
+import { createClient, job } from "../src/index.js";
+import { sharedEngine } from "./support/engine.js";
+import { startWorker } from "./support/worker.js";
+
+const Task = job("task");
+const { url: engine } = await sharedEngine();
+const client = createClient({ engine, retryFor: "5m" });
+
+// Its `calls` emits the name of each method that is called.
+async function startMember(t: TestContext, headers: Record<string, string> = {}) {
+  const calls = new EventEmitter();
+  const server = createServer((request, response) => {
+    calls.emit(request.url!.split("/").at(-1)!);
+    const passedOn = httpRequest(engine + request.url, { method: "POST", headers: request.headers }, (answer) => {
+      pipeline(answer, response.writeHead(answer.statusCode!, { ...answer.headers, "heddle-members": "", ...headers }), () => {});
+    });
+    passedOn.on("error", () => response.destroy());
+    response.on("close", () => response.writableFinished || passedOn.destroy());
+    request.pipe(passedOn);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  const kill = () => server.on("connection", (socket) => socket.destroy()).closeAllConnections();
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, calls, kill };
+}
+
+test("a worker moves to the leader, and back when it cannot reach that", async (t) => {
+  const leader = await startMember(t);
+  const follower = await startMember(t, { "heddle-leader": leader.url });
+  const { queue, worker } = await startWorker(t, [Task.stub("done")], {}, { engine: follower.url });
+  await once(leader.calls, "Poll");
+  leader.kill();
+  assert.equal(await Task.call(client, undefined, { queue }), "done");
+  await worker.stop();
+});
+
+test("a worker goes on with a member that it has learned of", async (t) => {
+  const other = await startMember(t);
+  const first = await startMember(t, { "heddle-members": other.url });
+  const { queue, worker } = await startWorker(t, [Task.stub("done")], {}, { engine: first.url });
+  await once(first.calls, "Poll");
+  first.kill();
+  assert.equal(await Task.call(client, undefined, { queue }), "done");
+  await worker.stop();
+});
