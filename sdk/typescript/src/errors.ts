@@ -75,6 +75,9 @@ export class TimeoutError extends HeddleError {
 
   /** Reports whether a time limit is behind an error, even if that comes from another process. */
   static is(error: unknown): boolean {
+    for (const each of causesOf(error)) {
+      if (each instanceof OutcomeError && each.codes.includes(timeoutCode)) each.noteFoundTimeout();
+    }
     return codesOf(error).includes(timeoutCode);
   }
 }
@@ -95,6 +98,9 @@ export class OutcomeError extends HeddleError {
     this.reason = end.reason;
     this.mayHaveRun = end.mayHaveRun ?? false;
   }
+
+  /** @internal The error of a flow's call stores that the function has asked for a timeout, and found one. */
+  noteFoundTimeout(): void {}
 }
 
 /** The base of the classes that {@link errorType} returns. */

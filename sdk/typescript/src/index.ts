@@ -19,6 +19,14 @@ export {
   LeaseLostError, NoResultError, NotFoundError, OutcomeError, OverloadedError, RefusedError, RejectedError, ShutdownError,
   TimeoutError, UnavailableError, UndecidedError,
 } from "./errors.js";
+export type { Again, AgainOptions } from "./flow/again.js";
+export type { ChildOptions } from "./flow/children.js";
+export type { FlowEvent, ReceiveOptions } from "./flow/events.js";
+export type { Flow, FlowStepOptions, Stored } from "./flow/flow.js";
+export type { Future } from "./flow/future.js";
+export type { PreviewFilter, PreviewOptions } from "./flow/preview.js";
+export type { Finding, FindingType, PreviewedFlow, PreviewedKind, PreviewReport } from "./flow/preview-report.js";
+export type { FlowStepContext } from "./flow/step-try.js";
 export { existing, workflow } from "./graph/graph.js";
 export type { Batch, BatchOptions, Condition, GraphNode, Group, Parent, Workflow, WorkflowOptions } from "./graph/graph.js";
 export { approval, ended, type Wait, type WaitOptions } from "./graph/waits.js";

@@ -1,4 +1,189 @@
-/** What the function of a flow makes its calls with. */
-export interface Flow {
-  readonly id: string;
+import { noRetry } from "../control.js";
+import { InvalidError } from "../errors.js";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import { approval } from "../graph/waits.js";
+import type { Decision, Question } from "../kinds/question.js";
+import { checkFields, type Checks } from "../values/check.js";
+import { type Duration, toMillis } from "../values/duration.js";
+import type { Logger } from "../values/logger.js";
+import { checkSchema, type Schema } from "../values/schema.js";
+import { uuidText } from "../values/uuid.js";
+import type { Call } from "./call.js";
+import { askQuestion, checkFunction } from "./children.js";
+import { never } from "./driver.js";
+import { durationEvent, eventOf, type FlowEvent, timeEvent } from "./events.js";
+import { Future, pathOfFlow } from "./future.js";
+import { readAnswer } from "./read.js";
+import type { Round } from "./round.js";
+import type { FlowStepContext } from "./step-try.js";
+import { quote } from "./text.js";
+import type { WaitEvent } from "./waits.js";
+
+/** What a value is once it has been through JSON. A Date, for example, is a string. */
+export type Stored<T> = T extends { toJSON(): infer J } ? J : T extends object ? { [K in keyof T]: Stored<T[K]> } : T;
+
+/** The options of a flow's step. */
+export interface FlowStepOptions<T> {
+  /** Checks the stored result in every round. */
+  result?: Schema<T>;
+  /** Limits one try. Default: the `timeout` of the flow. */
+  timeout?: Duration;
+  /** Takes the work back if it has succeeded, and the flow then fails or is cancelled. It makes calls as the flow does. */
+  undo?(result: T): unknown;
+}
+
+const stepChecks: Checks<FlowStepOptions<unknown>> = {
+  result: checkSchema,
+  timeout: (field, value) => toMillis(value, field),
+  undo: checkFunction,
+};
+
+/**
+ * What the function of a flow makes its calls with. The function runs again from its first line each time the flow wakes,
+ * so everything that changes the world or reads it belongs in a call. It may await only calls, and promises that are made of them.
+ */
+export class Flow {
+  /** @internal */
+  readonly round: Round;
+  #log?: Logger;
+
+  /** @internal */
+  constructor(round: Round) {
+    this.round = round;
+  }
+
+  /** The id of the flow's run. */
+  get runId(): string {
+    return uuidText(this.round.host.lease.workflowId);
+  }
+
+  /** Logs with the job of the flow. It is silent while the function repeats what an earlier round has done. */
+  get log(): Logger {
+    const { round } = this;
+    const at = (level: keyof Logger): Logger["info"] => {
+      return (message, fields) => round.isPastReplay && round.host.context.log[level](message, fields);
+    };
+    this.#log ??= { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+    return this.#log;
+  }
+
+  /** Runs a step whose stored result is read by a schema. */
+  step<T>(name: string, work: (context: FlowStepContext) => unknown, options: FlowStepOptions<T> & { result: Schema<T> }): Promise<T>;
+  /**
+   * Runs `work` in this worker, and stores its result before it returns. If that throws, the flow's retry policy repeats it, and only
+   * the last error is thrown here, as an OutcomeError. If the worker dies, the step runs again, so pass its `key` on.
+   */
+  step<T>(name: string, work: (context: FlowStepContext) => T, options?: FlowStepOptions<Stored<Awaited<T>>>): Promise<Stored<Awaited<T>>>;
+  step(name: string, work: (context: FlowStepContext) => unknown, options?: FlowStepOptions<unknown>): Promise<unknown> {
+    return this.#call(() => {
+      checkFunction(`the work of the step ${quote(name)}`, work);
+      if (options) checkFields(`the options of the step ${quote(name)}`, options, stepChecks);
+      const { result, timeout, undo } = options ?? {};
+      const read = (ended: Call) => readAnswer(ended, result);
+      let call: Call | undefined;
+      // It is registered first, since a cancel may stop the function at the step.
+      if (undo) this.round.undos.register(() => call?.hasSucceeded && new Future(call, read).get().then(undo));
+      const step = this.round.steps.add({ name, work, timeoutMs: timeout === undefined ? undefined : toMillis(timeout) }, read);
+      call = step.call;
+      return step.promise;
+    });
+  }
+
+  /** Waits for a while, counted from when the flow first gets here. */
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#call(() => this.#sleep(name, durationEvent(duration, `the duration of the sleep ${quote(name)}`)));
+  }
+
+  /** Waits until a time, by the engine's clock. */
+  sleepUntil(name: string, time: Date): Promise<void> {
+    return this.#call(() => this.#sleep(name, timeEvent(time, `the time of the sleep ${quote(name)}`)));
+  }
+
+  #sleep(name: string, event: WaitEvent): Promise<void> {
+    return this.round.waits.wait({ name, type: CallType.SLEEP, kind: "" }, [event], () => undefined);
+  }
+
+  /**
+   * Waits for one of up to 100 events, and returns its key. If several have happened already, the first in the object wins.
+   * It cancels nothing, and it leaves a message in the mailbox: call `receive` next.
+   */
+  first<K extends string>(name: string, events: Record<K, FlowEvent>): Promise<K> {
+    return this.#call(() => {
+      const keys = Object.keys(events) as K[];
+      const list = keys.map((key) => eventOf(this.round, key, events[key]));
+      return this.round.waits.wait({ name, type: CallType.FIRST, kind: "" }, list, (winner) => keys[winner] as K);
+    });
+  }
+
+  /**
+   * Puts a question to people, and waits for a yes. It throws a RejectedError after a no, and an UndecidedError once `within`
+   * is over. A question that is open when the flow ends is withdrawn.
+   */
+  ask(name: string, question: Question, options?: { within?: Duration }): Promise<Decision> {
+    return this.startAsking(name, question, options).get();
+  }
+
+  /** Is {@link ask}, but does not wait. */
+  startAsking(name: string, question: Question, options?: { within?: Duration }): Future<Decision> {
+    return askQuestion(this.round, name, () => approval(question, options));
+  }
+
+  /** Answers the message that was received last. Only the first answer counts. It is sent before the next step or wait. */
+  reply(value?: unknown): void {
+    this.round.driver.request(() => this.round.replies.reply({ value }));
+  }
+
+  /** Is {@link reply} with an error or a text. The sender gets a RejectedError, and later rounds have to reject the message too. */
+  reject(reason: unknown): void {
+    this.round.driver.request(() => this.round.replies.reply({ rejection: reason }));
+  }
+
+  /** Sets what `run.published` reads. The value is encoded whenever the flow stores something, so an object is passed only once. */
+  publish(state: unknown): void {
+    this.round.driver.request(() => (this.round.writer.published = state));
+  }
+
+  /**
+   * Registers a function that runs if the flow fails or is cancelled: the last one first, until one fails. In a branch, use
+   * the option `undo` of the call instead, because the line after an await is never reached if another branch fails first.
+   */
+  undo(fn: () => unknown): void {
+    this.round.driver.request(() => {
+      checkFunction("undo", fn);
+      this.round.undos.register(fn);
+    });
+  }
+
+  /**
+   * Reports whether the flow takes the new branch of a change that has this name. It is false in flows that an earlier release
+   * has brought past this line, and it stays the same in later rounds. A flow in which it has been true is strict from then on.
+   */
+  since(change: string): boolean {
+    return this.round.driver.request(() => this.round.since(change)) ?? false;
+  }
+
+  /** Returns an error that ends the flow as failed when it is thrown. Most other errors count as bugs, and make it stuck. */
+  fail(reason: unknown): Error {
+    return noRetry(reason);
+  }
+
+  /** Returns the time of the newest answer that the function has got, or else that of the start. It is the same in every round. */
+  now(): Date {
+    return new Date(Math.floor(this.round.flowNowUs / 1000));
+  }
+
+  /** Returns where the flow is in its run, which is empty if it was submitted alone. It asks the engine, so call it in a step. */
+  path(): Promise<string> {
+    return pathOfFlow(this.round);
+  }
+
+  #call<T>(make: () => Promise<T>): Promise<T> {
+    return this.round.driver.request(make) ?? never();
+  }
+}
+
+/** Returns the round behind the first argument of a method such as `run`. */
+export function roundOf(f: Flow): Round {
+  if (f instanceof Flow) return f.round;
+  throw new InvalidError("this is a call of a flow, so pass the flow's f first; outside a flow, use a client");
 }

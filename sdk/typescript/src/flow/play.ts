@@ -1,8 +1,62 @@
-import { RefusedError } from "../errors.js";
+import { noRetry } from "../control.js";
+import { type Call, CallType, type FlowState } from "../gen/heddle/v1/flow_pb.js";
 import type { FlowHandler } from "../kinds/handler.js";
 import type { FlowHost, RoundResult } from "../worker/flow-host.js";
+import { callTypeNames } from "./call.js";
+import { never } from "./driver.js";
+import { finish } from "./finish.js";
+import { Flow } from "./flow.js";
+import type { RoundPreview } from "./preview-round.js";
+import { readArgs } from "./read.js";
+import { Round } from "./round.js";
+import { quote } from "./text.js";
 
-/** Plays one round of a flow. */
-export async function playRound(handler: FlowHandler, _host: FlowHost): Promise<RoundResult> {
-  return { error: new RefusedError(`flow "${handler.kind.name}": this worker runs only jobs`) };
+const callsOfGo: Partial<Record<CallType, string>> = {
+  [CallType.BATCH]: "a Batch",
+  [CallType.AWAIT]: "an Await",
+  [CallType.TELL]: "a Tell",
+  [CallType.DETACH]: "a Detach",
+};
+
+/** Plays one round of a flow: its function from the first line, until that has to wait or ends. */
+export async function playRound(handler: FlowHandler, host: FlowHost, preview?: RoundPreview): Promise<RoundResult> {
+  if (!host.lease.flow) {
+    return { error: noRetry("the kind is that of a flow, but the job was not submitted as one; submit it as flow instead of job") };
+  }
+  const stateWithoutMail = host.stateOfNewFlow();
+  const state = stateWithoutMail ?? (await host.readCalls());
+  const refusal = whyNotPlayable(state);
+  if (refusal) {
+    // The report has neither a round nor a number of undo functions, so not even a cancel ends the flow here.
+    const error = new Error(refusal);
+    preview?.noteStuck(error);
+    return { error };
+  }
+
+  const round = new Round(host, state, handler.kind.strict, preview);
+  round.waits.isMailUnread = stateWithoutMail !== undefined;
+  const end = await round.driver.run(() => {
+    const read = round.driver.request(() => ({ args: readArgs(round, handler.kind.schemas.args) }));
+    return read ? handler.fn(new Flow(round), read.args) : never();
+  });
+  preview?.noteFunctionEnd(round, end);
+  const result = await finish(round, end);
+  preview?.noteRoundEnd(round, result);
+  return result;
+}
+
+/** A flow whose history has calls that this package does not know must stay as it is, for a worker that knows them. */
+function whyNotPlayable(state: FlowState): string | undefined {
+  if (!state.keepsNotes || !state.together) return "the engines are too old for flows in TypeScript; upgrade all engines of the cluster";
+  for (const call of state.calls) {
+    const sort = unknownSort(call);
+    if (sort) return `the stored call ${quote(call.name)} is ${sort}, which the TypeScript SDK lacks; let a Go worker finish such flows`;
+  }
+  return undefined;
+}
+
+function unknownSort({ type, kind, notes }: Call): string | undefined {
+  if (notes?.staysOpen) return "a Take";
+  if (kind === "flow:sdklock.acquire") return "a lock";
+  return type in callTypeNames ? undefined : (callsOfGo[type] ?? "of a newer type");
 }

@@ -2,7 +2,11 @@ import type { Client } from "../client/client.js";
 import { type Member, readMembers, readOneResult, sourceOfHandler, sourceOfRun } from "../client/results.js";
 import type { CallOptions, Run } from "../client/run.js";
 import { InvalidError, withLocation } from "../errors.js";
-import type { Flow } from "../flow/flow.js";
+import { Again, type AgainOptions } from "../flow/again.js";
+import { type ChildOptions, startChild } from "../flow/children.js";
+import { type Flow, roundOf } from "../flow/flow.js";
+import type { Future } from "../flow/future.js";
+import { mapChildren } from "../flow/map.js";
 import { checkBoolean, checkKeys, checkRequiredText, invalid } from "../values/check.js";
 import { decodeResult } from "../values/result.js";
 import { checkSchema, readPayload, type Schema, writePayload } from "../values/schema.js";
@@ -108,6 +112,29 @@ export abstract class Kind<A = unknown, R = unknown> {
     return readMembers(sourceOfRun(run, options), path, this);
   }
 
+  /** In a flow, runs a child and returns its result. It throws an OutcomeError unless the child succeeds. */
+  run(f: Flow, args: A, options?: ChildOptions<R>): Promise<R> {
+    return this.start(f, args, options).get();
+  }
+
+  /** In a flow, starts a child without waiting for it. The flow ends only after the child has. */
+  start(f: Flow, args: A, options?: ChildOptions<R>): Future<R> {
+    return startChild(roundOf(f), this, args, options);
+  }
+
+  /**
+   * In a flow, runs a child for each of up to 10,000 arguments as one call, and waits for all of them. It returns the results
+   * in order, or throws the error of the first that has not succeeded. `undo` runs for each that has.
+   */
+  map(f: Flow, list: Iterable<A>, options?: ChildOptions<R>): Promise<R[]> {
+    return mapChildren(roundOf(f), this, list, options);
+  }
+
+  /** @internal */
+  get schemas(): { args?: Schema<A>; result?: Schema<R> } {
+    return { args: this.#args, result: this.#result };
+  }
+
   /** @internal Returns the arguments in a plain payload. */
   readArgs(payload: Uint8Array): A {
     return readPayload(this.#args, payload, `arguments of kind "${this.name}"`);
@@ -151,9 +178,17 @@ export class FlowKind<A = unknown, R = unknown> extends Kind<A, R> {
   }
 
   /** Returns the handler to give to a worker. The function runs again from its first line each time the flow wakes. */
-  handle(fn: (f: Flow, args: A) => R | PromiseLike<R>): FlowHandler {
+  handle(fn: (f: Flow, args: A) => R | Again | PromiseLike<R | Again>): FlowHandler {
     if (typeof fn !== "function") throw invalid(`handler of "${this.name}"`, fn, "must be a function");
     return { type: "flow", kind: this as FlowKind, fn };
+  }
+
+  /**
+   * Return this from the function to let the flow begin anew with no calls, once its children have ended. Without options, the flow
+   * keeps its own. With options, even empty ones, it also takes the defaults that the kind has today.
+   */
+  again(args: A, options?: AgainOptions): Again {
+    return new Again(this.job(args, options), options);
   }
 
   /** Returns a handler for tests, which succeeds at once with this result. */

@@ -2,6 +2,8 @@ import type { Client } from "../client/client.js";
 import { postMessage, type PostOptions, type Recipient, type RequestOptions, requestReply, sendSignal } from "../client/messages.js";
 import { readOneResult, sourceOfHandler, sourceOfRun } from "../client/results.js";
 import type { CallOptions, Run } from "../client/run.js";
+import { receiveMessage, type ReceiveOptions } from "../flow/events.js";
+import { type Flow, roundOf } from "../flow/flow.js";
 import { limitedWait, type Wait, type WaitOptions } from "../graph/waits.js";
 import { checkFields, checkRequiredText } from "../values/check.js";
 import { decodeResult } from "../values/result.js";
@@ -90,6 +92,19 @@ export class Signal<T = unknown, Reply = unknown> {
   /** Returns what was sent to a wait of any run. */
   async resultOf(run: Run, path: string, options?: CallOptions): Promise<T> {
     return this.readValue(await readOneResult(sourceOfRun(run, options), path));
+  }
+
+  /** In a flow, takes the oldest message from the mailbox, and waits while there is none. One that the schema refuses is rejected. */
+  receive(f: Flow): Promise<T>;
+  /** Returns undefined if no message comes in time. A message without a value is then returned as true. */
+  receive(f: Flow, options: ReceiveOptions): Promise<(T extends void ? true : T) | undefined>;
+  receive(f: Flow, options?: ReceiveOptions): Promise<unknown> {
+    return receiveMessage(roundOf(f), this, options);
+  }
+
+  /** @internal */
+  get valueSchema(): Schema<T> | undefined {
+    return this.#schemas.value;
   }
 
   /** @internal Returns the value in a plain payload. */

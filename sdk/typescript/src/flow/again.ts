@@ -1,0 +1,37 @@
+import type { JobSpec } from "../gen/heddle/v1/common_pb.js";
+import type { Job } from "../kinds/job.js";
+import type { JobOptions } from "../kinds/options.js";
+import { checkKeys } from "../values/check.js";
+import { stuck } from "./exit.js";
+import type { Round } from "./round.js";
+import { quote } from "./text.js";
+
+const changeable = ["queue", "priority", "key", "tenant", "timeout", "heartbeatTimeout", "retry", "tags", "headers"] as const;
+
+/** The options that a flow can change when it begins anew. The name, the times and the unique key belong to the whole flow. */
+export type AgainOptions = Pick<JobOptions, (typeof changeable)[number]>;
+
+/** What the `again` of a kind returns. A function that returns it makes its flow begin anew. */
+export class Again {
+  /** @internal */
+  readonly args: Uint8Array;
+  /** @internal The options that change, if any do. */
+  readonly options: JobSpec | undefined;
+  readonly #kind: string;
+
+  /** @internal */
+  constructor(job: Job, options: AgainOptions | undefined) {
+    if (options) checkKeys("the options of again", options, changeable);
+    this.#kind = job.kind;
+    this.args = job.args;
+    this.options = options && { ...job.spec(), args: new Uint8Array() };
+  }
+
+  /** @internal Throws if the flow cannot begin anew in this way. */
+  async check(round: Round): Promise<void> {
+    const { kind } = round.host.lease;
+    if (kind !== this.#kind) throw stuck(`${kind} has returned again of ${quote(this.#kind)}; a flow can only begin anew as its own kind`);
+    const excess = await round.excessOf(this.args);
+    if (excess) throw stuck(`the arguments for again have ${excess}; keep the state elsewhere, and pass a key`);
+  }
+}

@@ -1,0 +1,132 @@
+import { create } from "@bufbuild/protobuf";
+import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { type Call as CallMessage, type CallNotes, CallNotesSchema, CallSchema, CallType } from "../gen/heddle/v1/flow_pb.js";
+import type { Round } from "./round.js";
+
+/** A call without any values. Copying it is faster than creating a message. Nothing may change its lists. */
+export const emptyCall = create(CallSchema);
+
+const emptyNotes = create(CallNotesSchema);
+
+/** The types of calls that this package can make, as errors name them. */
+export const callTypeNames: Partial<Record<CallType, string>> = {
+  [CallType.CHILD]: "a job",
+  [CallType.MAP]: "a map",
+  [CallType.APPROVAL]: "an approval",
+  [CallType.STEP]: "a step",
+  [CallType.SLEEP]: "a sleep",
+  [CallType.RECEIVE]: "a receive",
+  [CallType.FIRST]: "a first",
+  [CallType.UNDO]: "the start of the undoing",
+  [CallType.SINCE]: "a since",
+};
+
+/** Reports whether calls of a type have a node in the run. */
+export function hasNode(type: CallType): boolean {
+  return type === CallType.CHILD || type === CallType.MAP || type === CallType.APPROVAL;
+}
+
+/** A stored or new call of a flow, with what this round has done with it. */
+export class Call {
+  /** The function has made the call in this round. */
+  reached = false;
+  /** The function has got its answer in this round. */
+  answerRead = false;
+  /** A write that is still to come creates its node. */
+  nodePending = false;
+  /** The function has replied to its message in this round. */
+  hasReplied = false;
+  /** A preview has made up its answer. */
+  guessed = false;
+
+  /** `data` is replaced and never changed, because the worker's cache or a write may share it. */
+  constructor(
+    readonly round: Round,
+    public data: Readonly<CallMessage>,
+  ) {}
+
+  get name(): string {
+    return this.data.name;
+  }
+
+  get place(): number {
+    return this.data.place;
+  }
+
+  get notes(): Readonly<CallNotes> {
+    return this.data.notes ?? emptyNotes;
+  }
+
+  /** It only stands in for a child that a halted function wanted to start. */
+  get isNeverStored(): boolean {
+    return this.place < 0;
+  }
+
+  get hasEnded(): boolean {
+    return this.data.outcome !== Outcome.UNSPECIFIED;
+  }
+
+  get hasSucceeded(): boolean {
+    return this.data.outcome === Outcome.SUCCEEDED;
+  }
+
+  get isUnsuccessful(): boolean {
+    return this.hasEnded && !this.hasSucceeded;
+  }
+
+  /** It has a node that has not ended. */
+  get isRunning(): boolean {
+    return !this.hasEnded && (this.data.node !== 0 || this.nodePending);
+  }
+
+  /** Its failure no longer counts: somebody has retried the flow since, and the flow had not gone on after the failure. */
+  get isResetByRetry(): boolean {
+    return this.data.life < this.round.state.life && !this.data.used;
+  }
+
+  /** It can change the world. */
+  get isWork(): boolean {
+    return this.data.type === CallType.STEP || this.data.type === CallType.CHILD || this.data.type === CallType.MAP;
+  }
+
+  get isWait(): boolean {
+    return this.data.type === CallType.SLEEP || this.data.type === CallType.RECEIVE || this.data.type === CallType.FIRST;
+  }
+
+  /** It shows how far the function had come when it was made. */
+  get canLieAhead(): boolean {
+    return !this.notes.late && !this.data.undo;
+  }
+
+  /** Changes fields that need no write. */
+  set(fields: Partial<CallMessage>): void {
+    this.data = { ...this.data, ...fields };
+  }
+
+  /** Changes fields. The next write stores them. */
+  edit(fields: Partial<CallMessage>): void {
+    this.set(fields);
+    this.round.writer.addCall(this);
+  }
+
+  editNotes(fields: Partial<CallNotes>): void {
+    this.edit({ notes: { ...this.notes, ...fields } });
+  }
+
+  succeed(atUs: number, result = emptyCall.result): void {
+    this.edit({ outcome: Outcome.SUCCEEDED, endedUs: BigInt(atUs), result, error: "", errorCodes: [] });
+  }
+
+  /** Notes that the flow has cancelled the call, or has gone on after its failure. A retry then leaves it alone. */
+  markUsed(): void {
+    this.edit({ used: true, notes: { ...this.notes, knowsErrorCodes: true } });
+  }
+
+  /** Returns the fields that a round may write. The engine reads the answer of a call with a node from that node. */
+  toStore(): CallMessage {
+    const { args, members, endedUs, outcome, result, error, errorCodes } = emptyCall;
+    const own = { ...this.data, args, members, counts: undefined, cancelRequested: false, mayHaveRun: false, $unknown: undefined };
+    const hasOwnAnswer = !hasNode(own.type) || own.unfilled || own.filling;
+    return hasOwnAnswer ? own : Object.assign(own, { endedUs, outcome, result, error, errorCodes });
+  }
+}

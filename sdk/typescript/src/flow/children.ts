@@ -1,0 +1,125 @@
+// The calls that have one node in the run: children and questions.
+import { create } from "@bufbuild/protobuf";
+import { RejectedError, UndecidedError } from "../errors.js";
+import { JobOptionsSchema, type NodeSpec, Outcome } from "../gen/heddle/v1/common_pb.js";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import { buildGraph } from "../graph/graph.js";
+import type { Wait } from "../graph/waits.js";
+import type { Job } from "../kinds/job.js";
+import type { Kind } from "../kinds/kind.js";
+import type { JobOptions } from "../kinds/options.js";
+import type { Decision } from "../kinds/question.js";
+import { invalid } from "../values/check.js";
+import type { Schema } from "../values/schema.js";
+import type { Call } from "./call.js";
+import { argsAdvice, argsDifference } from "./compare.js";
+import { stuck, tooLarge } from "./exit.js";
+import { Future } from "./future.js";
+import { CallError, readAnswer } from "./read.js";
+import type { CallKey, Round } from "./round.js";
+import { quote } from "./text.js";
+
+/** The options of a child. Its `name` is that of the call, and may be used once. Without one, the kind's name is numbered. */
+export interface ChildOptions<R> extends JobOptions {
+  /** Takes the work back if it has succeeded, and the flow then fails or is cancelled. It makes calls as the flow does. */
+  undo?(result: R): unknown;
+}
+
+/** Throws unless a value is a function. */
+export function checkFunction(field: string, value: unknown): void {
+  if (typeof value !== "function") throw invalid(field, typeof value, "must be a function");
+}
+
+/** Returns the key of the call that starts a job. `ownName` is the name in the options of that call. */
+export function callKeyOf(job: Job, type: CallType, ownName: string | undefined): CallKey {
+  return { name: job.options.name ?? job.name.replaceAll("/", "-"), isExact: Boolean(ownName), type, kind: job.kind };
+}
+
+/** Returns the node of a job or a wait, with the headers of the flow's trace. */
+export function nodeOf(round: Round, work: Job | Wait, name: string): NodeSpec {
+  const spec = buildGraph((group) => group.add(work)).nodes[0] as NodeSpec;
+  const headers = round.host.outgoingHeaders();
+  const { node } = spec;
+  if ((node.case === "job" || node.case === "flow") && Object.keys(headers).length > 0) {
+    node.value.options ??= create(JobOptionsSchema);
+    node.value.options.headers = { ...headers, ...node.value.options.headers };
+  }
+  spec.name = name;
+  return spec;
+}
+
+/** Says why the arguments of a job are too large, or returns undefined. */
+export function whyTooLarge(round: Round, { args }: Job): string | undefined {
+  const { maxBody } = round.state;
+  if (round.leastStoredBytes(args) <= maxBody) return undefined;
+  return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; keep them elsewhere and pass a key`;
+}
+
+/** Starts a child. That does not stop a halted function, which may have yet to register the undo function of the call. */
+export function startChild<A, R>(round: Round, kind: Kind<A, R>, args: A, { undo, ...options }: ChildOptions<R> = {}): Future<R> {
+  const call = round.driver.request(() => {
+    if (undo !== undefined) checkFunction("undo", undo);
+    const job = kind.job(args, options);
+    const child = findOrAddChild(round, job, callKeyOf(job, CallType.CHILD, options.name), kind.schemas.args);
+    if (undo) round.undos.register(() => child.hasSucceeded && future.get().then(undo));
+    return child;
+  });
+  const future: Future<R> = new Future(call, (ended) => readAnswer(ended, kind.schemas.result));
+  return future;
+}
+
+function findOrAddChild(round: Round, job: Job, key: CallKey, schema: Schema<unknown> | undefined): Call {
+  const { name, stored } = round.findCall(key);
+  round.countBytes(job.args);
+  if (stored) {
+    const difference = !key.isExact && argsDifference(schema, stored.data.args, job.args);
+    if (difference) throw stuck(`the call ${quote(name)} was started with other arguments than it has now: ${difference}; ${argsAdvice}`);
+    return stored;
+  }
+  round.checkSize();
+  if (round.isHalted) return round.neverStoredCall(name);
+  const excess = whyTooLarge(round, job);
+  if (excess) throw tooLarge(`the call ${quote(name)} ${excess}`);
+  checkNotRenamed(round, name, job, schema);
+  return addCallWithNode(round, key, nodeOf(round, job, name), job.args.length);
+}
+
+/** Throws if a new child looks like a stored one under another name. The child would run twice. */
+function checkNotRenamed(round: Round, name: string, job: Job, schema: Schema<unknown> | undefined): void {
+  if (round.leftToReplay <= 0) return;
+  for (const { reached, data } of round.calls) {
+    const isAlike = !reached && data.undo === round.isUndoing && data.type === CallType.CHILD && data.kind === job.kind;
+    if (!isAlike || argsDifference(schema, data.args, job.args)) continue;
+    throw stuck(
+      `the new call ${quote(name)} has the kind and the arguments of the stored call ${quote(data.name)}, which the function ` +
+        "has not made in this round; if it was renamed, keep the old name until its flows have ended",
+    );
+  }
+}
+
+function addCallWithNode(round: Round, key: CallKey, node: NodeSpec, bytes: number): Call {
+  const call = round.addCallIfAllowed(node.name, key);
+  round.writer.addNodes(call, [{ ...node, cleanup: round.isUndoing }], bytes);
+  round.writer.closeIfLarge();
+  return call;
+}
+
+/** Asks the question of the wait that `makeWait` returns. */
+export function askQuestion(round: Round, plainName: string, makeWait: () => Wait): Future<Decision> {
+  const call = round.driver.request(() => {
+    const key = { name: plainName, type: CallType.APPROVAL, kind: "" };
+    const { name, stored } = round.findCall(key);
+    if (stored) return stored;
+    if (round.isHalted) return round.neverStoredCall(name);
+    const wait = makeWait();
+    return addCallWithNode(round, key, nodeOf(round, wait, name), wait.spec().question?.text.length ?? 0);
+  });
+  return new Future(call, readDecision);
+}
+
+function readDecision(call: Call): Decision {
+  if (call.data.outcome !== Outcome.FAILED) return readAnswer<Decision>(call, undefined);
+  const cause = new CallError(call);
+  const Failure = cause.reason === "nobody decided in time" ? UndecidedError : RejectedError;
+  throw new Failure(cause.message, { cause });
+}

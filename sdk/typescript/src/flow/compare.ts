@@ -1,0 +1,30 @@
+// A numbered child has to get the same arguments in every round. Otherwise it would get the answer to another question.
+import { argsKey } from "../kinds/args-key.js";
+import { decodeValue, encodeValue } from "../values/json.js";
+import type { Schema } from "../values/schema.js";
+import { describeRename, gapsOf } from "./gaps.js";
+import { applySchema, whyUnreadable } from "./read.js";
+
+/** What to do about a call that has other arguments than before. */
+export const argsAdvice = "restore the old code, and take clocks and random numbers from a step";
+
+/** Returns a text that is equal for arguments that today's schema reads as the same. An empty field counts as one that is left out. */
+export function fingerprint(schema: Schema<unknown> | undefined, args: Uint8Array): string {
+  const value = decodeValue(args);
+  try {
+    return argsKey("", decodeValue(encodeValue(applySchema(schema, value))));
+  } catch {
+    return argsKey("", value); // The schema refuses the value, or makes something of it that JSON cannot hold.
+  }
+}
+
+/** Says how stored arguments differ from today's, without quoting a value. It returns undefined if they mean the same. */
+export function argsDifference(schema: Schema<unknown> | undefined, stored: Uint8Array, current: Uint8Array): string | undefined {
+  if (Buffer.compare(stored, current) === 0) return undefined;
+  try {
+    const rename = describeRename(gapsOf(schema, decodeValue(stored)), gapsOf(schema, decodeValue(current)));
+    return rename ?? (fingerprint(schema, stored) === fingerprint(schema, current) ? undefined : "they have another value");
+  } catch (error) {
+    return whyUnreadable(error);
+  }
+}

@@ -1,0 +1,82 @@
+// Turns what users wait for into the events of a wait.
+import { types } from "node:util";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import type { Signal } from "../kinds/signal.js";
+import { checkKeys, invalid } from "../values/check.js";
+import { type Duration, toMillis } from "../values/duration.js";
+import { decodeValue } from "../values/json.js";
+import { never } from "./driver.js";
+import { stuck } from "./exit.js";
+import { Future } from "./future.js";
+import { applySchema, readMessage, whyUnreadable } from "./read.js";
+import type { Round } from "./round.js";
+import { quote } from "./text.js";
+import type { SignalEvent, WaitEvent } from "./waits.js";
+
+/** What `f.first` can wait for: the end of a future, a message of a signal, a while, or a time. */
+export type FlowEvent = Future | Signal | Duration | Date;
+
+/** The options of a receive. */
+export interface ReceiveOptions {
+  /** How long to wait. With 0, the receive only takes a message that is there. Default: no limit. */
+  within?: Duration;
+}
+
+/** The latest time that the engine accepts. */
+const maxDueMs = Date.UTC(9999, 11, 31);
+
+/** Returns the event that comes when the wait has lasted for a while. A negative number counts as 0. */
+export function durationEvent(duration: Duration, field: string): WaitEvent {
+  const millis = typeof duration === "number" && duration < 0 ? 0 : toMillis(duration, field);
+  return { dueUs: (beganUs) => beganUs + Math.round(millis * 1000) };
+}
+
+/** Returns the event that comes at a time. */
+export function timeEvent(time: Date, field: string): WaitEvent {
+  if (!types.isDate(time) || Number.isNaN(time.getTime())) throw invalid(field, typeof time, "must be a valid Date");
+  const dueUs = Math.max(Math.min(time.getTime(), maxDueMs) * 1000, 1); // 0 would stand for no time.
+  return { dueUs: () => dueUs };
+}
+
+function signalEvent(signal: Signal): SignalEvent {
+  return {
+    signal: signal.name,
+    misfit(value) {
+      try {
+        applySchema(signal.valueSchema, decodeValue(value));
+        return undefined;
+      } catch (error) {
+        return whyUnreadable(error);
+      }
+    },
+  };
+}
+
+/** Returns the event for what `f.first` has got under a key. */
+export function eventOf(round: Round, key: string, event: FlowEvent): WaitEvent {
+  const field = `the event ${quote(key)}`;
+  if (event instanceof Future) {
+    if (event.call?.round === round) return { call: event.call };
+    throw stuck(`${field} comes from another flow or an earlier round; keep futures in local variables of the function`);
+  }
+  if (types.isDate(event)) return timeEvent(event, field);
+  if (typeof event === "number" || typeof event === "string") return durationEvent(event, field);
+  if (event && "valueSchema" in event) return signalEvent(event);
+  throw stuck(`${field} must be a future, a signal, a duration or a Date; for a child, use start instead of run`);
+}
+
+/** Takes the oldest message of a signal, or returns undefined once the limit is over. */
+export function receiveMessage<T>(round: Round, signal: Signal<T>, options: ReceiveOptions = {}): Promise<T | undefined> {
+  const receive = () => {
+    checkKeys(`the options of the receive ${quote(signal.name)}`, options, ["within"]);
+    const events: WaitEvent[] = [signalEvent(signal)];
+    if (options.within !== undefined) events.push(durationEvent(options.within, "within"));
+    return round.waits.wait({ name: signal.name, type: CallType.RECEIVE, kind: signal.name }, events, (winner, call) => {
+      if (winner !== 0) return undefined;
+      const value = readMessage(call, signal.valueSchema);
+      // A message without a value must not look like the end of the limit.
+      return value === undefined && options.within !== undefined ? (true as T) : value;
+    });
+  };
+  return round.driver.request(receive) ?? never();
+}

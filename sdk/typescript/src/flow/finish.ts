@@ -1,0 +1,123 @@
+// What follows the end of a flow's function: waiting for its children, undoing its work, and the report of the round.
+import { ControlError, controlOf } from "../control.js";
+import { messageOf, TimeoutError } from "../errors.js";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import { Ending } from "../gen/heddle/v1/worker_pb.js";
+import { encodeResult, lostResult } from "../values/result.js";
+import type { RoundResult } from "../worker/flow-host.js";
+import { Again } from "./again.js";
+import type { Call } from "./call.js";
+import { type Exit, exitOf, ExitSignal } from "./exit.js";
+import type { Round } from "./round.js";
+
+/** The engine recognizes by this text that an undo function has failed. */
+const undoFailedText = "; undoing the work has failed too: ";
+
+/** Returns the report of a round whose function has ended in this way. */
+export async function finish(round: Round, functionEnd: Exit): Promise<RoundResult> {
+  const end = functionEnd.type === "returned" ? await checkSuccess(round, functionEnd) : functionEnd;
+  try {
+    if (end.type === "returned") return await succeed(round, end.value);
+    // A cancel ends a stuck flow: where its function fails counts as where it stops.
+    const stopsWhereCodeFails = end.type === "stuck" && round.isHalted;
+    if (end.type === "failed" || end.type === "stopped" || stopsWhereCodeFails) return await endWithoutSuccess(round, end);
+    return await reportOfOpenFlow(round, end);
+  } catch (thrown) {
+    return reportOfOpenFlow(round, exitOf(thrown));
+  }
+}
+
+async function reportOfOpenFlow(round: Round, exit: Exit): Promise<RoundResult> {
+  if (exit.type === "parked") return { parked: true, round: await round.writer.takeLast(exit.wakers) };
+  if (exit.type === "backoff") return { error: exit.error, stepTries: exit.tries, round: await round.writer.takeLast() };
+  const remains = { cutOff: round.steps.hasUnstoredWork, undos: round.undos.count };
+  return "error" in exit ? { error: exit.error, ...remains } : { parked: true, ...remains };
+}
+
+/** Decides whether it counts as a success that the function has returned. If not, the flow is stopped or stuck. */
+async function checkSuccess(round: Round, end: Exit & { type: "returned" }): Promise<Exit> {
+  // If stored calls lie ahead, the flow had more work to do when it was cancelled, even if today's code returns here.
+  const isCancelledEarly = round.state.stopping && (end.value instanceof Again || round.position.isBehind);
+  const { refusedCall } = round.driver;
+  if (round.undos.marker || isCancelledEarly || refusedCall) return { type: "stopped", newCall: refusedCall?.newCall };
+  try {
+    round.checkMayProceed("returns");
+    if (end.value instanceof Again) await end.value.check(round);
+    return end;
+  } catch (thrown) {
+    return exitOf(thrown);
+  }
+}
+
+async function succeed(round: Round, value: unknown): Promise<RoundResult> {
+  const wait = waitForOpenNodes(round, mayNeverEnd);
+  if (wait) return wait;
+  const write = await round.writer.takeLast();
+  if (value instanceof Again) return { round: { ...write, again: value.args, againWith: value.options, tags: round.state.tags } };
+  write.undos = undefined; // A flow that has succeeded owes nothing.
+  const result = encodeResult(value, (error) => round.host.context.log.error("the result of the flow cannot be encoded", { error }));
+  const excess = await round.excessOf(result);
+  return { round: write, result: excess ? lostResult(`the result has ${excess}`) : result };
+}
+
+/** Cancels the children, waits for them, and runs the undo functions. That may take several rounds, and each comes here again. */
+async function endWithoutSuccess(round: Round, end: Exit): Promise<RoundResult> {
+  const { undos } = round;
+  const plan = undos.plan(end);
+  if (round.preview && !undos.marker) throw new ExitSignal({ type: "rerun" });
+  round.isUndoing = true;
+  const { ending, cause } = reasonOfEnd(round, end);
+  let text = textOf(cause);
+  let failed = false;
+
+  // Once the undoing has begun, only its own calls are open, and the undo functions say what to wait for.
+  if (!undos.marker || plan.functions === 0) {
+    const wait = waitForOpenNodes(round, (call) => !call.data.undo);
+    if (wait) return wait;
+  }
+  if (plan.functions > 0) {
+    const undoEnd = await undos.run(plan);
+    if (undoEnd.type === "failed") {
+      failed = true;
+      text += undoFailedText + textOf(undoEnd.error);
+    } else if (undoEnd.type !== "returned") {
+      return reportOfOpenFlow(round, undoEnd);
+    }
+    const wait = waitForOpenNodes(round, mayNeverEnd);
+    if (wait) return wait;
+  }
+  const write = await round.writer.takeLast();
+  return { round: { ...write, undoing: { ...plan, failed } }, error: new ControlError(text, { ending, cause }) };
+}
+
+/** The error of Promise.any only says that all promises were rejected. */
+function textOf(error: unknown): string {
+  return error instanceof AggregateError ? error.errors.map(textOf).join("; ") : messageOf(error);
+}
+
+function reasonOfEnd({ state }: Round, end: Exit): { ending: Ending; cause: Error | string } {
+  const failed = Ending.FAILED_NO_RETRY;
+  const cancelled = Ending.CANCELLED;
+  if (state.overdue) return { ending: failed, cause: new TimeoutError("deadline exceeded") };
+  if (end.type === "failed") {
+    return { ending: state.stopping || controlOf(end.error)?.ending === cancelled ? cancelled : failed, cause: end.error };
+  }
+  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work; to run all of it again, retry it with fresh" };
+  if (end.type === "stuck") return { ending: cancelled, cause: `the flow was cancelled where its code fails: ${end.error.message}` };
+  return { ending: cancelled, cause: "the flow was cancelled" };
+}
+
+/** A question, or a batch that nobody fills any more, could stay open for ever once the function has ended. */
+function mayNeverEnd(call: Call): boolean {
+  return call.data.type === CallType.APPROVAL || call.data.filling;
+}
+
+/** Returns undefined if the nodes of all calls have ended. Otherwise it cancels some, and parks the flow until one has ended. */
+function waitForOpenNodes(round: Round, shouldCancel: (call: Call) => boolean): Promise<RoundResult> | undefined {
+  const open = round.calls.filter((call) => call.isRunning && (call.data.undo || !round.undos.marker));
+  const toCancel = open.filter(shouldCancel);
+  const awaited = toCancel.at(-1) ?? open.at(-1);
+  if (!awaited) return undefined;
+  round.writer.cancel(toCancel);
+  return reportOfOpenFlow(round, { type: "parked", wakers: { calls: new Set([awaited]), signals: new Set(), untilUs: 0 } });
+}

@@ -1,0 +1,139 @@
+// A map is one call whose node is a batch. A large batch is stored in parts, and starts after the last one.
+import { create, toBinary } from "@bufbuild/protobuf";
+import { noRetry } from "../control.js";
+import { JobOptionsSchema, type NodeSpec, NodeSpecSchema, Outcome } from "../gen/heddle/v1/common_pb.js";
+import { type CallMember, CallType } from "../gen/heddle/v1/flow_pb.js";
+import type { Job } from "../kinds/job.js";
+import type { Kind } from "../kinds/kind.js";
+import type { Schema } from "../values/schema.js";
+import { maxBytes, maxCalls } from "./bounds.js";
+import type { Call } from "./call.js";
+import { callKeyOf, checkFunction, type ChildOptions, nodeOf, whyTooLarge } from "./children.js";
+import { argsAdvice, argsDifference, fingerprint } from "./compare.js";
+import { never } from "./driver.js";
+import { stuck, tooLarge } from "./exit.js";
+import { Future } from "./future.js";
+import { CallError, readResult } from "./read.js";
+import type { CallKey, Round } from "./round.js";
+import { countFailure } from "./steps.js";
+import { quote } from "./text.js";
+
+// Do not change these three. The idempotency keys of the jobs depend on where the parts end.
+const jobsPerPart = 2000;
+const bytesPerPart = 1 << 20;
+const bytesPerJob = 48;
+
+/** Runs a job for each argument, and returns the results in order. */
+export function mapChildren<A, R>(round: Round, kind: Kind<A, R>, list: Iterable<A>, { undo, ...options }: ChildOptions<R> = {}) {
+  const start = (): Promise<R[]> => {
+    if (undo !== undefined) checkFunction("undo", undo);
+    const jobs = [...list].map((args) => kind.job(args, options));
+    if (!jobs[0]) return Promise.resolve([]);
+    const key = callKeyOf(jobs[0], CallType.MAP, options.name);
+    if (jobs.length > maxCalls) {
+      throw tooLarge(`the call ${quote(key.name)} has ${jobs.length} arguments, but map takes at most ${maxCalls}; split the list`);
+    }
+    const call = findOrFillBatch(round, key, jobs);
+    if (undo) round.undos.register(() => undoMembers(call, kind.schemas.result, undo));
+    return new Future(call, () => readResults(call, key, kind, jobs)).get();
+  };
+  return round.driver.request(start) ?? never<R[]>();
+}
+
+/** If an earlier round has stored only some parts, that batch is cancelled and a new one is filled. */
+function findOrFillBatch(round: Round, key: CallKey, jobs: Job[]): Call {
+  const { name, stored } = round.findCall(key);
+  if (stored && !stored.data.filling && !(stored.data.unfilled && stored.isResetByRetry)) return stored;
+  if (round.isHalted) return round.neverStoredCall(name);
+  const nodes = jobs.map((job) => nodeOf(round, job, ""));
+  const call = stored ?? round.addCallIfAllowed(name, key);
+  if (call.isRunning) round.writer.cancel([call]);
+  round.beginNewAction();
+  round.answers.forgetNumber(call);
+  call.edit({ outcome: Outcome.UNSPECIFIED, error: "", errorCodes: [], counts: undefined, cancelRequested: false });
+
+  const excess = jobs.map((job) => whyTooLarge(round, job)).find(Boolean);
+  call.edit({ filling: !excess, unfilled: Boolean(excess) });
+  if (excess) countFailure(call, noRetry(`a job of kind ${quote(key.kind)} ${excess}`));
+  else fillBatch(call, nodes);
+  return call;
+}
+
+function fillBatch(call: Call, members: NodeSpec[]): void {
+  const { writer, isUndoing, state } = call.round;
+  if (call.data.node !== 0) writer.abandon(call.data.node);
+  writer.addNodes(call, [create(NodeSpecSchema, { name: call.name, cleanup: isUndoing, node: { case: "batch", value: {} } })], 0);
+  let part: NodeSpec[] = [];
+  let partBytes = 0;
+  for (const member of members) {
+    const bytes = sizeOf(member);
+    if (part.length === jobsPerPart || (part.length > 0 && partBytes + bytes > bytesPerPart)) {
+      writer.addNodes(call, part, partBytes, 0);
+      writer.closeIfLarge();
+      part = [];
+      partBytes = 0;
+    }
+    part.push(member);
+    partBytes += bytes;
+  }
+  writer.addNodes(call, part, partBytes, 0);
+  call.edit({ filling: false, life: state.life });
+  writer.closeIfLarge();
+}
+
+function sizeOf({ node }: NodeSpec): number {
+  if (node.case !== "job" && node.case !== "flow") return bytesPerJob;
+  const { kind, queue, args, options } = node.value;
+  return bytesPerJob + Buffer.byteLength(kind + queue) + args.length + (options ? toBinary(JobOptionsSchema, options).length : 0);
+}
+
+function readResults<A, R>(call: Call, key: CallKey, { schemas }: Kind<A, R>, jobs: Job[]): R[] {
+  if (call.guessed) return jobs.map(() => undefined as R);
+  const { counts, outcome } = call.data;
+  const name = quote(call.name);
+  const total = Number(counts?.total);
+  const wasCancelledWhileFilling = total < jobs.length && outcome === Outcome.CANCELLED;
+  if (!counts || wasCancelledWhileFilling) throw new CallError(call);
+  if (total !== jobs.length) throw stuck(`the call ${name} was started with ${total} arguments, but now has ${jobs.length}; ${argsAdvice}`);
+
+  let members = allMembers(call);
+  const differences = members.map((member, i) => argsDifference(schemas.args, member.args, (jobs[i] as Job).args));
+  const first = differences.findIndex(Boolean);
+  if (first >= 0 && !key.isExact) {
+    throw stuck(`job ${first + 1} of the call ${name} was started with other arguments: ${differences[first]}; ${argsAdvice}`);
+  }
+  if (first >= 0) members = inOrderOf(jobs, members, schemas.args);
+  return members.map((member, i) => {
+    if (member.outcome !== Outcome.SUCCEEDED) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
+    return readResult(call, schemas.result, member.result);
+  });
+}
+
+function allMembers({ name, data: { members, counts } }: Call): CallMember[] {
+  if (members.length >= Number(counts?.total ?? 0)) return members;
+  const advice = "keep large values elsewhere and pass a key";
+  throw tooLarge(`the arguments and results of the call ${quote(name)} have more than ${maxBytes >> 20} MiB; ${advice}`);
+}
+
+/** Returns the members in the order of today's jobs, if those are the stored ones in another order, and else as they are. */
+function inOrderOf(jobs: Job[], members: CallMember[], schema: Schema<unknown> | undefined): CallMember[] {
+  const byArgs = new Map<string, CallMember[]>();
+  for (const member of members) {
+    const print = fingerprint(schema, member.args);
+    const same = byArgs.get(print) ?? [];
+    same.push(member);
+    byArgs.set(print, same);
+  }
+  const ordered = jobs.flatMap((job) => byArgs.get(fingerprint(schema, job.args))?.shift() ?? []);
+  return ordered.length === members.length ? ordered : members;
+}
+
+/** Undoes each job that has succeeded, the last one first. */
+async function undoMembers<R>(call: Call, schema: Schema<R> | undefined, undo: (result: R) => unknown): Promise<void> {
+  const readSuccesses = () =>
+    allMembers(call)
+      .filter((member) => member.outcome === Outcome.SUCCEEDED)
+      .map((member) => readResult(call, schema, member.result));
+  const results = await new Future(call, readSuccesses).get();
+  for (const result of results.reverse()) await undo(result);
+}

@@ -1,0 +1,119 @@
+import { InvalidError, RefusedError } from "../errors.js";
+import { counted, quote } from "./text.js";
+
+/** A way in which new code would affect an open flow. Later releases may add more. */
+export type FindingType =
+  | "stuck"
+  | "stuck if cancelled"
+  | "late call"
+  | "ends early"
+  | "reads zero"
+  | "no function"
+  | "not played"
+  | "unreached"
+  | "unsure if cancelled";
+
+/** Names a flow in a {@link Finding}. */
+export interface PreviewedFlow {
+  /** The id of the flow's job. */
+  id: string;
+  /** The unique key of its run, or empty. */
+  unique: string;
+  /** Its path in its run. That is empty if the flow was submitted alone, or has no name. */
+  path: string;
+}
+
+/** One thing that new code would do to some open flows of one kind. */
+export interface Finding {
+  kind: string;
+  type: FindingType;
+  /** A sentence such as: would run the new step "audit", although they are past it */
+  text: string;
+  /** The finding rests on an empty answer that the preview has made up for a new call. */
+  guess: boolean;
+  /** It was passed to {@link PreviewReport.accept}. */
+  accepted: boolean;
+  flows: PreviewedFlow[];
+}
+
+/** Counts the open flows of one kind, and those of them without a finding. */
+export interface PreviewedKind {
+  kind: string;
+  flows: number;
+  unchanged: number;
+}
+
+const shownFindings = 20;
+const shownFlows = 2;
+
+/** The result of a preview. Print it for people, and call {@link PreviewReport.check} in a pipeline. */
+export class PreviewReport {
+  /** The kinds of which open flows have matched, by name. */
+  readonly kinds: readonly PreviewedKind[];
+  /** They are in the order of their kinds. Within a kind, those of the most flows come first. */
+  readonly findings: readonly Finding[];
+
+  /** @internal */
+  constructor(kinds: PreviewedKind[], findings: Finding[]) {
+    this.kinds = kinds.toSorted((a, b) => a.kind.localeCompare(b.kind));
+    this.findings = findings.toSorted((a, b) => a.kind.localeCompare(b.kind) || b.flows.length - a.flows.length);
+  }
+
+  /** Marks the findings that you intend: those whose text contains one of these, such as `new step "audit"`. */
+  accept(...texts: string[]): this {
+    if (texts.some((text) => text.trim() === "")) {
+      throw new InvalidError("preview: accept has got an empty text, which is in every finding; pass a part of the one that you intend");
+    }
+    for (const finding of this.findings) finding.accepted ||= texts.some((text) => finding.text.includes(text));
+    return this;
+  }
+
+  /** Returns the findings about one flow, by the id of its job. For a flow that was submitted alone, that of its run will do. */
+  of(id: string): Finding[] {
+    const jobId = id.includes("/") ? id : `${id}/1`;
+    return this.findings.filter(({ flows }) => flows.some((flow) => flow.id === jobId));
+  }
+
+  /** Throws a RefusedError if the code should not be deployed. Guesses, "unreached" and "unsure if cancelled" do not count. */
+  check(): void {
+    const [first, ...others] = this.findings.filter(fails);
+    if (!first) return;
+    const flows = `${counted(first.flows.length, "open flow")} of kind ${quote(first.kind)}`;
+    const more = others.length > 0 ? ` (and ${counted(others.length, "other finding")})` : "";
+    throw new RefusedError(`preview: ${flows} ${first.text}${more}; change the code, or pass what you intend to accept`);
+  }
+
+  /** Returns the report for people: a line for each kind, and below it one for each finding. */
+  toString(): string {
+    const lines = this.kinds.flatMap(({ kind, flows, unchanged }) => [
+      `${kind}: ${counted(flows, "open flow")}; ${unchanged.toLocaleString("en-US")} ${unchanged === 1 ? "goes" : "go"} on unchanged`,
+      ...linesOf(this.findings.filter((finding) => finding.kind === kind)),
+    ]);
+    return lines.join("\n") || "no open flows match, so nothing was checked";
+  }
+
+  [Symbol.for("nodejs.util.inspect.custom")](): string {
+    return this.toString();
+  }
+}
+
+function fails({ type, guess, accepted }: Finding): boolean {
+  const isHarmless = type === "unreached" || type === "unsure if cancelled" || (guess && type !== "not played");
+  return !isHarmless && !accepted;
+}
+
+function linesOf(findings: Finding[]): string[] {
+  const countWidth = findings[0]?.flows.length.toLocaleString("en-US").length ?? 0;
+  const lines = findings.slice(0, shownFindings).map(({ flows, text, accepted }) => {
+    const examples = flows.slice(0, shownFlows).map(nameOf);
+    if (flows.length > shownFlows) examples.push("…");
+    return `  ${flows.length.toLocaleString("en-US").padStart(countWidth)}  ${text}${accepted ? " (accepted)" : ""}  ${examples.join(", ")}`;
+  });
+  if (findings.length > shownFindings) lines.push(`  and ${counted(findings.length - shownFindings, "other finding")}`);
+  return lines;
+}
+
+function nameOf({ id, unique, path }: PreviewedFlow): string {
+  if (unique && path) return `${unique}/${path}`;
+  return unique && id.endsWith("/1") ? unique : id;
+}

@@ -1,0 +1,126 @@
+// How the function reads what is stored. A value that no longer fits makes the flow stuck. Throwing instead would let the
+// function take a call for failed, although its work is done.
+import { HeddleError, InvalidError, messageOf, OutcomeError } from "../errors.js";
+import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { type CallMember, CallType, type FieldGaps } from "../gen/heddle/v1/flow_pb.js";
+import { decodeValue } from "../values/json.js";
+import { outcomeOf } from "../values/outcome.js";
+import { decodeResult } from "../values/result.js";
+import type { Schema } from "../values/schema.js";
+import { uuidText } from "../values/uuid.js";
+import type { Call } from "./call.js";
+import { stuck } from "./exit.js";
+import { describeRename, gapsOf, noGaps, storableGaps } from "./gaps.js";
+import type { Round } from "./round.js";
+import { quote } from "./text.js";
+
+const renameAdvice = "keep the old field in the schema until such flows have ended";
+
+/** Is `validate`, but its error only names the field. A validator's message may quote the value, which viewers must not see. */
+export function applySchema<T>(schema: Schema<T> | undefined, value: unknown): T {
+  if (!schema) return value as T;
+  const verdict = schema["~standard"].validate(value);
+  if ("then" in verdict) {
+    verdict.catch(() => {});
+    throw new InvalidError("the schema is asynchronous, or has thrown");
+  }
+  if (!verdict.issues) return verdict.value as T;
+  const path = verdict.issues[0]?.path?.map((part) => String(typeof part === "object" ? part.key : part)).join(".");
+  throw new InvalidError(path ? `the schema refuses the field ${quote(path)}` : "the schema refuses the value");
+}
+
+/** Says why a value cannot be read, without quoting it. */
+export function whyUnreadable(error: unknown): string {
+  return error instanceof HeddleError ? messageOf(error) : "the schema has thrown";
+}
+
+/** The error of a call, or of a job in a map, that has not succeeded. */
+export class CallError extends OutcomeError {
+  readonly #call: Call;
+
+  constructor(call: Call, name = call.name, end: Pick<CallMember, "outcome" | "error" | "errorCodes"> = call.data) {
+    const { used, mayHaveRun, members } = call.data;
+    // A flow that has gone on after a failure must see the same error in every round, and an older worker saw no codes.
+    const hidesCodes = used && !call.notes.knowsErrorCodes;
+    super({
+      runId: uuidText(call.round.host.lease.workflowId),
+      outcome: outcomeOf(end.outcome),
+      reason: end.error,
+      codes: hidesCodes ? [] : end.errorCodes,
+      mayHaveRun: mayHaveRun || call.notes.cutOff || members.some((member) => member.outcome === Outcome.SUCCEEDED || member.mayHaveRun),
+    });
+    this.name = "OutcomeError";
+    this.message = `${name} ${this.outcome}${end.error && `: ${end.error}`}`;
+    this.#call = call;
+  }
+
+  /** @internal The engine then keeps the flow from older workers, with which the same code would take another path. */
+  override noteFoundTimeout(): void {
+    if (!this.#call.notes.foundTimeout) this.#call.editNotes({ foundTimeout: true });
+  }
+}
+
+/** Returns the result of a call that has ended, or throws its error. */
+export function readAnswer<T>(call: Call, schema: Schema<T> | undefined): T {
+  if (!call.hasSucceeded) throw new CallError(call);
+  return call.guessed ? (undefined as T) : readResult(call, schema, call.data.result);
+}
+
+/** Decodes the result of a call, or of one of its members. */
+export function readResult<T>(call: Call, schema: Schema<T> | undefined, stored: Uint8Array): T {
+  try {
+    const value = decodeResult(stored);
+    const rename = describeRename(gapsOf(schema, value));
+    if (rename) throw new InvalidError(rename);
+    return applySchema(schema, value);
+  } catch (error) {
+    const sort = call.data.type === CallType.STEP ? "step" : "job";
+    throw stuck(
+      `the answer of the call ${quote(call.name)} cannot be read: ${whyUnreadable(error)}; ` +
+        `change the schema, or dismiss the ${sort} with a result that fits, if no later call depends on it`,
+    );
+  }
+}
+
+/** Decodes the arguments of the flow. */
+export function readArgs(round: Round, schema: Schema<unknown> | undefined): unknown {
+  const { state, host, calls } = round;
+  const first = state.continued ? noGaps : calls[0]?.notes.argsGaps; // What again has written counts as having no gaps.
+  const { value, gaps } = readFromSender(schema, state.again ?? host.lease.args, first, "the arguments of the flow");
+  round.argsGaps = first ?? gapsAtFirstRead(round, gaps, "the arguments");
+  return value;
+}
+
+/** Decodes the message that a call has received. */
+export function readMessage<T>(call: Call, schema: Schema<T> | undefined): T {
+  if (call.guessed) return undefined as T;
+  const first = call.notes.messageGaps;
+  const { value, gaps } = readFromSender(schema, call.data.result, first, `the message of the call ${quote(call.name)}`);
+  if (!first) call.editNotes({ messageGaps: gapsAtFirstRead(call.round, gaps, `a message of ${quote(call.data.kind)}`) });
+  return value;
+}
+
+/** A sender may add one field and leave out another, which looks like a rename. So only gaps that the first read lacked count. */
+function readFromSender<T>(schema: Schema<T> | undefined, stored: Uint8Array, first: FieldGaps | undefined, what: string) {
+  try {
+    const json = decodeValue(stored);
+    const gaps = gapsOf(schema, json);
+    const rename = first && describeRename(gaps, first);
+    if (rename) throw new InvalidError(rename);
+    return { value: applySchema(schema, json), gaps };
+  } catch (error) {
+    throw stuck(`${what} cannot be read: ${whyUnreadable(error)}; ${renameAdvice}`);
+  }
+}
+
+/** The first read cannot tell whether a release has renamed a field while the value was waiting, so it only warns. */
+function gapsAtFirstRead(round: Round, found: FieldGaps, what: string): FieldGaps {
+  const gaps = storableGaps(found);
+  const [ignored] = gaps.extra;
+  const [absent] = gaps.missing;
+  if (ignored !== undefined && absent !== undefined) {
+    round.preview?.add("reads zero", `would find no value for ${quote(absent)} in ${what}, and ignore ${quote(ignored)}`);
+    round.host.context.log.warn("the flow lacks one field and ignores another; a release may have renamed it", { in: what, absent, ignored });
+  }
+  return gaps;
+}

@@ -1,0 +1,109 @@
+import { create } from "@bufbuild/protobuf";
+import { codesOf, withLocation } from "../errors.js";
+import { ReplySchema } from "../gen/heddle/v1/flow_pb.js";
+import { encodeValue } from "../values/json.js";
+import type { Waiter } from "./answers.js";
+import type { Call } from "./call.js";
+import { stuck } from "./exit.js";
+import type { Round } from "./round.js";
+import { errorText, quote } from "./text.js";
+
+const advice = "keep the old check for such messages, with f.since after the receive";
+
+/**
+ * The replies of a round. A reply cannot be taken back, because the sender has acted on it. So later rounds have to
+ * reject the messages that the flow has rejected, and no others.
+ */
+export class Replies {
+  /** The call that has received the last message, which the next reply is for. */
+  #lastReceive?: Call;
+  /** Is #lastReceive if an earlier round has rejected its message, and this one has not done so yet. */
+  #owedRejection?: Call;
+  /** If the message before the last has got no reply: what other branches were waiting for when the last one came. */
+  #otherBranches?: Set<Waiter>;
+  /** One of those branches has gone on since, so a reply may be meant for its message. */
+  #isAmbiguous = false;
+
+  constructor(private readonly round: Round) {}
+
+  noteMessageRead(call: Call): void {
+    const leavesOneOpen = this.#lastReceive?.hasReplied === false;
+    this.#otherBranches = leavesOneOpen ? new Set(this.round.answers.waiters) : undefined;
+    this.#isAmbiguous = false;
+    this.#lastReceive = call;
+    if (this.#mustRepeatReply(call) && this.#hasRejected(call)) this.#owedRejection = call;
+  }
+
+  /** Notes that the function gets an answer. */
+  noteAnswer(waiter: Waiter): void {
+    if (this.#otherBranches?.has(waiter)) this.#isAmbiguous = true;
+  }
+
+  /** Unbound replies no longer count, because the flow was retried from a call before them. */
+  #mustRepeatReply(call: Call): boolean {
+    return call.data.replied && !this.round.isUndoing && !this.round.state.unbound.includes(call.place);
+  }
+
+  #hasRejected(call: Call): boolean {
+    return this.round.state.rejected.includes(call.place);
+  }
+
+  get owesRejection(): boolean {
+    return this.#owedRejection !== undefined;
+  }
+
+  /** The flow has replied to the last message, and the function has not come to that yet. */
+  get hasStoredReplyAhead(): boolean {
+    return this.#lastReceive?.hasReplied === false && this.#mustRepeatReply(this.#lastReceive);
+  }
+
+  /** Throws if the function does something before it has repeated a rejection. */
+  checkNoRejectionOwed(action: string): void {
+    if (!this.#owedRejection) return;
+    const name = quote(this.#owedRejection.name);
+    throw stuck(`the flow has rejected the message of the call ${name}, but its code now ${action} without rejecting it again; ${advice}`);
+  }
+
+  /** Replies to the last message. Only the first reply to it counts. */
+  reply(answer: { value: unknown } | { rejection: unknown }): void {
+    const { round } = this;
+    const call = this.#lastReceive;
+    if (!call) throw stuck("the flow has replied before it has received a message; await the receive first");
+    // A halted function gets past start without starting anything. Its reply would promise work that nobody does.
+    const followsSkippedCall = round.hasSkippedCall && !round.isUndoing && (!call.data.replied || round.undos.marker);
+    if (call.hasReplied || followsSkippedCall) return;
+    if (!round.isUndoing) this.#check(call, "rejection" in answer);
+    call.hasReplied = true;
+    if (this.#owedRejection === call) this.#owedRejection = undefined;
+    if (call.data.replied) return;
+
+    const reply = create(ReplySchema, { message: call.data.message, calls: round.calls.length });
+    if ("rejection" in answer) {
+      reply.error = errorText(answer.rejection ?? "", "rejected");
+      reply.errorCodes = codesOf(answer.rejection);
+    } else {
+      reply.value = withLocation(`the reply to ${quote(call.name)}`, () => encodeValue(answer.value));
+    }
+    round.beginNewAction();
+    call.edit({ replied: true });
+    round.writer.addReply(reply);
+  }
+
+  /** Throws if a reply reverses a decision. A message without a reply counts as accepted once the flow has gone on. */
+  #check(call: Call, rejects: boolean): void {
+    const { position } = this.round;
+    const message = `the message of the call ${quote(call.name)}`;
+    if (this.#isAmbiguous && !call.data.replied) {
+      const cure = "reply before the next await, or receive in one branch only";
+      throw stuck(`the reply would go to ${message}, but may be meant for the message of another branch; ${cure}`);
+    }
+    if (this.#owedRejection === call && !rejects) throw stuck(`the flow has rejected ${message}, but its code now accepts it; ${advice}`);
+    if (!rejects) return;
+    if (this.#mustRepeatReply(call) && !this.#hasRejected(call)) {
+      throw stuck(`the flow has accepted ${message}, but its code now rejects it; ${advice}`);
+    }
+    if (!call.data.replied && position.hasWorkAhead) {
+      throw stuck(`the flow has gone on to ${quote(position.nextAhead)} after ${message}, but its code now rejects that message; ${advice}`);
+    }
+  }
+}

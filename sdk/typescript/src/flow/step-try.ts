@@ -1,0 +1,168 @@
+import { clearTimeout, setTimeout } from "node:timers";
+import type { Client } from "../client/client.js";
+import { messageOf, TimeoutError } from "../errors.js";
+import { millisOf } from "../values/duration.js";
+import type { Logger } from "../values/logger.js";
+import { encodeResult, lostResult } from "../values/result.js";
+import type { JobContext } from "../worker/context.js";
+import { deriveKey } from "../worker/keys.js";
+import type { Call } from "./call.js";
+
+/** What the function of a flow's step gets. */
+export interface FlowStepContext {
+  /** The idempotency key, which is the same in every try of this step. Pass it to whatever the step calls. */
+  readonly key: string;
+  /** Is aborted at a time limit, a cancel with force, a lost lease and the worker's stop. A plain cancel lets the step finish. */
+  readonly signal: AbortSignal;
+  /** The job of the flow. */
+  readonly job: JobContext["job"];
+  /** The client of the worker. */
+  readonly client: Client;
+  /** Logs with the job of the flow. */
+  readonly log: Logger;
+  /** Says how far the step is, and restarts the flow's `heartbeatTimeout`. */
+  readonly progress: (done: number, total?: number, note?: string) => void;
+}
+
+/** A step as the function has asked for it. */
+export interface StepSpec {
+  /** It has no number yet. */
+  name: string;
+  work: (context: FlowStepContext) => unknown;
+  /** If undefined, the flow's timeout applies. */
+  timeoutMs?: number;
+}
+
+/** How a try has ended. */
+export type StepOutput = { result: Uint8Array } | { error: unknown };
+
+/** How long a step may keep running after its time limit. Then its try fails without waiting for it. */
+const graceMs = 10_000;
+/** Node would fire a longer timer at once. */
+const maxTimerMs = 2 ** 31 - 1;
+
+/** One try of a step, with its keys and time limits. */
+export class StepTry {
+  /** It is made when the step asks for its signal, since most steps never do. */
+  #controller?: AbortController;
+  #abortReason?: Error;
+  readonly #timers: NodeJS.Timeout[] = [];
+  #watchdog?: NodeJS.Timeout;
+  #giveUp?: (error: Error) => void;
+
+  constructor(
+    private readonly call: Call,
+    private readonly spec: StepSpec,
+    private readonly usesInUndo: number,
+  ) {}
+
+  /** Runs the step. It never rejects. */
+  async run(): Promise<StepOutput> {
+    const { round } = this.call;
+    const stopListening = round.host.onAbort((reason) => this.#abort(reason));
+    try {
+      const result = encodeResult(await this.#workWithinLimits());
+      const excess = await round.excessOf(result);
+      return { result: excess ? lostResult(`it has ${excess}`) : result };
+    } catch (error) {
+      const reason = this.#abortReason;
+      const hidesTimeout = reason instanceof TimeoutError && !TimeoutError.is(error);
+      return { error: hidesTimeout ? new TimeoutError(`${reason.message}: ${messageOf(error)}`, { cause: error }) : error };
+    } finally {
+      stopListening();
+      this.#watchdog = undefined;
+      for (const timer of this.#timers) clearTimeout(timer);
+    }
+  }
+
+  /** Tells the step to stop, and ends the try without waiting for that. */
+  abandon(reason: Error): void {
+    this.#abort(reason);
+    this.#giveUp?.(reason);
+  }
+
+  #workWithinLimits(): Promise<unknown> {
+    const { host } = this.call.round;
+    const timeoutMs = this.spec.timeoutMs ?? millisOf(host.lease.options?.timeout);
+    const heartbeatMs = millisOf(host.lease.options?.heartbeatTimeout);
+    if (timeoutMs > 0) this.#after(timeoutMs, () => this.#expire(`the timeout of ${timeoutMs / 1000}s has expired`));
+    if (heartbeatMs > 0) this.#watchdog = this.#after(heartbeatMs, () => this.#expire(`no progress for ${heartbeatMs / 1000}s`));
+    return new Promise((resolve, reject) => {
+      this.#giveUp = reject;
+      host.wrapStep(this.call.name, async () => this.spec.work(new Context(this, this.call))).then(resolve, reject);
+    });
+  }
+
+  #after(millis: number, action: () => void): NodeJS.Timeout {
+    const timer = setTimeout(action, Math.min(millis, maxTimerMs));
+    this.#timers.push(timer);
+    return timer;
+  }
+
+  #expire(why: string): void {
+    const text = `attempt timed out: ${why}`;
+    this.#abort(new TimeoutError(text));
+    this.#after(graceMs, () => this.#giveUp?.(new TimeoutError(`${text}, and the step has not returned ${graceMs / 1000}s later`)));
+  }
+
+  #abort(reason: Error): void {
+    this.#abortReason ??= reason;
+    this.#controller?.abort(reason);
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#abortReason) this.#controller.abort(this.#abortReason);
+    return this.#controller.signal;
+  }
+
+  /** The key of an undo function's step does not depend on its stored name, whose number a release can change. */
+  get key(): string {
+    const { host, state, undos } = this.call.round;
+    const marker = this.call.data.undo ? undos.marker : undefined;
+    const { name } = marker ?? this.call;
+    const timesForgotten = Object.hasOwn(state.forgotten, name) ? state.forgotten[name] : 0;
+    const key = deriveKey(host.context.key, "call", String(state.era - state.countedEras), String(timesForgotten), name);
+    return marker ? deriveKey(key, "undo", String(this.usesInUndo), this.spec.name) : key;
+  }
+
+  noteProgress(): void {
+    this.#watchdog?.refresh();
+  }
+}
+
+/** Makes each of its values only when the step asks for it. */
+class Context implements FlowStepContext {
+  readonly #try: StepTry;
+  readonly #ofJob: JobContext;
+
+  constructor(stepTry: StepTry, call: Call) {
+    this.#try = stepTry;
+    this.#ofJob = call.round.host.context;
+  }
+
+  get key(): string {
+    return this.#try.key;
+  }
+
+  get signal(): AbortSignal {
+    return this.#try.signal;
+  }
+
+  get job(): JobContext["job"] {
+    return this.#ofJob.job;
+  }
+
+  get client(): Client {
+    return this.#ofJob.client;
+  }
+
+  get log(): Logger {
+    return this.#ofJob.log;
+  }
+
+  readonly progress = (done: number, total?: number, note?: string): void => {
+    this.#try.noteProgress();
+    this.#ofJob.progress(done, total, note);
+  };
+}

@@ -1,0 +1,208 @@
+import { ControlError, controlOf } from "../control.js";
+import { causesOf, CodecError, codesOf, messageOf, TimeoutError } from "../errors.js";
+import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import { Ending } from "../gen/heddle/v1/worker_pb.js";
+import type { Waiter } from "./answers.js";
+import type { Call } from "./call.js";
+import { type Exit, exitOf, ExitSignal, RefusedCall } from "./exit.js";
+import type { Round } from "./round.js";
+import { type StepOutput, type StepSpec, StepTry } from "./step-try.js";
+import { errorText, quote } from "./text.js";
+
+const defaultAttempts = 10;
+const codecSnoozeMs = 10_000;
+
+/** A step that has no valid answer yet. */
+interface OpenStep {
+  spec: StepSpec;
+  waiter: Waiter;
+  /** The number of the request that has added its call, or undefined if an earlier round has stored that. */
+  addedBy?: number;
+  /** How often undo functions had used its name by then. */
+  usesInUndo: number;
+}
+
+interface FinishedStep {
+  waiter: Waiter;
+  output: StepOutput;
+  /** It may be the step that was running when an earlier attempt was lost. */
+  followsLoss: boolean;
+}
+
+/** The steps of a round. They start when the function is at rest, run side by side, and are stored before the function sees them. */
+export class Steps {
+  readonly #queued: OpenStep[] = [];
+  readonly #running = new Set<StepTry>();
+  readonly #finished: FinishedStep[] = [];
+  /** The steps that may have had their effect, but whose answer is not stored. */
+  readonly #unstored = new Set<Call>();
+  #hasStartedAny = false;
+  #wake?: () => void;
+
+  constructor(private readonly round: Round) {}
+
+  get hasQueued(): boolean {
+    return this.#queued.length > 0;
+  }
+
+  get hasFinished(): boolean {
+    return this.#finished.length > 0;
+  }
+
+  get isBusy(): boolean {
+    return this.hasQueued || this.hasFinished || this.#running.size > 0;
+  }
+
+  get hasUnstoredWork(): boolean {
+    return this.#unstored.size > 0;
+  }
+
+  /** Makes the call of a step. */
+  add<T>(spec: StepSpec, read: (call: Call) => T): { call: Call; promise: Promise<T> } {
+    const { round } = this;
+    const key = { name: spec.name, type: CallType.STEP, kind: "" };
+    const { name, stored } = round.findCall(key);
+    const call = stored ?? round.addCallIfAllowed(name, key);
+    const hasValidAnswer = call.hasSucceeded || (call.isUnsuccessful && !call.isResetByRetry);
+    if (!hasValidAnswer && round.isHalted) throw new RefusedCall();
+    const { promise, waiter } = round.driver.promise(call, () => read(call));
+    if (hasValidAnswer) {
+      round.answers.offer(waiter);
+    } else {
+      round.answers.forgetNumber(call);
+      const addedBy = stored ? undefined : round.driver.requests;
+      this.#queued.push({ spec, waiter, addedBy, usesInUndo: round.names.usesInUndo(spec.name) });
+    }
+    return { call, promise };
+  }
+
+  /** Stores what has gathered, because the steps may depend on it, and starts them. */
+  async startQueued(): Promise<void> {
+    const { round } = this;
+    const steps = this.#queued.splice(0);
+    round.beginNewAction();
+    if (steps[0] && this.#maySkipFirstWrite(steps[0])) round.writer.holdBack(steps[0].waiter.call);
+    await round.writer.write();
+    if (round.host.abortReason) throw new ExitSignal({ type: "interrupted", error: round.host.abortReason });
+    if (round.writer.isPaused) throw new ExitSignal({ type: "rerun" });
+    for (const step of steps) {
+      if (round.preview) round.preview.guess(step.waiter);
+      else this.#start(step);
+    }
+    this.#hasStartedAny = true;
+  }
+
+  /**
+   * A new step that is the last and only thing which the function waits for is stored with its answer, which saves a commit.
+   * Not in a strict flow: if its worker died, the step would leave no trace, and a release that renames it would run it again.
+   */
+  #maySkipFirstWrite({ addedBy }: OpenStep): boolean {
+    const { answers, driver, isStrict, isUndoing } = this.round;
+    return addedBy === driver.requests && !answers.hasBranches && (isUndoing || !isStrict);
+  }
+
+  #start({ spec, waiter, usesInUndo }: OpenStep): void {
+    const { call } = waiter;
+    const followsLoss = this.round.state.cutOff && !this.#hasStartedAny && !call.notes.late && !this.round.isUndoing;
+    const stepTry = new StepTry(call, spec, usesInUndo);
+    this.#running.add(stepTry);
+    this.#unstored.add(call);
+    void stepTry.run().then((output) => {
+      if (this.#running.delete(stepTry)) this.#finished.push({ waiter, output, followsLoss });
+      this.#wake?.();
+    });
+  }
+
+  untilOneFinishes(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve));
+  }
+
+  /** Stores the answers of the steps that have finished. It throws if one of them has to be tried again. */
+  async storeFinished(): Promise<void> {
+    const { writer, answers } = this.round;
+    const answered: Waiter[] = [];
+    let exit: Exit | undefined;
+    for (const step of this.#finished.splice(0)) {
+      const exitOfStep = this.#record(step);
+      if (!exitOfStep) answered.push(step.waiter);
+      if (!exit || exitOfStep?.type === "interrupted") exit = exitOfStep;
+    }
+    if (answered.length > 0) await writer.write(() => answered.forEach(({ call }) => this.#unstored.delete(call)));
+    if (exit) throw new ExitSignal(exit);
+    for (const waiter of answered) answers.offer(waiter);
+  }
+
+  /** Puts the output of a step into its call. If that does not end the call, it returns how the round has to end. */
+  #record({ waiter: { call }, output, followsLoss }: FinishedStep): Exit | undefined {
+    const { round } = this;
+    round.advanceClock();
+    if ("result" in output) {
+      round.writer.closeIfLarge();
+      call.succeed(round.clockUs, output.result);
+      if (call.notes.cutOff) call.editNotes({ cutOff: false });
+      return undefined;
+    }
+    // That failure is the round's, and does not use up the tries of the step.
+    if (round.host.abortReason) return { type: "interrupted", error: round.host.abortReason };
+    this.#unstored.delete(call);
+    // The step may have done its work. The note stays, because a later failure says nothing about this try.
+    if (followsLoss || TimeoutError.is(output.error)) call.editNotes({ cutOff: true });
+    return countFailure(call, output.error);
+  }
+
+  /** Lets the running steps of a function that has ended finish, and stores their answers. It returns the exit that counts then. */
+  async drain(functionExit: Exit): Promise<Exit> {
+    for (const { waiter, addedBy } of this.#queued.splice(0)) {
+      // The step may have been running when an attempt was lost, and is never repeated now.
+      if (addedBy === undefined && this.round.state.cutOff) waiter.call.editNotes({ cutOff: true });
+    }
+    let exit = functionExit;
+    while (this.isBusy) {
+      const step = this.#finished.shift();
+      try {
+        await (step ? this.#storeAlone(step) : this.untilOneFinishes());
+      } catch (thrown) {
+        exit = exitOf(thrown);
+      }
+    }
+    return exit;
+  }
+
+  async #storeAlone(step: FinishedStep): Promise<void> {
+    const exit = this.#record(step);
+    if (exit?.type === "interrupted") throw new ExitSignal(exit);
+    await this.round.writer.writeOnly(step.waiter.call);
+    this.#unstored.delete(step.waiter.call);
+  }
+
+  /** Tells the running steps to stop, and no longer waits for them. */
+  abandon(reason: Error): void {
+    for (const stepTry of this.#running) stepTry.abandon(reason);
+    this.#running.clear();
+    this.#wake?.();
+  }
+}
+
+/** Records an error in a call. It ends the call if the error is final, and otherwise returns the exit that leads to the next try. */
+export function countFailure(call: Call, error: unknown): Exit | undefined {
+  const { state, host, clockUs } = call.round;
+  const { ending, delayMs } = controlOf(error) ?? defaultControl(error);
+  const triesBefore = call.data.life === state.life ? call.data.tries : 0; // A retry of the flow gives the call all its tries again.
+  const tries = ending === Ending.SNOOZED ? triesBefore : triesBefore + 1;
+  call.edit({ life: state.life, tries, error: errorText(error, "it has failed"), errorCodes: codesOf(error) });
+
+  const hasTriesLeft = tries < (host.lease.options?.retry?.attempts || defaultAttempts);
+  if (ending === Ending.SNOOZED || (ending === Ending.FAILED && hasTriesLeft)) {
+    call.edit({ outcome: Outcome.UNSPECIFIED, endedUs: 0n });
+    return { type: "backoff", tries, error: new ControlError(`${quote(call.name)}: ${messageOf(error)}`, { ending, delayMs, cause: error }) };
+  }
+  call.edit({ outcome: ending === Ending.CANCELLED ? Outcome.CANCELLED : Outcome.FAILED, endedUs: BigInt(clockUs) });
+  return undefined;
+}
+
+/** A step is not to blame for the failure of a codec, so it keeps its tries. */
+function defaultControl(error: unknown): { ending: Ending; delayMs?: number } {
+  const isOfCodec = causesOf(error).some((cause) => cause instanceof CodecError);
+  return isOfCodec ? { ending: Ending.SNOOZED, delayMs: codecSnoozeMs } : { ending: Ending.FAILED };
+}

@@ -1,0 +1,146 @@
+import { create } from "@bufbuild/protobuf";
+import { messageOf } from "../errors.js";
+import { CallType, type Undos as OwedUndos, type Undoing, UndoingSchema, UndosSchema } from "../gen/heddle/v1/flow_pb.js";
+import { maxCalls } from "./bounds.js";
+import type { Call } from "./call.js";
+import { type Exit, stuck } from "./exit.js";
+import type { Round } from "./round.js";
+import { counted, quote } from "./text.js";
+
+/** The engine recognizes by this text that a dismissal would waive undo functions. */
+const waiveText = "; to go on without the difference, dismiss the flow while it is stuck";
+
+const noUndos = create(UndosSchema);
+
+interface UndoFunction {
+  run: () => unknown;
+  /** It is 1 plus the place of the call before the registration, or 0 if there is none. */
+  position: number;
+}
+
+/** The undo functions that a round has registered, and those that the flow owes from earlier rounds. */
+export class Undos {
+  /** The call that marks the start of the undoing, if this round or an earlier one has added it. */
+  marker?: Call;
+
+  readonly #registered: UndoFunction[] = [];
+  #owed: OwedUndos;
+  #countAtLastWrite = 0;
+
+  constructor(private readonly round: Round) {
+    this.#owed = round.state.undos ?? noUndos;
+  }
+
+  get count(): number {
+    return this.#registered.length;
+  }
+
+  register(run: () => unknown): void {
+    if (this.round.isUndoing) throw stuck("an undo function has registered another one; register all of them in the function of the flow");
+    this.#registered.push({ run, position: this.round.position.lastReached + 1 });
+    // If a retry let one of the failed calls succeed, the function could take a branch that does not register this one.
+    if (this.count > this.#owed.count) this.round.markFailuresUsed();
+  }
+
+  /** Returns what the flow owes with this round's undo functions, for a write. It returns undefined if that is stored already. */
+  takeChange(): OwedUndos | undefined {
+    if (this.count === this.#countAtLastWrite) return undefined;
+    this.#countAtLastWrite = this.count;
+    const count = Math.max(this.#owed.count, this.count);
+    const positions = [...this.#owed.positions, ...this.#newPositions()].sort((a, b) => a - b).slice(0, 2 * maxCalls);
+    if (count === this.#owed.count && positions.length === this.#owed.positions.length) return undefined;
+    this.#owed = create(UndosSchema, { count, positions });
+    return this.#owed;
+  }
+
+  /** Returns the positions of the registered functions that are not among the stored ones. */
+  #newPositions(): number[] {
+    const stored = new Map<number, number>();
+    for (const position of this.#owed.positions) {
+      const today = this.#positionToday(position);
+      stored.set(today, (stored.get(today) ?? 0) + 1);
+    }
+    const added: number[] = [];
+    for (const { position } of this.#registered) {
+      const left = stored.get(position) ?? 0;
+      if (left > 0) stored.set(position, left - 1);
+      else added.push(position);
+    }
+    return added;
+  }
+
+  /** If a release has removed the call before an undo function, its position moves back to a call that the function still makes. */
+  #positionToday(stored: number): number {
+    if (stored > this.round.position.highestReached) return stored;
+    for (let position = stored; position > 0; position--) {
+      const call = this.round.calls[position - 1];
+      if (call?.reached && call.canLieAhead) return position;
+    }
+    return 0;
+  }
+
+  /**
+   * The function, which has ended, may have left out an undo function although it has registered as many. Either one is no longer
+   * at its position, or the function has ended where one is owed, and a release may have put another one ahead of that.
+   */
+  get mayLackOne(): boolean {
+    const { position } = this.round;
+    const isOneMissing = this.count - this.#newPositions().length < this.#owed.positions.length;
+    return isOneMissing || (this.#owed.positions.includes(position.lastReached + 1) && position.hasStoredAhead);
+  }
+
+  /** Decides which undo functions run. It throws if they are not those that the flow owes, unless somebody has waived that. */
+  plan(end: Exit): Undoing {
+    const begun = this.marker?.notes.undoing;
+    const difference = begun ? this.#differenceFromBegun(begun) : this.#differenceFromOwed(end);
+    if (difference && !this.round.state.waived) {
+      throw stuck(difference + waiveText + ("error" in end ? `; the error is: ${messageOf(end.error)}` : ""));
+    }
+    // Additional functions would run first, and find the answers of the others.
+    const functions = Math.min(this.count, begun?.functions ?? Infinity);
+    return create(UndoingSchema, { functions, codeFailed: end.type === "stuck", moved: this.mayLackOne, waived: difference !== undefined });
+  }
+
+  #differenceFromBegun({ functions }: Undoing): string | undefined {
+    const begun = "the flow has begun to undo its work";
+    const advice = "restore the old code until such flows have ended";
+    if (functions !== this.count) return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
+    if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions where it did; ${advice}`;
+    return undefined;
+  }
+
+  #differenceFromOwed(end: Exit): string | undefined {
+    if (this.count >= this.#owed.count) return undefined;
+    return `the flow owes ${counted(this.#owed.count, "undo function")}, but its code has registered ${this.count} ${whyNoMore(end)}`;
+  }
+
+  /** Runs the undo functions of a plan, the last one first, until one fails or has to wait. */
+  async run(plan: Undoing): Promise<Exit> {
+    const markerName = this.round.names.next("undo"); // Every round counts it, so that later calls get the same numbers.
+    this.marker ??= this.#addMarker(markerName, plan);
+    this.round.answersRead = [this.marker.place];
+    for (const undo of this.#registered.slice(0, plan.functions).reverse()) {
+      const end = await this.round.driver.run(undo.run);
+      if (end.type !== "returned") return end;
+    }
+    return { type: "returned", value: undefined };
+  }
+
+  #addMarker(name: string, undoing: Undoing): Call {
+    for (const call of this.round.calls) {
+      if (call.isUnsuccessful && !call.data.used) call.markUsed(); // A retry must not continue work that is being undone.
+    }
+    const marker = this.round.addCall(name, CallType.UNDO);
+    marker.succeed(this.round.clockUs);
+    marker.editNotes({ undoing });
+    return marker;
+  }
+}
+
+/** Returns the second half of the error about too few undo functions: where the function has ended, and what to do. */
+function whyNoMore(end: Exit): string {
+  if (end.type === "stuck") return "when it fails; correct the code";
+  if (end.type !== "stopped") return "when it throws; wrap the new check in f.since, or register them before it";
+  if (end.newCall) return `when the flow stops at the new call ${quote(end.newCall)}; wrap that call in f.since`;
+  return "when the flow stops; register them as early as before";
+}

@@ -1,0 +1,250 @@
+// The round decides which event has ended a wait, from the times that the engine has recorded. The engine only wakes the flow.
+import { create } from "@bufbuild/protobuf";
+import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { CallType, type Mail, ReplySchema } from "../gen/heddle/v1/flow_pb.js";
+import type { Waiter } from "./answers.js";
+import { maxEvents } from "./bounds.js";
+import type { Call } from "./call.js";
+import { ExitSignal, interrupted, stuck, type Wakers } from "./exit.js";
+import type { CallKey, Round } from "./round.js";
+import { errorText, quote } from "./text.js";
+
+/** A message of a signal. `misfit` says why the function could not read a value, or returns undefined. */
+export interface SignalEvent {
+  signal: string;
+  misfit(value: Uint8Array): string | undefined;
+}
+
+/** One thing that a wait waits for. `dueUs` returns the time for a wait that has begun then. */
+export type WaitEvent = { call: Call } | SignalEvent | { dueUs(beganUs: number): number };
+
+interface OpenWait {
+  waiter: Waiter;
+  events: WaitEvent[];
+  /** The winner is stored by its key, so that it is found again if a release reorders the events. */
+  keys: string[];
+}
+
+/** The event that ends a wait, by its index. */
+interface Win {
+  index: number;
+  atUs: number;
+}
+
+interface Mailbox {
+  /** The oldest comes first. */
+  messages: Mail[];
+  /** The engine has further messages, which did not fit into its answer. */
+  hasMore: boolean;
+}
+
+/** The sleeps, receives and firsts of a round, and its mail. */
+export class Waits {
+  /** The flow has never run, so the round has begun without asking the engine for its mail. */
+  isMailUnread = false;
+
+  readonly #open = new Map<Call, OpenWait>();
+  readonly #mailboxes = new Map<string, Mailbox>();
+  /** The last receive of each signal. */
+  readonly #receives = new Map<string, Call>();
+  #wantsMail = false;
+  #mailReadAtUs: number;
+
+  constructor(private readonly round: Round) {
+    this.#mailReadAtUs = Number(round.state.nowUs);
+    this.#fillMailboxes(round.state.mail);
+  }
+
+  #fillMailboxes(mail: Mail[]): void {
+    for (const message of mail) {
+      const box = this.#mailboxes.get(message.signal) ?? { messages: [], hasMore: false };
+      box.messages.push(message);
+      box.hasMore = message.more;
+      this.#mailboxes.set(message.signal, box);
+      // If the clock lagged behind, a short limit would win against a message that is already there.
+      this.round.advanceClock(Number(message.sentUs));
+    }
+  }
+
+  get needsMail(): boolean {
+    return this.isMailUnread && this.#wantsMail;
+  }
+
+  /** Reads the mail. Parking instead would cost one more round if a message is already there. */
+  async readMail(): Promise<void> {
+    const state = await this.round.host.readCalls().catch((error: unknown) => {
+      throw interrupted("read the mail of the flow", error);
+    });
+    if (state.writes !== this.round.writer.writes || state.stopping) throw new ExitSignal({ type: "rerun" });
+    this.isMailUnread = false;
+    this.#mailReadAtUs = Number(state.nowUs);
+    this.round.advanceClock(this.#mailReadAtUs);
+    this.#fillMailboxes(state.mail);
+    for (const [call, wait] of this.#open) {
+      if (!wait.events.some((event) => "signal" in event)) continue;
+      call.edit({ atUs: BigInt(this.round.clockUs), dueUs: 0n }); // A wait begins no earlier than the newest message.
+      updateEvents(wait);
+    }
+  }
+
+  /** Forgets the waits of a function that has ended. */
+  clear(): void {
+    this.#open.clear();
+    this.#receives.clear();
+  }
+
+  /** Makes the call of a wait. `read` gets the index of the event that came first. */
+  wait<T>(key: CallKey, events: WaitEvent[], read: (winner: number, call: Call) => T): Promise<T> {
+    const { round } = this;
+    const { name, stored } = round.findCall(key);
+    this.#checkEvents(name, events);
+    const isReceive = key.type === CallType.RECEIVE;
+    // With branches, the one that owes the rejection may just not have got to it yet.
+    const isOnlyBranch = round.answers.waiters.size === 0 && !round.driver.refusedCall;
+    if (isReceive && isOnlyBranch && !round.isUndoing) round.replies.checkNoRejectionOwed("receives the next one");
+    const call = stored ?? round.addCallIfAllowed(name, key);
+    if (isReceive) this.#receives.set(key.kind, call);
+    const keys = keysOf(events);
+    const wasOpen = !call.hasEnded;
+    const { promise, waiter } = round.driver.promise(call, () => read(this.#readWinner(call, keys, wasOpen), call));
+    if (!wasOpen) {
+      round.answers.offer(waiter);
+    } else if (!round.isHalted) {
+      const wait = { waiter, events, keys };
+      updateEvents(wait);
+      this.#open.set(call, wait);
+      this.#wantsMail ||= events.some((event) => "signal" in event);
+    }
+    return promise;
+  }
+
+  #checkEvents(name: string, events: WaitEvent[]): void {
+    if (events.length === 0 || events.length > maxEvents) {
+      throw stuck(`the call ${quote(name)} waits for ${events.length} events, but 1 to ${maxEvents} are allowed; for more, use Promise.race`);
+    }
+    for (const event of events) {
+      const earlier = "signal" in event ? this.#receives.get(event.signal) : undefined;
+      if (!earlier || earlier.answerRead) continue;
+      throw stuck(
+        `the receive ${quote(earlier.name)} is still open, and would take the message that ${quote(name)} waits for; ` +
+          "if it has lost a Promise.race, use f.first or the option within instead",
+      );
+    }
+  }
+
+  #readWinner(call: Call, keys: string[], isNew: boolean): number {
+    const { winner, message, kind, type } = call.data;
+    const index = call.guessed ? 0 : keys.indexOf(winner);
+    if (index < 0) {
+      const advice = "keep that event, or give the call another name";
+      throw stuck(`the call ${quote(call.name)} has ended by ${winner.replace(":", " ")}, which it no longer waits for; ${advice}`);
+    }
+    if (message !== 0n || (call.guessed && type === CallType.RECEIVE)) {
+      this.round.host.afterMessage(kind, call.notes.messageHeaders, isNew);
+      this.round.replies.noteMessageRead(call);
+    }
+    return index;
+  }
+
+  /** Ends the open wait whose event came first, if that was before a time, and returns its waiter. */
+  endOldest(beforeUs: number): Waiter | undefined {
+    let oldest: { wait: OpenWait; win: Win } | undefined;
+    for (const [call, wait] of this.#open) {
+      const win = call.guessed ? undefined : this.#raceEvents(wait);
+      if (win && win.atUs < (oldest?.win.atUs ?? beforeUs)) oldest = { wait, win };
+    }
+    if (oldest) this.#end(oldest.wait, oldest.win);
+    return oldest?.wait.waiter;
+  }
+
+  /** What happened before the wait began counts as happening at its start. Of events at the same time, the first in the list wins. */
+  #raceEvents({ waiter: { call }, events }: OpenWait): Win | undefined {
+    const beganUs = Number(call.data.atUs);
+    const timer = earliestTime(events, beganUs)?.index;
+    let win: Win | undefined;
+    // A time can only win alone if the mail was read after it. Otherwise a message may still arrive before it.
+    let isCertain = timer !== undefined && Number(call.data.dueUs) <= this.#mailReadAtUs;
+    for (const [index, event] of events.entries()) {
+      let happenedUs = index === timer ? call.data.dueUs : undefined;
+      if ("call" in event && (event.call.hasEnded || event.call.isNeverStored)) happenedUs = event.call.data.endedUs;
+      if ("signal" in event) {
+        const box = this.#readableMail(event);
+        if (box?.hasMore && box.messages.length === 0) return undefined; // A message that the round has not read may be the winner.
+        happenedUs = box?.messages[0]?.sentUs;
+      }
+      if (happenedUs === undefined) continue;
+      isCertain ||= index !== timer;
+      const atUs = Math.max(Number(happenedUs), beganUs);
+      if (!win || atUs < win.atUs) win = { index, atUs };
+    }
+    return isCertain ? win : undefined;
+  }
+
+  /** Rejects the messages at the head of a mailbox that the function cannot read. One of them would hold up the flow for ever. */
+  #readableMail(event: SignalEvent): Mailbox | undefined {
+    const box = this.#mailboxes.get(event.signal);
+    while (box?.messages[0]) {
+      const { number, value } = box.messages[0];
+      const misfit = event.misfit(value);
+      if (misfit === undefined) break;
+      const error = errorText(`the message does not fit the signal ${quote(event.signal)}: ${misfit}`, "rejected");
+      this.round.host.context.log.warn("the flow has rejected a message", { error });
+      this.round.writer.addReply(create(ReplySchema, { message: number, error }));
+      box.messages.shift();
+    }
+    return box;
+  }
+
+  #end({ waiter: { call }, keys }: OpenWait, win: Win): void {
+    this.#open.delete(call);
+    this.round.beginNewAction();
+    call.edit({ outcome: Outcome.SUCCEEDED, endedUs: BigInt(win.atUs), winner: keys[win.index] ?? "" });
+    const takesMessage = call.data.type === CallType.RECEIVE && win.index === 0;
+    const message = takesMessage && this.#mailboxes.get(call.data.kind)?.messages.shift();
+    if (!message) return;
+    call.edit({ message: message.number, result: message.value });
+    call.editNotes({ messageHeaders: message.headers });
+    this.round.writer.closeIfLarge(message.value.length + JSON.stringify(message.headers).length);
+  }
+
+  /** Adds the events of the open waits that have not happened. */
+  addWakers(wakers: Wakers): void {
+    for (const [call, { events }] of this.#open) {
+      for (const event of events) {
+        if ("call" in event && event.call.isRunning) wakers.calls.add(event.call);
+        if ("signal" in event) wakers.signals.add(event.signal);
+      }
+      if (call.data.dueUs !== 0n) wakers.untilUs = Math.min(wakers.untilUs || Infinity, Number(call.data.dueUs));
+    }
+    if (wakers.signals.size > maxEvents) {
+      throw stuck(`the flow waits for ${wakers.signals.size} signals, but at most ${maxEvents} are allowed; use one signal with a field`);
+    }
+  }
+}
+
+function keysOf(events: WaitEvent[]): string[] {
+  let times = 0;
+  return events.map((event) => {
+    if ("call" in event) return `call:${event.call.name}`;
+    return "signal" in event ? `signal:${event.signal}` : `time:${++times}`;
+  });
+}
+
+/** Of several times, only the earliest can win. */
+function earliestTime(events: WaitEvent[], beganUs: number): Win | undefined {
+  let earliest: Win | undefined;
+  for (const [index, event] of events.entries()) {
+    if (!("dueUs" in event)) continue;
+    const atUs = event.dueUs(beganUs);
+    if (!earliest || Math.max(atUs, beganUs) < Math.max(earliest.atUs, beganUs)) earliest = { index, atUs };
+  }
+  return earliest;
+}
+
+/** Makes an open wait say what today's code waits for. A stored time stays as it is, unless a release has removed it. */
+function updateEvents({ waiter: { call }, events, keys }: OpenWait): void {
+  const time = earliestTime(events, Number(call.data.atUs));
+  if (time && call.data.dueUs === 0n) call.edit({ dueUs: BigInt(time.atUs) });
+  if (!time && call.data.dueUs !== 0n) call.edit({ dueUs: 0n });
+  if (call.data.type === CallType.FIRST && keys.join("\0") !== call.data.events.join("\0")) call.edit({ events: keys });
+}

@@ -1,0 +1,236 @@
+import { createHash } from "node:crypto";
+import { create } from "@bufbuild/protobuf";
+import { messageOf } from "../errors.js";
+import type { NodeSpec } from "../gen/heddle/v1/common_pb.js";
+import {
+  type Awaited,
+  AwaitedSchema,
+  type CallNodes,
+  CallNodesSchema,
+  PlacesSchema,
+  type Reply,
+  RoundSchema,
+  type StoredRound,
+  type Round as Write,
+} from "../gen/heddle/v1/flow_pb.js";
+import { encodeValue } from "../values/json.js";
+import { lostResult } from "../values/result.js";
+import { maxEvents } from "./bounds.js";
+import type { Call } from "./call.js";
+import { ExitSignal, interrupted, stuck, type Wakers } from "./exit.js";
+import type { Round } from "./round.js";
+
+/** A write is closed once it has about this many bytes. */
+const maxWriteBytes = 512 << 10;
+/** A node counts so much beside its payload that 2,000 of them fill a write. */
+const bytesPerNode = maxWriteBytes / 2000;
+
+const emptyWrite = create(RoundSchema);
+
+/** Gathers what a round changes, and stores it. Only the driver sends, so there is one request at a time. */
+export class Writer {
+  /** The value that the function has published. It is encoded with each write. */
+  published: unknown;
+  /** The answer to the last write says that the flow is paused. */
+  isPaused = false;
+  /** How often the flow has written. The engine refuses a write that counts otherwise. */
+  writes: number;
+
+  readonly #calls = new Set<Call>();
+  readonly #nodes: CallNodes[] = [];
+  readonly #replies: Reply[] = [];
+  readonly #abandoned: number[] = [];
+  #bytes = 0;
+  #publishedSum: Uint8Array;
+  /** The requests that have come up while the function was running, and could not wait for them. */
+  readonly #backlog: (() => Promise<void>)[] = [];
+
+  constructor(private readonly round: Round) {
+    this.writes = round.state.writes;
+    this.#publishedSum = round.state.publishedSum;
+  }
+
+  addCall(call: Call): void {
+    if (!this.#calls.has(call) && call.data.node === 0) this.#bytes += call.data.result.length;
+    this.#calls.add(call);
+  }
+
+  /** Keeps a new call out of the writes until it is changed again. It has to be the last one. */
+  holdBack(call: Call): void {
+    this.#calls.delete(call);
+  }
+
+  /** Adds the node of a call or, with `into`, more members of its batch. */
+  addNodes(call: Call, nodes: NodeSpec[], bytes: number, into?: number): void {
+    this.addCall(call);
+    call.nodePending ||= into === undefined;
+    this.#nodes.push(create(CallNodesSchema, { place: call.place, graph: { nodes }, into }));
+    this.#bytes += bytes + bytesPerNode * nodes.length;
+  }
+
+  /** Gives up a batch that was never filled. */
+  abandon(node: number): void {
+    this.#abandoned.push(node);
+  }
+
+  addReply(reply: Reply): void {
+    this.#replies.push(reply);
+    this.#bytes += reply.value.length + reply.error.length;
+  }
+
+  /** Closes the write if it has become large with so many more bytes. */
+  closeIfLarge(addedBytes = 0): void {
+    this.#bytes += addedBytes;
+    if (this.#bytes >= maxWriteBytes) this.#close();
+  }
+
+  #close(): void {
+    const write = this.#takeChanges();
+    if (!isEmpty(write)) this.#backlog.push(() => this.#sendAndGoOn(write));
+  }
+
+  /** Has the nodes of open calls cancelled, after what has gathered so far is stored. */
+  cancel(calls: Call[]): void {
+    const uncancelled = calls.filter((call) => !call.data.cancelRequested);
+    if (uncancelled.length === 0) return;
+    for (const call of uncancelled) call.set({ cancelRequested: true });
+    this.#close();
+    this.#backlog.push(async () => {
+      try {
+        await this.round.host.cancelCalls(uncancelled.map((call) => call.data.node));
+      } catch (error) {
+        throw interrupted("cancel calls of the flow", error);
+      }
+    });
+  }
+
+  get hasBacklog(): boolean {
+    return this.#backlog.length > 0;
+  }
+
+  async sendBacklog(): Promise<void> {
+    for (const send of this.#backlog.splice(0)) await send();
+  }
+
+  /** Stores what has gathered, if anything has. It throws if the round must not go on. */
+  async write(onStored?: () => void): Promise<void> {
+    if (this.hasBacklog) await this.sendBacklog();
+    const write = this.#takeChanges();
+    if (this.published !== undefined) write.published = await this.#changedState();
+    if (!isEmpty(write)) await this.#sendAndGoOn(write, onStored);
+  }
+
+  /** Stores only one call, which is stored already. What else has gathered may come from faulty code. */
+  async writeOnly(call: Call): Promise<void> {
+    this.#calls.delete(call);
+    await this.#send({ ...emptyWrite, calls: [call.toStore()] });
+  }
+
+  /** Returns the last write of the round, which goes with its report. */
+  async takeLast(wakers?: Wakers): Promise<Write> {
+    if (this.hasBacklog) await this.sendBacklog();
+    const write = this.#takeChanges();
+    if (this.published !== undefined) write.published = await this.#changedState();
+    await this.#complete(write);
+    this.#addUnreached(write);
+    write.awaited = wakers && awaitedOf(wakers);
+    return write;
+  }
+
+  #takeChanges(): Write {
+    const calls = Array.from(this.#calls, (call) => call.toStore());
+    this.#calls.clear();
+    this.#bytes = 0;
+    return {
+      ...emptyWrite,
+      calls,
+      nodes: this.#nodes.splice(0),
+      replies: this.#replies.splice(0),
+      abandoned: this.#abandoned.splice(0),
+      undos: this.round.undos.takeChange(),
+    };
+  }
+
+  /** Adds what is only known once the writes before this one are stored. */
+  async #complete(write: Write): Promise<void> {
+    const { calls, state, host } = this.round;
+    write.writes = this.writes;
+    write.stopping = state.stopping;
+    for (const call of write.calls) call.node = calls[call.place]?.data.node ?? 0;
+    for (const reply of write.replies) {
+      const size = await host.storedBytes(reply.value);
+      if (size > state.maxBody) reply.value = lostResult(`the reply has ${size} bytes, which is more than the engine allows`);
+    }
+  }
+
+  async #send(write: Write): Promise<StoredRound> {
+    let stored: StoredRound;
+    try {
+      await this.#complete(write);
+      stored = await this.round.host.storeCalls(write);
+    } catch (error) {
+      throw interrupted("store the calls of the flow", error);
+    }
+    if (stored.outdated) throw new ExitSignal({ type: "rerun" });
+    this.writes++;
+    this.isPaused = stored.paused;
+    for (const [place, node] of Object.entries(stored.nodes)) {
+      const call = this.round.calls[Number(place)];
+      if (!call) continue;
+      call.set({ node });
+      call.nodePending = false;
+    }
+    this.round.advanceClock();
+    return stored;
+  }
+
+  async #sendAndGoOn(write: Write, onStored?: () => void): Promise<void> {
+    const { stopping } = await this.#send(write);
+    onStored?.();
+    // The next round sees what the cancel has done.
+    if (stopping && !this.round.state.stopping) throw new ExitSignal({ type: "rerun" });
+  }
+
+  /** Returns the published state, if it differs from the stored one. */
+  async #changedState(): Promise<Uint8Array | undefined> {
+    try {
+      const state = encodeValue(this.published);
+      const sum = createHash("sha256").update(state).digest();
+      if (sum.equals(this.#publishedSum)) return undefined;
+      const excess = await this.round.excessOf(state);
+      if (excess) throw new Error(`it has ${excess}; publish a summary`);
+      this.#publishedSum = sum;
+      return state;
+    } catch (error) {
+      // A bad state must not hold up the undoing, so the flow keeps the last good one.
+      if (this.round.state.stopping || this.round.undos.marker) return undefined;
+      throw stuck(`the published state cannot be stored: ${messageOf(error)}`);
+    }
+  }
+
+  #addUnreached(write: Write): void {
+    const { calls, state, host } = this.round;
+    const unreached = calls.filter((call) => !call.reached);
+    const places = unreached.map((call) => call.place);
+    if (places.join() === state.unreached.join()) return;
+    write.unreached = create(PlacesSchema, { places });
+    if (unreached.length === 0) return;
+    host.context.log.warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", {
+      calls: unreached.slice(0, 20).map((call) => call.name),
+    });
+  }
+}
+
+function isEmpty(write: Write): boolean {
+  return write.calls.length === 0 && write.replies.length === 0 && !write.undos && !write.published;
+}
+
+function awaitedOf({ calls, signals, untilUs }: Wakers): Awaited {
+  const anyCall = calls.size > 0 && calls.size + signals.size > maxEvents;
+  const awaited = create(AwaitedSchema, { signals: [...signals], untilUs: BigInt(untilUs), anyCall });
+  for (const call of calls) {
+    if (call.nodePending) awaited.places.push(call.place);
+    else awaited.nodes.push(call.data.node);
+  }
+  return awaited;
+}
