@@ -75,10 +75,15 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 }
 
 func playDrawn(t *testing.T, seed uint64) error {
+	stage := newDrawnStage(t)
+	return drawn.Play(stage, seed, "", stage.e.Now())
+}
+
+func newDrawnStage(t *testing.T) *drawnStage {
 	e := New(silent{t})
 	e.UseHooks(drawn.SenderConfig(), heddle.WorkerConfig{Name: "drawn"})
 	e.AllowStuck()
-	return drawn.Play(&drawnStage{e: e}, seed, "", e.Now())
+	return &drawnStage{e: e}
 }
 
 // silent is a test that hears no warnings, and nothing of calls that a release has left out.

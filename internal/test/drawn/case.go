@@ -217,6 +217,9 @@ func (c *Case) runRound(ctx context.Context, kind string, args []byte) ([]byte, 
 	c.mu.Unlock()
 	r.isResident = c.stage.Resident() && last != nil && last.code == r.code
 	r.register(own)
+	if peer, ok := c.stage.(Peer); ok {
+		own[kind] = r.handlerOn(peer)
+	}
 	result, err := own[kind](ctx, args)
 	if r.isResident && r.f == nil { // the function has not begun, so the last one has continued
 		r = last
@@ -261,9 +264,13 @@ func (c *Case) eventComes(n int) bool {
 
 // perform does the work of a step of the round r, or of a child if r is nil. Its worker may die before or after the effect.
 func (c *Case) perform(ctx context.Context, work task, r *round) error {
+	return c.performWithKey(ctx, work, heddle.IdempotencyKey(ctx), r)
+}
+
+func (c *Case) performWithKey(ctx context.Context, work task, key string, r *round) error {
 	crashes := c.eventComes(c.crashesOneIn)
 	if !crashes || c.toss() {
-		if err := c.record(work, heddle.IdempotencyKey(ctx), r); err != nil {
+		if err := c.record(work, key, r); err != nil {
 			return err
 		}
 	}
@@ -387,10 +394,18 @@ func (c *Case) eventAtRest(flows map[string]Flow) {
 	next, previews := c.releases[c.current], c.current != before && !c.inTurns && (c.stage.Sequential() || !anyStuck(flows))
 	c.mu.Unlock()
 	if previews {
-		findings := c.stage.Preview((&round{c: c, code: next, dry: true}).register)
+		findings := c.preview(next)
 		defer c.lock()()
 		c.previewed = &previewed{findings: findings, before: flows, lap: c.lap}
 	}
+}
+
+func (c *Case) preview(next *code) map[string][]heddle.Finding {
+	r := &round{c: c, code: next, dry: true}
+	if peer, ok := c.stage.(Peer); ok {
+		return peer.PreviewRelease(r.release())
+	}
+	return c.stage.Preview(r.register)
 }
 
 // post sends a message to a flow that is waiting for one. It reports false if none is.

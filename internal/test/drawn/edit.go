@@ -57,7 +57,7 @@ func (a *author) apply(c *code, e edit, made map[edit]bool) bool {
 	switch e {
 	case addWork:
 		work := a.work()
-		made[addWait] = made[addWait] || work.op == opRace
+		made[addWait] = made[addWait] || work.op == opRace || work.op == opPromiseAll || work.op == opPromiseRace
 		*b = slices.Insert(*b, gap, a.workWithUndo(work)...)
 	case addWait:
 		*b = slices.Insert(*b, gap, a.wait())

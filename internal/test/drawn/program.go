@@ -85,6 +85,8 @@ type author struct {
 	slowUndo bool
 	// isBasic is true for the seeds from BasicSeeds on.
 	isBasic bool
+	// hasBranches is true for the seeds from BranchSeeds on.
+	hasBranches bool
 }
 
 // BasicSeeds is the first of the seeds whose programs neither use Take and Tag nor deal with other runs. Rare meetings of
@@ -92,7 +94,7 @@ type author struct {
 const BasicSeeds = 1_000_000_000
 
 func newAuthor(seed uint64) *author {
-	a := &author{Rand: rand.New(rand.NewPCG(seed%BasicSeeds, 0)), isBasic: seed >= BasicSeeds}
+	a := &author{Rand: rand.New(rand.NewPCG(seed%BasicSeeds, 0)), isBasic: seed >= BasicSeeds, hasBranches: seed >= BranchSeeds}
 	a.favourite, a.oneRefund, a.slowUndo = a.IntN(20), a.oneIn(3), a.oneIn(3)
 	for range 1 + a.IntN(3) {
 		a.sorts = append(a.sorts, edit(a.IntN(int(edits))))
@@ -157,6 +159,9 @@ func (a *author) block(c *code, length, depth int) block {
 }
 
 func (a *author) work() *statement {
+	if a.hasBranches && a.oneIn(2) {
+		return a.branches()
+	}
 	ops := []op{opStep, opStep, opStep, opChild, opChild, opMap, opRace, opStart}
 	if !a.isBasic {
 		ops = append(ops, opTell, opDetach)
@@ -268,6 +273,8 @@ func (c *code) text(b block) string {
 			text += fmt.Sprintf("×%d{%s}", s.n, c.text(s.body))
 		case opBranch, opSince:
 			text += fmt.Sprintf("{%s}else{%s}", c.text(s.body), c.text(s.otherwise))
+		case opPromiseAll, opPromiseRace:
+			text += fmt.Sprintf("{%s}and{%s}", c.text(s.body), c.text(s.otherwise))
 		case opFlow:
 			text += "{" + c.text(*c.flows[s.id]) + "}"
 		}

@@ -48,9 +48,11 @@ export class Answers {
   /** The answers that an earlier round has handed out, by their order, and the others by their time. */
   #recorded = new RankedWaiters();
   #fresh = new RankedWaiters();
-  /** The ranks of the answers that a later call shows to have been read, by place. They are negative, and so come before all numbers. */
+  /** The ranks of the answers that a later call shows to have been read. They are negative, so rivals that a release adds come later. */
   readonly #ranksByAfter = new Map<number, number>();
   #highestNumber = 0;
+  /** The function has had branches since it last waited for nothing. Without a number, the last of them would come first. */
+  #hadBranches = false;
 
   constructor(private readonly round: Round) {
     const { calls } = round;
@@ -78,6 +80,11 @@ export class Answers {
     this.#fresh = new RankedWaiters();
   }
 
+  add(waiter: Waiter): void {
+    this.#hadBranches = this.waiters.size > 0;
+    this.waiters.add(waiter);
+  }
+
   /** Queues a waiter whose call has ended. */
   offer(waiter: Waiter): void {
     const rank = this.#recordedRank(waiter.call);
@@ -102,7 +109,7 @@ export class Answers {
     const waiter = this.round.waits.endOldest(this.#fresh.lowestRank) ?? this.#fresh.take();
     if (!waiter) return undefined;
     this.isRepeatingOrder = false;
-    if (this.hasBranches) waiter.call.editNotes({ readOrder: ++this.#highestNumber });
+    if (this.hasBranches || this.#hadBranches) waiter.call.editNotes({ readOrder: ++this.#highestNumber });
     return waiter;
   }
 

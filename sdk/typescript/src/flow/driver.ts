@@ -178,7 +178,7 @@ export class Driver {
         }
       };
     });
-    this.round.answers.waiters.add(waiter);
+    this.round.answers.add(waiter);
     return { promise, waiter };
   }
 }

@@ -1,0 +1,124 @@
+package sdktest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/drawn"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// In TypeScript, drawn programs keep the same properties, also with Promise.all and Promise.race. Those without store what they do in Go.
+func TestDrawnFlowsInTypeScript(t *testing.T) {
+	rounds.Long(t)
+	node := startNode(t, bundleDrawnProgram(t))
+	failures := 0
+	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 500) && failures < 3; seed++ {
+		_, err := playOnNode(node, drawn.BranchSeeds+seed)
+		if err := errors.Join(err, compareWithGo(node, drawn.BasicSeeds+seed)); err != nil {
+			t.Error(err)
+			failures++
+		}
+	}
+}
+
+// brokenRules are edits of the TypeScript SDK that each break a rule. The search for a case that notices it begins at the seed.
+var brokenRules = []struct {
+	rule, code, broken string
+	seed               uint64
+}{
+	{"answers keep their order", "readOrder: ++this.#highestNumber", "readOrder: 0", drawn.BranchSeeds},
+	{"the last branch gets a number", "|| this.#hadBranches", "", drawn.BranchSeeds},
+	{"a retry clears the number", "call.editNotes({ readOrder: 0 })", "{}", drawn.BranchSeeds},
+	{"branches are not awaited", "children[0] && !answers.hasBranches", "children[0]", drawn.BranchSeeds},
+	{"the option undo runs", "child.hasSucceeded &&", "child.answerRead && child.hasSucceeded &&", drawn.BranchSeeds},
+	{"running steps are stored", "while (this.isBusy)", "while (false)", drawn.BranchSeeds},
+	{"undos are owed", "this.count >= this.#owed.count", "true", drawn.BasicSeeds},
+	{"undos have their own answers", "this.names.nextInUndo(", "this.names.next(", drawn.BasicSeeds},
+	{"a stopping flow makes no calls", "this.state.stopping || this.undos.marker", "this.undos.marker", drawn.BasicSeeds},
+	{"a cancel ends a stuck flow", "|| stopsWhereCodeFails", "", drawn.BasicSeeds},
+	{"rejections stand", "this.#owedRejection = call", "{}", drawn.BasicSeeds + 2547},
+	{"renames are noticed", "|| first.tooMany", "|| true", drawn.BasicSeeds},
+	{"late work keeps the clock", "if (!keepsClock)", "", drawn.BasicSeeds + 40271},
+	{"strict flows refuse late calls", "this.isStrict && this.position.isBehind", "false", drawn.BasicSeeds},
+	{"strict flows store steps first", "(isUndoing || !isStrict)", "true", drawn.BasicSeeds + 3229},
+	{"since makes a flow strict", "this.isStrictKind || this.#hasSince", "this.isStrictKind", drawn.BasicSeeds + 8745},
+	{"the preview names late calls", "this.preview?.noteLateCall(call)", "{}", drawn.BasicSeeds},
+}
+
+// The properties alone, without the comparison with Go, would notice the loss of each of those rules.
+func TestDrawnFlowsInTypeScriptNeedTheirRules(t *testing.T) {
+	rounds.Long(t)
+	const most = 3000
+	program := bundleDrawnProgram(t)
+	intact := startNode(t, program)
+	for _, edit := range brokenRules {
+		t.Run(edit.rule, func(t *testing.T) {
+			if n := strings.Count(program, edit.code); n != 1 {
+				t.Fatalf("the SDK has %q %d times; update brokenRules", edit.code, n)
+			}
+			broken := startNode(t, strings.Replace(program, edit.code, edit.broken, 1))
+			for seed := edit.seed; seed < edit.seed+most; seed++ {
+				if _, err := playOnNode(broken, seed); err == nil {
+					continue
+				}
+				t.Logf("case %d fails", seed)
+				if _, err := playOnNode(intact, seed); err != nil {
+					t.Errorf("it fails with the rule too: %v", err)
+				}
+				return
+			}
+			t.Errorf("%d cases pass without it", most)
+		})
+	}
+}
+
+// bundleDrawnProgram returns the interpreter of drawn programs with the TypeScript SDK, as one file.
+func bundleDrawnProgram(t *testing.T) string {
+	cmd := exec.CommandContext(t.Context(), "node_modules/.bin/esbuild", "test/drawn/main.ts", "--bundle", "--format=esm", "--platform=node", "--target=node20")
+	cmd.Dir = "../typescript"
+	cmd.Stderr = t.Output()
+	program, err := cmd.Output()
+	if err != nil {
+		t.Fatalf(`bundle the TypeScript SDK: %v; run "npm ci" in sdk/typescript first`, err)
+	}
+	return string(program)
+}
+
+func playOnNode(node *nodeProcess, seed uint64) (*drawnStage, error) {
+	stage := newDrawnStage(node.t)
+	return stage, drawn.Play(nodeStage{stage, node}, seed, "", stage.e.Now())
+}
+
+// compareWithGo plays a case in both languages. Its events depend on each round and step, so those have to be the same too.
+func compareWithGo(node *nodeProcess, seed uint64) error {
+	inNode, err := playOnNode(node, seed)
+	inGo := newDrawnStage(node.t)
+	if err := errors.Join(err, drawn.Play(inGo, seed, "", inGo.e.Now())); err != nil {
+		return err
+	}
+	if got, want := inNode.storedText(), inGo.storedText(); got != want {
+		return fmt.Errorf("seed %d: TypeScript has stored\n%s\nbut Go has stored\n%s", seed, got, want)
+	}
+	return nil
+}
+
+// storedText describes all that the flows of the last run have stored.
+func (s *drawnStage) storedText() string {
+	var text strings.Builder
+	for _, n := range s.run.sim.Nodes() {
+		if !n.Flow {
+			continue
+		}
+		f := s.run.jobs[n.ID].flow
+		fmt.Fprintf(&text, "flow %d %v, mark %v, undos {%v}, unreached %v\n", n.ID, n.Outcome, f.mark, f.owed.undos, f.unreached)
+		for _, c := range f.calls {
+			fmt.Fprintf(&text, "\t%v\n", c)
+		}
+	}
+	return text.String()
+}
