@@ -1,0 +1,104 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { signal } from "../../src/index.js";
+import { gate, stage } from "./stage.js";
+
+const Left = signal<string>("left");
+const Right = signal<string>("right");
+
+test("each of 300 branches gets its own answers in every round", async (t) => {
+  const { start, Echo } = await stage(t);
+  const rooms = Array.from({ length: 300 }, (_, i) => `room ${i}`);
+  const run = await start(async (f) => {
+    const book = (room: string, i: number) => Echo.run(f, room, { delay: (i * 37) % 100 }).then((id) => f.step("label", () => id));
+    const labels = await Promise.all(rooms.map(book));
+    await f.sleep("another round", 1);
+    return labels;
+  });
+  assert.deepEqual(await run.result(), rooms);
+});
+
+test("steps run side by side, and a race that only a reply follows keeps its winner", async (t) => {
+  const { start } = await stage(t);
+  const slow = gate();
+  const run = await start(async (f) => {
+    await Left.receive(f);
+    const next = Right.receive(f);
+    const winner = await Promise.race([f.step("slow", () => slow.opened.then(() => "slow")), f.step("fast", () => "fast")]);
+    slow.open();
+    f.reply(winner);
+    await next;
+    return winner;
+  });
+  assert.equal(await Left.request(run, ""), "fast");
+  await Right.post(run, "");
+  assert.equal(await run.result(), "fast");
+});
+
+test("allSettled and any see failures, and any of only failures ends the flow", async (t) => {
+  const { start, Echo, echoed } = await stage(t);
+  const run = await start(async (f) => {
+    const settled = await Promise.allSettled([Echo.run(f, "no 1"), Echo.run(f, "a")]);
+    const first = await Promise.any([Echo.run(f, "no 2"), Echo.run(f, "b")]);
+    f.undo(() => Echo.run(f, `${settled.map(({ status }) => status)} ${first}`));
+    await Promise.any([Echo.run(f, "no 3"), Echo.run(f, "no 4")]);
+  });
+  await assert.rejects(run.result(), /echo#5 failed: no 3; echo#6 failed: no 4/);
+  assert.deepEqual(echoed, ["a", "b", "rejected,fulfilled b"]);
+});
+
+test("a step that ends after another branch has failed is undone", async (t) => {
+  const { start, Echo, echoed } = await stage(t);
+  const booked = gate();
+  const run = await start((f) => {
+    const hotel = f.step("hotel", () => booked.opened.then(() => "B1"), { undo: (id) => Echo.run(f, `release ${id}`) });
+    const car = f.step("car", () => Promise.reject(f.fail("no cars")), { undo: () => Echo.run(f, "release the car") });
+    return Promise.all([hotel, car]).finally(booked.open);
+  });
+  await assert.rejects(run.result(), /car failed: no cars/);
+  assert.deepEqual(echoed, ["release B1"]);
+});
+
+test("a step that nothing awaits runs before the flow succeeds", async (t) => {
+  const { start } = await stage(t);
+  let tries = 0;
+  const run = await start((f) => void f.step("audit", () => assert.equal(++tries, 2)));
+  assert.equal(await run.wait(), "succeeded");
+  assert.equal(tries, 2);
+});
+
+// The test runner listens for unhandled rejections, and would fail this test.
+test("branches may throw long before they are awaited", async (t) => {
+  const { start, Echo } = await stage(t);
+  const run = await start(async (f) => {
+    const failure = Echo.run(f, "no");
+    const branches = [(async () => await failure)(), failure.catch(() => JSON.parse("{"))];
+    await failure.catch(() => f.step("later", () => {}));
+    await f.sleep("much later", 1);
+    return Promise.all(branches.map((branch) => branch.catch((error: Error) => error.name)));
+  });
+  assert.deepEqual(await run.result(), ["OutcomeError", "SyntaxError"]);
+});
+
+test("a rejection outside flows still ends the process", () => {
+  const program = `import { runInFlow } from "${new URL("../../src/flow/rejections.js", import.meta.url)}";
+    runInFlow({}, () => {});
+    Promise.reject(new Error("of the application"));`;
+  const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
+  assert.equal(status, 1);
+  assert.match(stderr, /^Error: of the application/m);
+});
+
+test("a reply that could reach the sender of another branch makes the flow stuck", async (t) => {
+  const { start, untilStuck } = await stage(t);
+  const Go = signal("go");
+  const run = await start((f) => {
+    const left = Left.receive(f).then(() => f.first("checked", { Go }));
+    return Promise.all([left.then(() => f.reply("for left")), Right.receive(f)]);
+  });
+  await Left.post(run, "");
+  await Right.post(run, "");
+  await Go.post(run, undefined);
+  assert.match(await untilStuck(run), /the reply would go to the message of the call "right"/);
+});
