@@ -1,4 +1,3 @@
-import { clearTimeout, setTimeout } from "node:timers";
 import type { Client } from "../client/client.js";
 import { messageOf, TimeoutError } from "../errors.js";
 import { millisOf } from "../values/duration.js";
@@ -6,6 +5,7 @@ import type { Logger } from "../values/logger.js";
 import { encodeResult, lostResult } from "../values/result.js";
 import type { JobContext } from "../worker/context.js";
 import { deriveKey } from "../worker/keys.js";
+import { startTimer } from "../worker/timers.js";
 import type { Call } from "./call.js";
 
 /** What the function of a flow's step gets. */
@@ -38,16 +38,15 @@ export type StepOutput = { result: Uint8Array } | { error: unknown };
 
 /** How long a step may keep running after its time limit. Then its try fails without waiting for it. */
 const graceMs = 10_000;
-/** Node would fire a longer timer at once. */
-const maxTimerMs = 2 ** 31 - 1;
 
 /** One try of a step, with its keys and time limits. */
 export class StepTry {
   /** It is made when the step asks for its signal, since most steps never do. */
   #controller?: AbortController;
   #abortReason?: Error;
-  readonly #timers: NodeJS.Timeout[] = [];
-  #watchdog?: NodeJS.Timeout;
+  readonly #stopTimers: (() => void)[] = [];
+  #stopWatchdog?: () => void;
+  #hasEnded = false;
   #giveUp?: (error: Error) => void;
 
   constructor(
@@ -70,8 +69,9 @@ export class StepTry {
       return { error: hidesTimeout ? new TimeoutError(`${reason.message}: ${messageOf(error)}`, { cause: error }) : error };
     } finally {
       stopListening();
-      this.#watchdog = undefined;
-      for (const timer of this.#timers) clearTimeout(timer);
+      this.#hasEnded = true;
+      this.#stopWatchdog?.();
+      for (const stop of this.#stopTimers) stop();
     }
   }
 
@@ -84,19 +84,16 @@ export class StepTry {
   #workWithinLimits(): Promise<unknown> {
     const { host } = this.call.round;
     const timeoutMs = this.spec.timeoutMs ?? millisOf(host.lease.options?.timeout);
-    const heartbeatMs = millisOf(host.lease.options?.heartbeatTimeout);
     if (timeoutMs > 0) this.#after(timeoutMs, () => this.#expire(`the timeout of ${timeoutMs / 1000}s has expired`));
-    if (heartbeatMs > 0) this.#watchdog = this.#after(heartbeatMs, () => this.#expire(`no progress for ${heartbeatMs / 1000}s`));
+    this.restartWatchdog();
     return new Promise((resolve, reject) => {
       this.#giveUp = reject;
       host.wrapStep(this.call.name, async () => this.spec.work(new Context(this, this.call))).then(resolve, reject);
     });
   }
 
-  #after(millis: number, action: () => void): NodeJS.Timeout {
-    const timer = setTimeout(action, Math.min(millis, maxTimerMs));
-    this.#timers.push(timer);
-    return timer;
+  #after(millis: number, action: () => void): void {
+    this.#stopTimers.push(startTimer(millis, action));
   }
 
   #expire(why: string): void {
@@ -126,8 +123,11 @@ export class StepTry {
     return marker ? deriveKey(key, "undo", String(this.usesInUndo), this.spec.name) : key;
   }
 
-  noteProgress(): void {
-    this.#watchdog?.refresh();
+  restartWatchdog(): void {
+    const limitMs = millisOf(this.call.round.host.lease.options?.heartbeatTimeout);
+    if (limitMs === 0 || this.#hasEnded) return;
+    this.#stopWatchdog?.();
+    this.#stopWatchdog = startTimer(limitMs, () => this.#expire(`no progress for ${limitMs / 1000}s`));
   }
 }
 
@@ -162,7 +162,7 @@ class Context implements FlowStepContext {
   }
 
   readonly progress = (done: number, total?: number, note?: string): void => {
-    this.#try.noteProgress();
+    this.#try.restartWatchdog();
     this.#ofJob.progress(done, total, note);
   };
 }

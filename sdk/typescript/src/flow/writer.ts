@@ -10,9 +10,9 @@ import {
   PlacesSchema,
   type Reply,
   RoundSchema,
-  type StoredRound,
   type Round as Write,
 } from "../gen/heddle/v1/flow_pb.js";
+import type { StoredRound } from "../gen/heddle/v1/worker_pb.js";
 import { encodeValue } from "../values/json.js";
 import { lostResult } from "../values/result.js";
 import { maxEvents } from "./bounds.js";
