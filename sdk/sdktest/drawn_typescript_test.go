@@ -18,8 +18,7 @@ func TestDrawnFlowsInTypeScript(t *testing.T) {
 	node := startNode(t, bundleDrawnProgram(t))
 	failures := 0
 	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 500) && failures < 3; seed++ {
-		_, err := playOnNode(node, drawn.BranchSeeds+seed)
-		if err := errors.Join(err, compareWithGo(node, drawn.BasicSeeds+seed)); err != nil {
+		if err := errors.Join(playOnNode(node, drawn.BranchSeeds+seed), compareWithGo(node, drawn.BasicSeeds+seed)); err != nil {
 			t.Error(err)
 			failures++
 		}
@@ -63,11 +62,11 @@ func TestDrawnFlowsInTypeScriptNeedTheirRules(t *testing.T) {
 			}
 			broken := startNode(t, strings.Replace(program, edit.code, edit.broken, 1))
 			for seed := edit.seed; seed < edit.seed+most; seed++ {
-				if _, err := playOnNode(broken, seed); err == nil {
+				if err := playOnNode(broken, seed); err == nil {
 					continue
 				}
 				t.Logf("case %d fails", seed)
-				if _, err := playOnNode(intact, seed); err != nil {
+				if err := playOnNode(intact, seed); err != nil {
 					t.Errorf("it fails with the rule too: %v", err)
 				}
 				return
@@ -89,20 +88,24 @@ func bundleDrawnProgram(t *testing.T) string {
 	return string(program)
 }
 
-func playOnNode(node *nodeProcess, seed uint64) (*drawnStage, error) {
+func playOnNode(node *nodeProcess, seed uint64) error {
 	stage := newDrawnStage(node.t)
-	return stage, drawn.Play(nodeStage{stage, node}, seed, "", stage.e.Now())
+	return drawn.Play(nodeStage{stage, node}, seed, "", stage.e.Now())
 }
 
 // compareWithGo plays a case in both languages. Its events depend on each round and step, so those have to be the same too.
 func compareWithGo(node *nodeProcess, seed uint64) error {
-	inNode, err := playOnNode(node, seed)
-	inGo := newDrawnStage(node.t)
-	if err := errors.Join(err, drawn.Play(inGo, seed, "", inGo.e.Now())); err != nil {
+	inNode, inGo := newDrawnStage(node.t), newDrawnStage(node.t)
+	start := inGo.e.Now()
+	inNode.e.now = start
+	if err := errors.Join(drawn.Play(nodeStage{inNode, node}, seed, "", start), drawn.Play(inGo, seed, "", start)); err != nil {
 		return err
 	}
-	if got, want := inNode.storedText(), inGo.storedText(); got != want {
-		return fmt.Errorf("seed %d: TypeScript has stored\n%s\nbut Go has stored\n%s", seed, got, want)
+	got, want := strings.Split(inNode.storedText(), "\n"), strings.Split(inGo.storedText(), "\n")
+	for i := range min(len(got), len(want)) { // only the last line is empty, so this also finds a difference in length
+		if got[i] != want[i] {
+			return fmt.Errorf("seed %d: TypeScript has stored\n%s\nbut Go has stored\n%s", seed, got[i], want[i])
+		}
 	}
 	return nil
 }

@@ -1,9 +1,11 @@
-import { nextTick } from "node:process";
 import type { Waiter } from "./answers.js";
 import type { Call } from "./call.js";
 import { type Exit, exitAfterThrow, exitOf, ExitSignal, RefusedCall, stuck, type Wakers } from "./exit.js";
 import { runInFlow } from "./rejections.js";
 import type { Round } from "./round.js";
+
+// It is taken now, because the fake timers of a test framework may replace it.
+const { nextTick } = process;
 
 const foreignPromise = "a promise that is not one of its calls; put that work into f.step, and use f.sleep for timers";
 
