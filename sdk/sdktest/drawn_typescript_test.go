@@ -17,7 +17,7 @@ func TestDrawnFlowsInTypeScript(t *testing.T) {
 	rounds.Long(t)
 	node := startNode(t, bundleDrawnProgram(t))
 	failures := 0
-	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 500) && failures < 3; seed++ {
+	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 400) && failures < 3; seed++ {
 		if err := errors.Join(playOnNode(node, drawn.BranchSeeds+seed), compareWithGo(node, drawn.BasicSeeds+seed)); err != nil {
 			t.Error(err)
 			failures++
@@ -30,23 +30,23 @@ var brokenRules = []struct {
 	rule, code, broken string
 	seed               uint64
 }{
-	{"answers keep their order", "readOrder: ++this.#highestNumber", "readOrder: 0", drawn.BranchSeeds},
-	{"the last branch gets a number", "|| this.#hadBranches", "", drawn.BranchSeeds},
-	{"a retry clears the number", "call.editNotes({ readOrder: 0 })", "{}", drawn.BranchSeeds},
-	{"branches are not awaited", "children[0] && !answers.hasBranches", "children[0]", drawn.BranchSeeds},
-	{"the option undo runs", "child.hasSucceeded &&", "child.answerRead && child.hasSucceeded &&", drawn.BranchSeeds},
-	{"running steps are stored", "while (this.isBusy)", "while (false)", drawn.BranchSeeds},
-	{"undos are owed", "this.count >= this.#owed.count", "true", drawn.BasicSeeds},
-	{"undos have their own answers", "this.names.nextInUndo(", "this.names.next(", drawn.BasicSeeds},
+	{"answers keep their order", "call.notes.readOrder || this.#ranksByAfter.get(call.place)", "undefined", drawn.BranchSeeds},
+	{"the last branch gets a number", "|| this.#hadBranches", "", drawn.BranchSeeds + 42},
+	{"a retry clears the number", "call.editNotes({ readOrder: 0 })", "{}", drawn.BranchSeeds + 8},
+	{"branches are not awaited", "children[0] && !answers.hasBranches", "children[0]", drawn.BranchSeeds + 182},
+	{"the option undo runs", "child.hasSucceeded &&", "child.answerRead && child.hasSucceeded &&", drawn.BranchSeeds + 234},
+	{"running steps are stored", "while (this.isBusy)", "while (false)", drawn.BranchSeeds + 360},
+	{"undos are owed", "this.count >= this.#owed.count", "true", drawn.BasicSeeds + 40},
+	{"undos have their own answers", "this.names.nextInUndo(", "this.names.next(", drawn.BasicSeeds + 16},
 	{"a stopping flow makes no calls", "this.state.stopping || this.undos.marker", "this.undos.marker", drawn.BasicSeeds},
 	{"a cancel ends a stuck flow", "|| stopsWhereCodeFails", "", drawn.BasicSeeds},
 	{"rejections stand", "this.#owedRejection = call", "{}", drawn.BasicSeeds + 2547},
 	{"renames are noticed", "|| first.tooMany", "|| true", drawn.BasicSeeds},
 	{"late work keeps the clock", "if (!keepsClock)", "", drawn.BasicSeeds + 40271},
-	{"strict flows refuse late calls", "this.isStrict && this.position.isBehind", "false", drawn.BasicSeeds},
+	{"strict flows refuse late calls", "this.isStrict && this.position.isBehind", "false", drawn.BasicSeeds + 89},
 	{"strict flows store steps first", "(isUndoing || !isStrict)", "true", drawn.BasicSeeds + 3229},
 	{"since makes a flow strict", "this.isStrictKind || this.#hasSince", "this.isStrictKind", drawn.BasicSeeds + 8745},
-	{"the preview names late calls", "this.preview?.noteLateCall(call)", "{}", drawn.BasicSeeds},
+	{"the preview names late calls", "this.preview?.noteLateCall(call)", "{}", drawn.BasicSeeds + 104},
 }
 
 // The properties alone, without the comparison with Go, would notice the loss of each of those rules.

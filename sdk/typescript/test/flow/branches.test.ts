@@ -19,21 +19,22 @@ test("each of 300 branches gets its own answers in every round", async (t) => {
   assert.deepEqual(await run.result(), rooms);
 });
 
-test("steps run side by side, and a race that only a reply follows keeps its winner", async (t) => {
+// The message is older than the answer of the step, but the round does not see it. No later call records which of them has won.
+test("a race that only a reply follows keeps its winner", async (t) => {
   const { start } = await stage(t);
-  const slow = gate();
+  const End = signal("end");
   const run = await start(async (f) => {
     await Left.receive(f);
-    const next = Right.receive(f);
-    const winner = await Promise.race([f.step("slow", () => slow.opened.then(() => "slow")), f.step("fast", () => "fast")]);
-    slow.open();
+    const [message, end] = [Right.receive(f), End.receive(f)];
+    const step = f.step("post", ({ client }) => Right.post(client.run(f.runId), "the message").then(() => "the step"));
+    const winner = await Promise.race([message, step]);
     f.reply(winner);
-    await next;
+    await end;
     return winner;
   });
-  assert.equal(await Left.request(run, ""), "fast");
-  await Right.post(run, "");
-  assert.equal(await run.result(), "fast");
+  assert.equal(await Left.request(run, ""), "the step");
+  await End.post(run, undefined);
+  assert.equal(await run.result(), "the step");
 });
 
 test("allSettled and any see failures, and any of only failures ends the flow", async (t) => {
