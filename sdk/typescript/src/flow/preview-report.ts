@@ -107,7 +107,8 @@ function linesOf(findings: Finding[]): string[] {
   const lines = findings.slice(0, shownFindings).map(({ flows, text, accepted }) => {
     const examples = flows.slice(0, shownFlows).map(nameOf);
     if (flows.length > shownFlows) examples.push("…");
-    return `  ${flows.length.toLocaleString("en-US").padStart(countWidth)}  ${text}${accepted ? " (accepted)" : ""}  ${examples.join(", ")}`;
+    const count = flows.length.toLocaleString("en-US").padStart(countWidth);
+    return `  ${count}  ${text}${accepted ? " (accepted)" : ""}  ${examples.join(", ")}`;
   });
   if (findings.length > shownFindings) lines.push(`  and ${counted(findings.length - shownFindings, "other finding")}`);
   return lines;

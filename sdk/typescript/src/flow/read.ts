@@ -120,7 +120,8 @@ function gapsAtFirstRead(round: Round, found: FieldGaps, what: string): FieldGap
   const [absent] = gaps.missing;
   if (ignored !== undefined && absent !== undefined) {
     round.preview?.add("reads zero", `would find no value for ${quote(absent)} in ${what}, and ignore ${quote(ignored)}`);
-    round.host.context.log.warn("the flow lacks one field and ignores another; a release may have renamed it", { in: what, absent, ignored });
+    const { log } = round.host.context;
+    log.warn("the flow lacks one field and ignores another; a release may have renamed it", { in: what, absent, ignored });
   }
   return gaps;
 }

@@ -103,7 +103,7 @@ export class Replies {
       throw stuck(`the flow has accepted ${message}, but its code now rejects it; ${advice}`);
     }
     if (!call.data.replied && position.hasWorkAhead) {
-      throw stuck(`the flow has gone on to ${quote(position.nextAhead)} after ${message}, but its code now rejects that message; ${advice}`);
+      throw stuck(`the flow has gone on to ${quote(position.nextAhead)} after ${message}, but its code now rejects it; ${advice}`);
     }
   }
 }

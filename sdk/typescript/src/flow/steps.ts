@@ -195,7 +195,8 @@ export function countFailure(call: Call, error: unknown): Exit | undefined {
   const hasTriesLeft = tries < (host.lease.options?.retry?.attempts || defaultAttempts);
   if (ending === Ending.SNOOZED || (ending === Ending.FAILED && hasTriesLeft)) {
     call.edit({ outcome: Outcome.UNSPECIFIED, endedUs: 0n });
-    return { type: "backoff", tries, error: new ControlError(`${quote(call.name)}: ${messageOf(error)}`, { ending, delayMs, cause: error }) };
+    const text = `${quote(call.name)}: ${messageOf(error)}`;
+    return { type: "backoff", tries, error: new ControlError(text, { ending, delayMs, cause: error }) };
   }
   call.edit({ outcome: ending === Ending.CANCELLED ? Outcome.CANCELLED : Outcome.FAILED, endedUs: BigInt(clockUs) });
   return undefined;

@@ -104,7 +104,9 @@ export class Undos {
   #differenceFromBegun({ functions }: Undoing): string | undefined {
     const begun = "the flow has begun to undo its work";
     const advice = "restore the old code until such flows have ended";
-    if (functions !== this.count) return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
+    if (functions !== this.count) {
+      return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
+    }
     if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions where it did; ${advice}`;
     return undefined;
   }

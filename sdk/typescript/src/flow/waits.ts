@@ -120,7 +120,7 @@ export class Waits {
 
   #checkEvents(name: string, events: WaitEvent[]): void {
     if (events.length === 0 || events.length > maxEvents) {
-      throw stuck(`the call ${quote(name)} waits for ${events.length} events, but 1 to ${maxEvents} are allowed; for more, use Promise.race`);
+      throw stuck(`the call ${quote(name)} has ${events.length} events, but 1 to ${maxEvents} are allowed; for more, use Promise.race`);
     }
     for (const event of events) {
       const earlier = "signal" in event ? this.#receives.get(event.signal) : undefined;

@@ -1,5 +1,7 @@
 import type { Client } from "../client/client.js";
 import { InvalidError, withLocation } from "../errors.js";
+import { type PreviewFilter, previewFlows, type PreviewOptions } from "../flow/preview.js";
+import type { PreviewReport } from "../flow/preview-report.js";
 import { onAbort } from "../rpc/abort.js";
 import { checkKeys, invalid } from "../values/check.js";
 import { type WorkerOptions, type WorkerSettings, workerSettings } from "./options.js";
@@ -44,6 +46,14 @@ export class Worker {
       for (const name of this.#settings.signals) process.off(name, requestStop);
     });
     return this.#running;
+  }
+
+  /**
+   * Tells what the functions of this worker would do to the flows that are open right now. It runs no step and stores nothing,
+   * and the worker need not run. The client needs the role viewer, or operator if the engine hides payloads.
+   */
+  preview(filter?: PreviewFilter, options?: PreviewOptions): Promise<PreviewReport> {
+    return previewFlows(this.#client, this.#settings.handlers.values(), filter, options);
   }
 
   /** Stops the worker gracefully, and waits for that. An error goes to the caller of `run`. */

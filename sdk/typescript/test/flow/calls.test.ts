@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { z } from "zod";
-import { createWorker, errorType, largeValues, OutcomeError, RejectedError, signal, TimeoutError } from "../../src/index.js";
+import { createWorker, errorType, largeValues, type OutcomeError, RejectedError, signal, TimeoutError } from "../../src/index.js";
 import { stage } from "./stage.js";
 
 const Go = signal("go");
@@ -27,7 +27,7 @@ test("a step keeps its key through its tries, and its error keeps its type", asy
     if (!TimeoutError.is(timeout) || !timeout.mayHaveRun) return "no timeout";
     return f.step("pay", ({ key }) => Promise.reject(new Declined(`try ${keys.push(key)}`)));
   });
-  await assert.rejects(run.result(), (error) => error instanceof OutcomeError && Declined.is(error) && error.reason === "pay failed: try 2");
+  await assert.rejects(run.result(), { reason: "pay failed: try 2", codes: ["declined"] });
   assert.equal(keys[0], keys[1]);
 });
 

@@ -63,6 +63,7 @@ export async function stage(t: TestContext, options?: ClientOptions) {
     },
     untilStored: (run: Run, name: string) => until(async () => (await openFlow(run))?.state?.calls.find((call) => call.name === name)),
     /** Returns the error of the flow once it is stuck. */
-    untilStuck: (run: Run) => until(async () => (await client.raw.jobs.list({ filter: { workflowId: run.id, stuck: true } })).jobs[0]?.error),
+    untilStuck: (run: Run) =>
+      until(async () => (await client.raw.jobs.list({ filter: { workflowId: run.id, stuck: true } })).jobs[0]?.error),
   };
 }
