@@ -49,7 +49,8 @@ export function nodeOf(round: Round, work: Job | Wait, name: string): NodeSpec {
 }
 
 /** Says why the arguments of a job are too large, or returns undefined. */
-export function whyTooLarge(round: Round, { args }: Job): string | undefined {
+export function whyTooLarge(round: Round, job: Job): string | undefined {
+  const { args } = job;
   const { maxBody } = round.state;
   if (round.leastStoredBytes(args) <= maxBody) return undefined;
   return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; keep them elsewhere and pass a key`;
