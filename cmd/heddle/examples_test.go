@@ -74,7 +74,7 @@ func exampleWork(t *testing.T, c *Client, address string) func(example string) s
 		if strings.HasPrefix(example, "heddle run ") {
 			return example + " --no-wait" // no worker sends mails here: see TestRunTheExampleCampaign
 		}
-		if beginsWithOne(example, "heddle dev", "heddle engine serve", "heddle worker run") {
+		if beginsWithOne(example, "heddle dev", "heddle sim", "heddle engine serve", "heddle worker run") {
 			return example + " --help" // they do not end, so only their flags are read here: see TestDev
 		}
 		return example

@@ -65,7 +65,7 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 		p.retry(), p.cancel(), p.leaveOut(), p.dismiss(), p.dismissMark(), p.trigger(), p.delete(), p.pause(), p.resume(), p.seal(), p.giveUp(),
 		p.signal(), p.post(), p.mailbox(), p.approve(), p.reject(), p.approval(),
 		p.schedule(), p.limit(), p.queue(), p.kind(), p.worker(), p.operation(), p.audit(), p.cluster(), p.engineNoun(), p.token(),
-		p.login(), p.logout(), p.codec(), p.completion(), p.version(),
+		p.login(), p.logout(), p.codec(), p.sim(), p.completion(), p.version(),
 	)
 	return root
 }

@@ -105,7 +105,7 @@ var rules = []rule{
 		why: "the ready-made worker is a user of the SDK like any other"},
 	{from: "./cmd/internal/workfile/...", never: []string{"./engine/...", "./sdk", "./raftsched/...", "./cmd/internal/enginecmd", "./internal/test/...", "./cmd/internal/readyworker"},
 		why: "a file is checked without an engine or a worker"},
-	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/tokenfile", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
+	{from: "./cmd/internal/...", except: []string{"./cmd/internal/enginecmd", "./cmd/internal/readyworker", "./cmd/internal/sim", "./cmd/internal/tokenfile", "./cmd/internal/workfile/..."}, never: []string{"./engine/...", "./sdk/...", "./raftsched/...", "./internal/test/..."},
 		why: "what the commands share depends neither on the engine nor on the SDK"},
 	{from: "./internal/port", never: []string{"./engine/...", "./raftsched/...", "./sdk/...", "connectrpc.com/...", "github.com/hashicorp/...", "github.com/jackc/pgx/..."},
 		why: "the port tells connections apart; what is said on them is not its business"},

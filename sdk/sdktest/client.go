@@ -115,6 +115,11 @@ func (e *Engine) take(s *heddlev1.Submission) (id, how string, refused *connect.
 		return "", "", connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	defer e.lock()()
+	if e.server != nil {
+		if err := e.server.prepareSubmission(s); err != nil {
+			return "", "", refusalOf(err)
+		}
+	}
 	r, err := e.accept(s)
 	switch {
 	case errors.As(err, new(keyTaken)):

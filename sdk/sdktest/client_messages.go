@@ -61,11 +61,11 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 		return nil, err
 	}
 	res := &heddlev1.PostResponse{Started: started}
-	if req.GetWait().AsDuration() > time.Microsecond { // the shortest wait only announces a later one
+	if waitsForReply(req) {
 		e.drain()
 		res.State = m.finalState()
 		if res.State == 0 {
-			return nil, fmt.Errorf("sdktest: there is no reply yet, because %s; post the message with an ID, call Advance, and post it again with Reply", m.run.explain(m.node)[0].Text)
+			return nil, idleError{fmt.Errorf("sdktest: there is no reply yet, because %s; post the message with an ID, call Advance, and post it again with Reply", m.run.explain(m.node)[0].Text)}
 		}
 		res.Reply = m.reply.GetValue()
 		res.Error = m.reply.GetError()
@@ -74,6 +74,14 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 	res.WorkflowId = m.run.ID()
 	return res, nil
 }
+
+// waitsForReply is false for the shortest wait, which only announces a later one.
+func waitsForReply(req *heddlev1.PostRequest) bool {
+	return req.GetWait().AsDuration() > time.Microsecond
+}
+
+// idleError ends a call that would have to wait until the test does something else.
+type idleError struct{ error }
 
 // finalState returns what has become of a message, or 0 if it may still get a reply.
 func (m *message) finalState() heddlev1.MessageState {

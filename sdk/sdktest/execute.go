@@ -36,22 +36,17 @@ func (r *Run) execute(id dag.ID) {
 	if j.flow != nil && r.alarm(id) || r.expired(id) || r.heldBack(id) {
 		return
 	}
+	if e.server != nil {
+		e.server.runOnWorker(r, id)
+		return
+	}
 	h := e.hookedHandler(j.spec.GetKind())
 	if name, is := strings.CutPrefix(j.spec.GetKind(), flow.Prefix); h == nil && is {
 		e.t.Fatalf("sdktest: no function for the flow %q; register one with FlowKind.Handle or sdktest.Stub", name)
 	} else if h == nil {
 		e.t.Fatalf("sdktest: no handler for kind %q; register one with Kind.Handle or sdktest.Stub", j.spec.GetKind())
 	}
-	if err := r.sim.Start(id); err != nil {
-		e.t.Fatalf("sdktest: %v", err)
-	}
-	r.count(id, 1)
-	if j.flow != nil {
-		j.flow.leasedStopping = j.flow.stopping
-	}
-	if args, first := j.called(); first {
-		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
-	}
+	r.beginAttempt(id)
 	a := &attempt.Attempt{Lease: r.lease(id), Backend: backend{r, id}, BaseLogger: e.log, Codecs: e.codecChain(), MeasureStored: e.storedBytes}
 	limit, over := attempt.TimeLimit(a.Lease)
 	if j.flow != nil { // the round applies the limit to each step
@@ -79,6 +74,22 @@ func (r *Run) execute(id dag.ID) {
 		}
 		r.ended(id, a, answer, cause)
 	})
+}
+
+// beginAttempt marks a job as running, and counts its start.
+func (r *Run) beginAttempt(id dag.ID) {
+	e, j := r.e, r.jobs[id]
+	e.t.Helper()
+	if err := r.sim.Start(id); err != nil {
+		e.t.Fatalf("sdktest: %v", err)
+	}
+	r.count(id, 1)
+	if j.flow != nil {
+		j.flow.leasedStopping = j.flow.stopping
+	}
+	if args, first := j.called(); first {
+		e.calls[j.spec.GetKind()] = append(e.calls[j.spec.GetKind()], slices.Clone(args))
+	}
 }
 
 // lease describes the job to its handler.
@@ -116,8 +127,16 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 
 // ended decides what becomes of a job after an attempt.
 func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
-	j := r.jobs[id]
 	end := attempt.Classify(a.SnoozeIfCodecFailed(answer.Err), cause)
+	if a.TriedToFinishInTx() {
+		answer.Result = r.jobs[id].done
+	}
+	r.storeAttemptEnd(id, end, answer)
+}
+
+// storeAttemptEnd is ended for an end that is classified already.
+func (r *Run) storeAttemptEnd(id dag.ID, end attempt.End, answer attempt.Output) {
+	j := r.jobs[id]
 	switch {
 	case attempt.Is(answer.Err, ErrWorkerLost):
 		j.cutOff = true
@@ -132,9 +151,6 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause 
 			answer.Result = attempt.LostResult(fmt.Sprintf("result: %d bytes are over the limit of %d", n, attempt.DefaultMaxResultBytes))
 		}
 		j.result, j.err = answer.Result, ""
-		if a.TriedToFinishInTx() {
-			j.result = j.done
-		}
 		err := r.succeeded(id, answer.Then)
 		if err == nil {
 			j.steps = nil
@@ -229,7 +245,9 @@ type backend struct {
 
 // Results reads the results at a path, from the job's own batch outwards.
 func (b backend) Results(_ context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
+	unlock := b.r.e.lock()
 	res, err := b.results(path)
+	unlock()
 	if err != nil {
 		return err
 	}
@@ -238,9 +256,8 @@ func (b backend) Results(_ context.Context, path string, each func(*heddlev1.Res
 
 func (b backend) results(path string) (*heddlev1.ResultsResponse, error) {
 	r := b.r
-	defer r.e.lock()()
 	scope := b.id // a flow sees its own calls first
-	if r.jobs[b.id].flow == nil {
+	if b.id != dag.Root && r.jobs[b.id].flow == nil {
 		scope = r.sim.Node(b.id).Batch
 	}
 	id, err := r.resolve(scope, path)
@@ -274,6 +291,10 @@ func (r *Run) result(id dag.ID) *heddlev1.Result {
 // Append adds nodes to the job's batch, once per key.
 func (b backend) Append(_ context.Context, key string, wire *heddlev1.Graph) error {
 	defer b.r.e.lock()()
+	return b.appendOnce(key, wire)
+}
+
+func (b backend) appendOnce(key string, wire *heddlev1.Graph) error {
 	own := fmt.Sprintf("%d/%s", b.id, key)
 	if b.r.keys[own] {
 		return nil

@@ -139,8 +139,14 @@ func (f *flowState) happened(event string, now time.Time) {
 // roundEnded stores the end of a round, and does with the flow what follows from it.
 func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
 	r.e.t.Helper()
-	j := r.jobs[id]
 	end, round := a.EndOf(&answer, cause)
+	r.storeRoundEnd(id, end, round, answer, a.RoundResult)
+}
+
+// storeRoundEnd is roundEnded for an end that is classified already. left is nil if the function has not run.
+func (r *Run) storeRoundEnd(id dag.ID, end attempt.End, round *heddlev1.Round, answer attempt.Output, left *attempt.RoundResult) {
+	r.e.t.Helper()
+	j := r.jobs[id]
 	lost := round == nil && attempt.Is(answer.Err, ErrWorkerLost)
 	var nodes map[int32]int32
 	if round != nil {
@@ -150,7 +156,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, c
 			end, round = attempt.End{Ending: heddlev1.Ending_ENDING_FAILED, Error: err.Error()}, nil
 		}
 	}
-	if round == nil && a.RoundResult != nil && a.RoundResult.CutOff && !j.flow.leasedStopping {
+	if round == nil && left != nil && left.CutOff && !j.flow.leasedStopping {
 		j.cutOff = true
 		r.sim.Begin(id)
 	}
@@ -163,7 +169,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, c
 		r.park(id, false, dag.AnyCall)
 	case flow.Requeue, flow.RequeueNow:
 		if round == nil && !lost {
-			r.stuck(id, end.Error, a.RoundResult, action == flow.RequeueNow)
+			r.stuck(id, end.Error, left, action == flow.RequeueNow)
 			return
 		}
 		if action == flow.RequeueNow {
@@ -240,7 +246,11 @@ func (r *Run) parkFor(id dag.ID, a *heddlev1.Awaited, nodes map[int32]int32) {
 	if a.GetUntilUs() != 0 {
 		f.until = time.UnixMicro(a.GetUntilUs())
 	}
-	r.park(id, false, f.awaits...)
+	calls := slices.Clone(f.awaits)
+	if flow.WakesAtAnyCall(a) {
+		calls = append(calls, dag.AnyCall)
+	}
+	r.park(id, false, calls...)
 }
 
 // park ends a round. With due, the next one follows at once.

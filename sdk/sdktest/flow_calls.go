@@ -26,10 +26,14 @@ func (backend) Jitter() float64 { return 0.5 }
 // Path returns that of the flow, or nil if it has none.
 func (b backend) Path(context.Context) (*string, error) {
 	defer b.r.e.lock()()
+	return b.flowPath(), nil
+}
+
+func (b backend) flowPath() *string {
 	if path := b.r.path(b.id); path != "" || b.r.isSingle(b.id) {
-		return &path, nil
+		return &path
 	}
-	return nil, nil
+	return nil
 }
 
 // ReadCalls returns what the flow has stored, and its unread messages.
@@ -135,8 +139,12 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 
 // StoreCalls stores what a round has gathered. After a cancel with force, the round must not go on.
 func (b backend) StoreCalls(_ context.Context, round *heddlev1.Round) (*heddlev1.StoredRound, error) {
+	defer b.r.e.lock()()
+	return b.storeCalls(round)
+}
+
+func (b backend) storeCalls(round *heddlev1.Round) (*heddlev1.StoredRound, error) {
 	r := b.r
-	defer r.e.lock()()
 	nodes, err := r.write(b.id, round)
 	if err != nil {
 		return nil, err
@@ -149,6 +157,10 @@ func (b backend) StoreCalls(_ context.Context, round *heddlev1.Round) (*heddlev1
 // CancelCalls cancels calls of the flow.
 func (b backend) CancelCalls(_ context.Context, nodes []int32) error {
 	defer b.r.e.lock()()
+	return b.cancelCalls(nodes)
+}
+
+func (b backend) cancelCalls(nodes []int32) error {
 	events := make([]dag.Event, len(nodes))
 	for i, node := range nodes {
 		events[i] = dag.Event{Kind: dag.Cancel, Node: dag.ID(node)}
@@ -181,7 +193,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 		if missing := int(c.GetPlace()) + 1 - len(f.calls); missing > 0 {
 			f.calls = append(f.calls, make([]*heddlev1.Call, missing)...)
 		}
-		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO {
+		if c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO && c.Notes != nil {
 			c.Notes.AfterLostAttempt = r.jobs[id].cutOff
 		}
 		if c.Notes == nil {
@@ -225,7 +237,7 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	return nodes, err
 }
 
-// checkWrite refuses a round that an engine would refuse because of what the flow has stored.
+// checkWrite refuses a round that an engine would refuse because of what the flow has stored. Its calls keep their read orders.
 func (r *Run) checkWrite(id dag.ID, round *heddlev1.Round) error {
 	stored := r.jobs[id].flow.calls
 	history := flow.History{Count: int32(len(stored)), Life: r.sim.Node(id).Life, AtPlace: map[int32]*heddlev1.Call{}}
@@ -238,6 +250,7 @@ func (r *Run) checkWrite(id dag.ID, round *heddlev1.Round) error {
 	for _, add := range round.GetNodes() {
 		withNewNode[add.GetPlace()] = withNewNode[add.GetPlace()] || add.Into == nil
 	}
+	history.KeepReadOrders(round.GetCalls())
 	return history.Check(round.GetCalls(), withNewNode, round.GetAbandoned())
 }
 

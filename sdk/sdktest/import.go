@@ -130,7 +130,9 @@ func asTheSDKWrites(job *heddlev1.JobSpec, s *heddlev1.Submission) {
 	if job == nil {
 		return
 	}
-	job.Args, job.ArgsJson = []byte(job.GetArgsJson()), ""
+	if len(job.GetArgs()) == 0 {
+		job.Args, job.ArgsJson = []byte(job.GetArgsJson()), ""
+	}
 	if at := s.GetRunAt(); at != nil && at.AsTime().After(job.GetRunAt().AsTime()) {
 		job.RunAt = at
 	}

@@ -12,6 +12,10 @@ import (
 // LastResult reads the result of such a job in the last successful run of the job's schedule.
 func (b backend) LastResult(_ context.Context, kind, name string) (*heddlev1.LastResultResponse, error) {
 	defer b.r.e.lock()()
+	return b.lastResult(kind, name)
+}
+
+func (b backend) lastResult(kind, name string) (*heddlev1.LastResultResponse, error) {
 	res := &heddlev1.LastResultResponse{}
 	for _, s := range b.r.e.schedules {
 		if !slices.ContainsFunc(s.runs, func(own *Run) bool { return own.state == b.r.state }) {

@@ -35,11 +35,16 @@ const never = 100 * 365 * 24 * time.Hour
 // while a handler runs that itself calls Drain. Mistakes end the test.
 func (e *Engine) PutLimit(l heddle.Limit) {
 	e.t.Helper()
+	defer e.lock()()
+	e.putLimit(l)
+}
+
+func (e *Engine) putLimit(l heddle.Limit) {
+	e.t.Helper()
 	rule := resource.Limit{Match: l.Match, Running: int64(l.Running), Rate: int64(l.Rate), Per: l.Per, Smooth: l.Smooth, Weight: l.Weight}
 	if err := rule.Check(); err != nil {
 		e.t.Fatalf("sdktest: limit %q: %v", l.Match, err)
 	}
-	defer e.lock()()
 	if !l.Overwrite {
 		if e.limits.put[l.Match] == l {
 			return

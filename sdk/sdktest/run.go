@@ -41,6 +41,8 @@ type state struct {
 	id      uuid.UUID
 	origin  uuid.UUID // of the first of the runs that Again has led to this one
 	lone    bool
+	name    string
+	tags    []string
 	headers map[string]string
 	sim     *dagtest.Sim
 	jobs    []*job // by number; batches have a name and a priority only
@@ -98,7 +100,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	}
 	r := &Run{submitted: "created", state: &state{
 		e: e, id: id, headers: s.GetHeaders(), created: e.now, names: make(map[dag.ID]map[string]dag.ID), keys: make(map[string]bool),
-		origin: id, jobs: []*job{{priority: s.GetRoot().GetPriority()}},
+		name: s.GetName(), tags: s.GetTags(), origin: id, jobs: []*job{{priority: s.GetRoot().GetPriority()}},
 		unique: &heddlev1.Submission{Unique: s.GetUnique(), UniqueFor: s.GetUniqueFor(), FreeOnFailure: s.GetFreeOnFailure()},
 	}}
 	wire := s.GetGraph()
@@ -443,6 +445,11 @@ func (r *Run) GiveUp(paths ...string) { r.each(dag.Event{Kind: dag.GiveUp}, path
 func (r *Run) each(event dag.Event, paths []string) {
 	r.e.t.Helper()
 	defer r.e.lock()()
+	r.commandAt(event, paths...)
+}
+
+func (r *Run) commandAt(event dag.Event, paths ...string) {
+	r.e.t.Helper()
 	if len(paths) == 0 {
 		paths = []string{""}
 	}

@@ -20,17 +20,18 @@ const roomForRuns = 10_000
 
 // Schedule is a schedule whose times pass with the engine's clock.
 type Schedule struct {
-	e         *Engine
-	name      string
-	alone     bool // its runs must not overlap
-	rules     *recur.Rules
-	work      *heddlev1.Submission
-	decidedTo time.Time
-	due       time.Time // zero: there is no time to come
-	waits     []recur.Wait
-	runs      []*Run
-	times     []time.Time // of the runs
-	timely    []timelyRun
+	e          *Engine
+	name       string
+	alone      bool // its runs must not overlap
+	rules      *recur.Rules
+	definition *heddlev1.Schedule
+	owner      string // who has applied it
+	decidedTo  time.Time
+	due        time.Time // zero: there is no time to come
+	waits      []recur.Wait
+	runs       []*Run
+	times      []time.Time // of the runs
+	timely     []timelyRun
 }
 
 // timelyRun is a run that is cancelled unless one of its jobs has begun by then.
@@ -61,8 +62,22 @@ func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	for _, text := range rules.Warnings(msg.GetWork(), e.now) {
 		e.t.Logf("sdktest: schedule %q: %s", s.Name, text)
 	}
-	put := &Schedule{e: e, name: s.Name, alone: s.Overlap != heddle.OverlapAllow, rules: rules, work: msg.GetWork(), decidedTo: e.now}
-	put.due = rules.Due(rules.Next(e.now))
+	return e.addSchedule(msg, rules)
+}
+
+// define sets what a schedule does from now on.
+func (s *Schedule) define(msg *heddlev1.Schedule, rules *recur.Rules) {
+	s.alone = msg.GetOverlap() != heddlev1.Overlap_OVERLAP_ALLOW
+	s.definition = msg
+	s.rules = rules
+	s.decidedTo = s.e.now
+	s.due = rules.Due(rules.Next(s.e.now))
+}
+
+func (e *Engine) addSchedule(msg *heddlev1.Schedule, rules *recur.Rules) *Schedule {
+	e.t.Helper()
+	put := &Schedule{e: e, name: msg.GetName()}
+	put.define(msg, rules)
 	e.schedules = append(e.schedules, put)
 	if at := rules.OnCreate(); !at.IsZero() {
 		put.waits, put.due = []recur.Wait{{At: at}}, e.now
@@ -147,7 +162,7 @@ func (e *Engine) fire(s *Schedule) {
 
 func (s *Schedule) start(at time.Time) {
 	s.e.t.Helper()
-	work := proto.CloneOf(s.work)
+	work := proto.CloneOf(s.definition.GetWork())
 	work.Id = uuid.Must(uuid.NewV7()).String()
 	if err := s.e.kinds.applyTo(work, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)

@@ -67,6 +67,7 @@ package sdktest
 import (
 	"bytes"
 	"container/heap"
+	"context"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -88,7 +89,8 @@ const maxRuns = 1_000_000
 // Engine runs workflows in memory. It is a heddle.Registry: register handlers
 // with it as you would with a worker.
 type Engine struct {
-	t        testing.TB
+	t        reporter
+	server   *simServer // nil unless workers run the handlers
 	log      *slog.Logger
 	codecs   atomic.Pointer[payload.Chain]
 	mu       sync.Mutex // guards what follows, and the runs; not held while a handler runs
@@ -127,9 +129,25 @@ var _ heddle.Registry = (*Engine)(nil)
 // the test t.
 func New(t testing.TB) *Engine {
 	t.Helper()
+	return newEngine(t, slog.New(slog.NewTextHandler(t.Output(), nil)), time.Now())
+}
+
+// reporter is what an engine needs of its test.
+type reporter interface {
+	Context() context.Context
+	Cleanup(func())
+	Helper()
+	Logf(format string, args ...any)
+	Error(args ...any)
+	Errorf(format string, args ...any)
+	Fatal(args ...any)
+	Fatalf(format string, args ...any)
+}
+
+func newEngine(t reporter, log *slog.Logger, now time.Time) *Engine {
 	return &Engine{
-		t: t, log: slog.New(slog.NewTextHandler(t.Output(), nil)),
-		now:      time.Now().Truncate(time.Microsecond), // the times of flows are not finer
+		t: t, log: log,
+		now:      now.Truncate(time.Microsecond), // the times of flows are not finer
 		handlers: make(map[string]heddle.HandlerFunc), calls: make(map[string][][]byte),
 		holders: make(map[string]*holder), latest: make(map[string]*Run), accepted: make(map[string]*Run),
 		messages: make(map[messageKey]*message), unreached: make(map[string]bool),
@@ -245,6 +263,11 @@ func (e *Engine) drain() {
 func (e *Engine) Advance(d time.Duration) {
 	e.t.Helper()
 	defer e.lock()()
+	e.advance(d)
+}
+
+func (e *Engine) advance(d time.Duration) {
+	e.t.Helper()
 	until := e.now.Add(max(d, 0))
 	for n := 0; ; n++ {
 		q := e.next()

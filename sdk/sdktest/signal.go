@@ -69,15 +69,20 @@ func (r *Run) Approve(path string, d heddle.Decision) {
 	if err != nil {
 		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
 	}
-	values, err := approval.Values(q, string(given))
-	if err != nil {
-		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
-	}
-	body, err := json.Marshal(approval.Decision{By: cmp.Or(d.By, "anonymous"), At: r.e.now, Note: d.Note, Values: values})
+	body, err := r.e.encodeApproval(q, &heddlev1.Decision{By: d.By, Note: d.Note, ValuesJson: string(given)})
 	if err != nil {
 		r.e.t.Fatalf("sdktest: approve %q: %v", path, err)
 	}
 	r.signal(path, "", sent{value: body}, dag.Succeeded)
+}
+
+// encodeApproval checks a yes against its question, and returns the result of the node.
+func (e *Engine) encodeApproval(q *heddlev1.Question, d *heddlev1.Decision) ([]byte, error) {
+	values, err := approval.Values(q, d.GetValuesJson())
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(approval.Decision{By: cmp.Or(d.GetBy(), "anonymous"), At: e.now, Note: d.GetNote(), Values: values})
 }
 
 func (r *Run) signal(path, name string, s sent, want dag.Outcome) {

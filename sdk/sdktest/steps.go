@@ -25,7 +25,11 @@ func (b backend) StoreStep(_ context.Context, name string, result []byte, _ time
 		return nil, heddle.NoRetry(fmt.Errorf("result: %d bytes are over the limit of %d", n, attempt.DefaultMaxResultBytes))
 	}
 	defer b.r.e.lock()()
-	j := b.r.jobs[b.id]
+	b.r.jobs[b.id].storeStep(name, result)
+	return result, nil
+}
+
+func (j *job) storeStep(name string, result []byte) {
 	if j.steps == nil {
 		j.steps = make(map[string][]byte)
 	}
@@ -37,7 +41,6 @@ func (b backend) StoreStep(_ context.Context, name string, result []byte, _ time
 	}
 	policy := j.spec.GetOptions().GetRetry()
 	j.tries = min(j.tries, retry.Attempts(policy)-(retry.Renewed(policy, j.attempt)-j.attempt))
-	return result, nil
 }
 
 // beginAnew drops what a retry does not keep of the job's last life.

@@ -1,0 +1,186 @@
+package sdktest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func (s *simServer) routeCommands() {
+	const stream = heddlev1connect.WorkflowServiceSubmitStreamProcedure
+	s.mux.Handle(stream, connect.NewClientStreamHandler(stream, s.e.serveStream))
+	s.mux.Handle(heddlev1connect.WorkflowServiceSubmitProcedure, connect.NewUnaryHandler(heddlev1connect.WorkflowServiceSubmitProcedure, s.e.serveSubmit))
+	route(s, heddlev1connect.WorkflowServicePostProcedure, s.post)
+	routePlain(s, heddlev1connect.WorkflowServiceAppendProcedure, s.appendNodes)
+	routePlain(s, heddlev1connect.WorkflowServiceSignalProcedure, s.signal)
+	routePlain(s, heddlev1connect.ApprovalServiceDecideProcedure, s.decide)
+	routePlain(s, heddlev1connect.WorkflowServiceRetryProcedure, s.retry)
+	routePlain(s, heddlev1connect.WorkflowServiceDismissProcedure, s.dismiss)
+	routePlain(s, heddlev1connect.WorkflowServiceCancelProcedure, func(req *heddlev1.CancelRequest) (*heddlev1.CancelResponse, error) {
+		return &heddlev1.CancelResponse{}, s.command(req, dag.Event{Kind: dag.Cancel, Force: req.GetForce()})
+	})
+	routePlain(s, heddlev1connect.WorkflowServiceSealProcedure, func(req *heddlev1.SealRequest) (*heddlev1.SealResponse, error) {
+		return &heddlev1.SealResponse{}, s.command(req, dag.Event{Kind: dag.Seal})
+	})
+	routePlain(s, heddlev1connect.WorkflowServiceGiveUpProcedure, func(req *heddlev1.GiveUpRequest) (*heddlev1.GiveUpResponse, error) {
+		return &heddlev1.GiveUpResponse{}, s.command(req, dag.Event{Kind: dag.GiveUp})
+	})
+}
+
+// prepareSubmission checks a submission, and moves its start and its tags to its jobs.
+func (s *simServer) prepareSubmission(work *heddlev1.Submission) error {
+	if err := s.prepare(work); err != nil {
+		return err
+	}
+	for _, node := range nodesOf(work) {
+		if work.GetRunAt() != nil && node.GetWait().GetFor() != nil {
+			return notSimulated("run_at in a graph that has a wait with a duration")
+		}
+		asTheSDKWrites(flow.Spec(node), work)
+	}
+	return nil
+}
+
+// findRun returns the run with an id, or the live run of its chain.
+func (s *simServer) findRun(id string) (*Run, error) {
+	if r := s.e.targetByID(id); r != nil {
+		return r, nil
+	}
+	return nil, fmt.Errorf("%w: workflow %s; work that was submitted in a transaction does not reach heddle sim", heddle.ErrNotFound, id)
+}
+
+// pathRequest names a node by its path.
+type pathRequest interface {
+	GetWorkflowId() string
+	GetPath() string
+}
+
+// findNode returns the node that a request names. It returns the run even if that has no such node.
+func (s *simServer) findNode(req pathRequest) (*Run, dag.ID, error) {
+	if numbered, ok := req.(interface{ GetNode() int32 }); ok && numbered.GetNode() != 0 {
+		return nil, 0, notSimulated("commands that name a node by its number")
+	}
+	r, err := s.findRun(req.GetWorkflowId())
+	if err != nil {
+		return nil, 0, err
+	}
+	id, err := r.resolve(dag.Root, req.GetPath())
+	if err != nil {
+		return r, 0, fmt.Errorf("%w%s", err, r.callsNear(req.GetPath()))
+	}
+	return r, id, nil
+}
+
+func (s *simServer) command(req pathRequest, event dag.Event) error {
+	r, _, err := s.findNode(req)
+	if err == nil {
+		r.commandAt(event, req.GetPath())
+	}
+	return err
+}
+
+// findRunWithPath is findNode for a path that may also lead to a step, or to a job of a Map.
+func (s *simServer) findRunWithPath(req pathRequest) (*Run, error) {
+	r, _, err := s.findNode(req)
+	if r == nil {
+		return nil, err
+	}
+	if _, isMember := r.numberedMember(req.GetPath()); isMember || r.nodeless(req.GetPath()) != nil {
+		return r, nil
+	}
+	return r, err
+}
+
+func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, error) {
+	if req.GetFromCall() != "" || len(req.GetExcept()) > 0 {
+		return nil, notSimulated("a retry with from_call or except")
+	}
+	r, err := s.findRunWithPath(req)
+	if err != nil {
+		return nil, err
+	}
+	before := slices.Clone(r.sim.Nodes())
+	r.commandAt(dag.Event{Kind: dag.Retry, Downstream: req.GetDownstream(), Fresh: req.GetFresh()}, req.GetPath())
+	res := &heddlev1.RetryResponse{}
+	for _, n := range before {
+		if !n.IsBatch && n.State == dag.Ended && r.sim.Node(n.ID).State != dag.Ended {
+			res.Jobs++
+		}
+	}
+	return res, nil
+}
+
+func (s *simServer) dismiss(req *heddlev1.DismissRequest) (*heddlev1.DismissResponse, error) {
+	r, err := s.findRunWithPath(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.dismiss(strings.Trim(req.GetPath()+"/"+req.GetStep(), "/"), req.GetResult()); err != nil {
+		return nil, err
+	}
+	r.keep()
+	r.stayAlone()
+	return &heddlev1.DismissResponse{}, nil
+}
+
+func (s *simServer) post(ctx context.Context, req *heddlev1.PostRequest) (res *heddlev1.PostResponse, err error) {
+	if !waitsForReply(req) {
+		return s.e.servePost(req)
+	}
+	err = s.drive(ctx, func() error {
+		res, err = s.e.servePost(req)
+		return err
+	})
+	return res, err
+}
+
+func (s *simServer) signal(req *heddlev1.SignalRequest) (*heddlev1.SignalResponse, error) {
+	if _, _, err := s.findNode(req); err != nil {
+		return nil, err
+	}
+	return s.e.serveSignal(req)
+}
+
+func (s *simServer) decide(req *heddlev1.ApprovalServiceDecideRequest) (*heddlev1.ApprovalServiceDecideResponse, error) {
+	r, id, err := s.findNode(req)
+	if err != nil {
+		return nil, err
+	}
+	decision := req.GetDecision()
+	signal := &heddlev1.SignalRequest{WorkflowId: req.GetWorkflowId(), Path: req.GetPath(), Reject: decision.GetReject()}
+	if signal.Reject == "" {
+		question := r.jobs[id].wait.GetQuestion()
+		if question == nil {
+			return nil, fmt.Errorf("%s does not wait for a decision", r.called(id))
+		}
+		signal.Value, err = s.e.encodeApproval(question, decision)
+		if err != nil {
+			return nil, fmt.Errorf("%w: decision: %w", heddle.ErrInvalid, err)
+		}
+	}
+	res, err := s.e.serveSignal(signal)
+	return &heddlev1.ApprovalServiceDecideResponse{State: res.GetState(), NotTaken: res.GetNotTaken()}, err
+}
+
+func (s *simServer) appendNodes(req *heddlev1.AppendRequest) (*heddlev1.AppendResponse, error) {
+	if req.GetLease() == nil || req.GetBatch() != "" {
+		return nil, notSimulated("appending to a run from outside its handlers")
+	}
+	a, err := s.leased(req.GetLease().GetLease())
+	if err != nil {
+		return nil, err
+	}
+	first := len(a.r.jobs)
+	err = a.appendOnce(req.GetKey(), req.GetGraph())
+	added := len(a.r.jobs) - first
+	return &heddlev1.AppendResponse{FirstNode: int32(first), Nodes: int32(added), Created: added > 0}, err
+}

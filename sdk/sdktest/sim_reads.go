@@ -1,0 +1,213 @@
+package sdktest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func (s *simServer) routeReads() {
+	const results, export, status = heddlev1connect.WorkflowServiceResultsProcedure, heddlev1connect.FlowServiceExportProcedure, heddlev1connect.ClusterServiceStatusProcedure
+	s.mux.Handle(results, connect.NewServerStreamHandler(results, s.streamResults))
+	s.mux.Handle(export, connect.NewUnaryHandler(export, s.exportFlows))
+	s.mux.Handle(status, connect.NewUnaryHandler(status, serveStatus))
+	routePlain(s, heddlev1connect.WorkflowServiceListResultsProcedure, s.listResults)
+	routePlain(s, heddlev1connect.WorkflowServiceGetProcedure, s.getRun)
+	routePlain(s, heddlev1connect.WorkflowServiceFindProcedure, s.e.serveFind)
+	routePlain(s, heddlev1connect.WorkflowServicePublishedProcedure, s.published)
+	route(s, heddlev1connect.WorkflowServiceWaitProcedure, s.wait)
+	route(s, heddlev1connect.ProgressServicePublishedProcedure, s.nextPublished)
+}
+
+// wait drains unless the node has ended. If that is not enough, waiting would not help either, so it says why.
+func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddlev1.WaitResponse, error) {
+	r, id, err := s.findNode(req)
+	if r != nil && (err != nil || r.sim.Node(id).State != dag.Ended) {
+		if err := s.drain(ctx); err != nil {
+			return nil, err
+		}
+		r, id, err = s.findNode(req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	n := r.sim.Node(id)
+	if n.State != dag.Ended {
+		return nil, r.whyIdle(id)
+	}
+	res := &heddlev1.WaitResponse{Ended: true, State: r.stateOf(n)}
+	if id == dag.Root && (r.lone || r.isShortForm()) {
+		id = r.nodeWithAnswer(n.Outcome)
+	}
+	j := r.jobs[id]
+	res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
+	if s.e.targets.earlier[req.GetWorkflowId()] != nil {
+		res.ContinuedBy = r.ID()
+	}
+	return res, nil
+}
+
+// whyIdle returns the error for a wait that a drain has not ended.
+func (r *Run) whyIdle(id dag.ID) error {
+	const maxReasons = 5
+	reasons := r.explainAll(id)
+	var texts []string
+	for _, reason := range reasons[:min(len(reasons), maxReasons)] {
+		texts = append(texts, reason.Text)
+	}
+	if h := r.e.holders[r.unique.GetUnique()]; h != nil && h.next != nil && h.next.state == r.state {
+		texts = []string{fmt.Sprintf("the run starts after %s, which holds its unique key", h.run.ID())}
+	}
+	return idleError{fmt.Errorf("nothing can go on, because %s; advance the clock, or send what is awaited", strings.Join(texts, "; "))}
+}
+
+func (s *simServer) published(req *heddlev1.PublishedRequest) (*heddlev1.PublishedResponse, error) {
+	if req.GetUnique() != "" {
+		found, err := s.e.serveFind(&heddlev1.FindRequest{Unique: req.GetUnique()})
+		if err != nil {
+			return nil, err
+		}
+		req.WorkflowId = found.GetWorkflowId()
+	}
+	return s.e.servePublished(req)
+}
+
+func (s *simServer) nextPublished(ctx context.Context, req *heddlev1.ProgressServicePublishedRequest) (res *heddlev1.ProgressServicePublishedResponse, err error) {
+	err = s.drive(ctx, func() error {
+		res, err = s.e.serveNextPublished(req)
+		return err
+	})
+	return res, err
+}
+
+// listResults returns all results as one page.
+func (s *simServer) listResults(req *heddlev1.ListResultsRequest) (*heddlev1.ListResultsResponse, error) {
+	r, err := s.findRun(req.GetWorkflowId())
+	if err != nil {
+		return nil, err
+	}
+	if from := int(req.GetFromNode()); from < 0 || from >= len(r.jobs) {
+		return nil, fmt.Errorf("%w: from_node: the run has no node %d", heddle.ErrNotFound, from)
+	}
+	all, err := backend{r, dag.ID(req.GetFromNode())}.results(req.GetPath())
+	results := slices.DeleteFunc(all.GetResults(), func(result *heddlev1.Result) bool { return result.GetNode() <= req.GetAfter() })
+	return &heddlev1.ListResultsResponse{Results: results, Batch: all.GetBatch()}, err
+}
+
+func (s *simServer) streamResults(_ context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
+	var page *heddlev1.ListResultsResponse
+	err := s.locked(func() (err error) {
+		page, err = s.listResults(&heddlev1.ListResultsRequest{WorkflowId: req.Msg.GetWorkflowId(), FromNode: req.Msg.GetFromNode(), Path: req.Msg.GetPath()})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return stream.Send(&heddlev1.ResultsResponse{Results: page.GetResults(), Batch: page.GetBatch()})
+}
+
+func (s *simServer) exportFlows(_ context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
+	kind := req.Msg.GetFilter().GetKind()
+	if proto.Size(req.Msg.GetFilter()) > proto.Size(&heddlev1.JobFilter{Kind: kind}) {
+		return nil, refusalOf(notSimulated("filters other than the kind"))
+	}
+	flows := slices.DeleteFunc(s.e.openFlows(), func(open *heddlev1.OpenFlow) bool {
+		return kind != "" && open.GetJob().GetKind() != flow.Prefix+strings.TrimPrefix(kind, flow.Prefix)
+	})
+	return connect.NewResponse(&heddlev1.FlowServiceExportResponse{Flows: flows, Now: timestamppb.New(s.e.Now())}), nil
+}
+
+func (s *simServer) getRun(req *heddlev1.GetRequest) (*heddlev1.GetResponse, error) {
+	r, err := s.findRun(req.GetWorkflowId())
+	if err != nil {
+		return nil, err
+	}
+	root := r.sim.Node(dag.Root)
+	w := &heddlev1.Workflow{
+		Id: r.ID(), Name: r.name, Tags: r.tags, Unique: r.unique.GetUnique(), State: r.stateOf(root), CreatedAt: timestamppb.New(r.created),
+		Nodes: int32(len(r.jobs) - 1), Open: root.Open, Flow: r.isSingle(1), Members: r.countsOf(r.sim.Members(dag.Root)),
+	}
+	if r.lone {
+		w.Name = r.jobs[1].spec.GetKind()
+		w.Tags = r.jobs[1].spec.GetOptions().GetTags()
+	}
+	if r.over() {
+		w.FinishedAt = timestamppb.New(r.jobs[dag.Root].endedAt)
+	}
+	if r.isSingle(1) {
+		f := r.jobs[1].flow
+		w.Mark = f.mark.Mark
+		if f.stuck != "" {
+			w.Stuck = &heddlev1.Stuck{Error: f.stuck}
+		}
+	}
+	if (r.alone() || r.isSingle(1)) && r.over() {
+		w.State = r.stateOf(r.sim.Node(1))
+	}
+	if w.State == heddlev1.State_STATE_FAILED {
+		w.Error = r.jobs[r.nodeWithAnswer(dag.Failed)].err
+	}
+	r.describeNodes(w)
+	return &heddlev1.GetResponse{Workflow: w}, nil
+}
+
+// describeNodes adds the batches and the counts of the jobs. A flow counts as one job, whatever it has called.
+func (r *Run) describeNodes(w *heddlev1.Workflow) {
+	var jobs []dag.ID
+	for _, n := range r.sim.Nodes()[1:] {
+		if n.IsBatch {
+			w.Batches = append(w.Batches, &heddlev1.Batch{
+				Node: int32(n.ID), Parent: int32(n.Batch), Name: r.jobs[n.ID].name, Path: r.path(n.ID), State: r.stateOf(n), Open: n.Open, Members: r.countsOf(r.sim.Members(n.ID)),
+			})
+		} else if r.parentFlow(n.ID) == dag.Root {
+			jobs = append(jobs, n.ID)
+		}
+	}
+	w.Jobs = r.countsOf(jobs)
+}
+
+var endStates = map[dag.Outcome]heddlev1.State{
+	dag.Succeeded: heddlev1.State_STATE_SUCCEEDED, dag.Failed: heddlev1.State_STATE_FAILED,
+	dag.Cancelled: heddlev1.State_STATE_CANCELLED, dag.Skipped: heddlev1.State_STATE_SKIPPED,
+}
+
+// stateOf returns the state of a node as people see it.
+func (r *Run) stateOf(n dag.Node) heddlev1.State {
+	switch j := r.jobs[n.ID]; {
+	case n.State == dag.Ended:
+		return endStates[n.Outcome]
+	case n.State == dag.Blocked:
+		return heddlev1.State_STATE_BLOCKED
+	case n.IsBatch || n.Running:
+		return heddlev1.State_STATE_RUNNING
+	case j.again && !n.Parked:
+		return heddlev1.State_STATE_RETRYABLE
+	case n.Parked || j.full == "" && j.due.After(r.e.now):
+		return heddlev1.State_STATE_SCHEDULED
+	}
+	return heddlev1.State_STATE_AVAILABLE
+}
+
+func (r *Run) countsOf(nodes []dag.ID) *heddlev1.Counts {
+	in := map[heddlev1.State]int64{}
+	for _, id := range nodes {
+		in[r.stateOf(r.sim.Node(id))]++
+	}
+	return &heddlev1.Counts{
+		Total: int64(len(nodes)), Blocked: in[heddlev1.State_STATE_BLOCKED], Scheduled: in[heddlev1.State_STATE_SCHEDULED],
+		Available: in[heddlev1.State_STATE_AVAILABLE], Running: in[heddlev1.State_STATE_RUNNING], Retryable: in[heddlev1.State_STATE_RETRYABLE],
+		Succeeded: in[heddlev1.State_STATE_SUCCEEDED], Failed: in[heddlev1.State_STATE_FAILED],
+		Cancelled: in[heddlev1.State_STATE_CANCELLED], Skipped: in[heddlev1.State_STATE_SKIPPED],
+	}
+}
