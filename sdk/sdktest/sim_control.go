@@ -71,7 +71,11 @@ func (s *simServer) stateAfter(seen map[string]int) controlResponse {
 }
 
 // release notes the kinds that the test's workers run from now on, and gives their stuck flows another round.
+// It ends all sessions, so that no poll of a stopped worker can take a job.
 func (s *simServer) release(_ context.Context, req controlRequest) error {
+	for session := range s.sessions {
+		s.endSession(session)
+	}
 	s.handledKinds = req.Kinds
 	s.allowsStuck = req.AllowStuck
 	for _, name := range req.AllowUnreached {

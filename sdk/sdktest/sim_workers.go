@@ -75,13 +75,17 @@ func (s *simServer) openSession(*heddlev1.OpenSessionRequest) (*heddlev1.OpenSes
 }
 
 func (s *simServer) closeSession(req *heddlev1.CloseSessionRequest) (*heddlev1.CloseSessionResponse, error) {
-	delete(s.sessions, req.GetSession())
+	s.endSession(req.GetSession())
+	return &heddlev1.CloseSessionResponse{}, nil
+}
+
+func (s *simServer) endSession(session uint64) {
+	delete(s.sessions, session)
 	for _, a := range s.attempts {
-		if a.session == req.GetSession() {
+		if a.session == session {
 			s.offerAgain(a)
 		}
 	}
-	return &heddlev1.CloseSessionResponse{}, nil
 }
 
 // offerAgain takes an attempt from its worker, for the next poll.

@@ -81,7 +81,7 @@ func (p preparer) post(m *heddlev1.PostRequest) error {
 func (p preparer) report(m *heddlev1.AttemptReport) error {
 	find := assumeExisting()
 	checked, err := p.limits.ReportWithPaths(proto.CloneOf(m), func(_ uid.Workflow, path string) (dag.ID, error) { return find(path) })
-	if err := cmp.Or(err, wire.Within("then", checked.ThenErr)); err != nil {
+	if err := cmp.Or(err, checked.ThenErr); err != nil {
 		return err
 	}
 	m.Result = checked.Result

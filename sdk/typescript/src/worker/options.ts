@@ -80,7 +80,8 @@ function hasMethod(value: unknown, name: string): boolean {
   return typeof Object(value)[name] === "function";
 }
 
-function checkHandler(field: string, value: unknown): void {
+/** Throws an InvalidError unless the value is a handler. */
+export function checkHandler(field: string, value: unknown): void {
   if (!hasMethod(value, "fn")) throw invalid(field, value, "must be what Kind.handle(fn) has returned");
 }
 

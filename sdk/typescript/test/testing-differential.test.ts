@@ -1,0 +1,280 @@
+// Plays the same scenarios on the simulated engine and on a real one. Both must see what the scenario expects, and the same statuses.
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import {
+  approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Handler, job, noRetry, OutcomeError, type Run,
+  signal, snooze, TimeoutError, workflow,
+} from "../src/index.js";
+import { testEngine } from "../src/testing/index.js";
+import { sharedEngine, uniqueName } from "./support/engine.js";
+
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+const queue = uniqueName("differential");
+const options = { queue, retry: { attempts: 3, backoff: "fixed", initial: 1 } } as const;
+const Declined = errorType("declined");
+const Add = signal<number, number>("add");
+
+const Echo = job<unknown, unknown>("echo", options);
+const Decline = job("decline", options);
+const Flaky = job<number, unknown>("flaky", options);
+const Hang = job("hang", { ...options, timeout: 1 });
+const Large = job("large", options);
+const Split = job<number[]>("split", options);
+const Sum = job<void, number>("sum", options);
+const Caller = job("caller", options);
+const Stored = job(uniqueName("stored"));
+const Snoozer = job("snoozer", options);
+const Wide = flow<number, number>("wide", options);
+const Saga = flow<"fail" | "wait">("saga", options);
+const Counter = flow<number, number>("counter", options);
+const Sleeper = flow("sleeper", options);
+const Steps = flow("steps", options);
+const Asker = flow("asker", options);
+const Parent = flow("parent", options);
+
+function createHandlers(): Handler[] {
+  let snoozes = 0;
+  let stepTries = 0;
+  return [
+    Echo.handle((value) => value),
+    Decline.handle(() => Promise.reject(noRetry(new Declined("no money")))),
+    Flaky.handle(async (goodAttempt, { job: { attempt }, step }) => {
+      if (attempt < goodAttempt - 1) throw new Error(`attempt ${attempt}`);
+      const storedIn = await step("note", () => attempt);
+      if (attempt < goodAttempt) throw new Error(`attempt ${attempt}`);
+      return { storedIn, attempt };
+    }),
+    Hang.handle(async (_, { signal }) => {
+      if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve));
+      signal.throwIfAborted();
+    }),
+    Large.handle(() => "x".repeat(1 << 20)),
+    Split.handle(async (numbers, { addNow, continueWith }) => {
+      await addNow("parts", (group) => group.batch("parts").addAll(numbers.map((n) => Echo.job(n))));
+      continueWith((group) => group.add(Sum.job(undefined, { name: "sum" })).after(existing("parts")));
+    }),
+    Sum.handle(async (_, context) => {
+      let sum = 0;
+      for await (const member of Echo.results(context, "parts")) sum += Number(member.result);
+      return sum;
+    }),
+    Caller.handle((_, { client }) => Echo.call(client, "inner")),
+    Stored.handle((_, { job }) => [job.queue === queue, job.maxAttempts]),
+    Snoozer.handle((_, { job }) => (snoozes++ < 4 ? Promise.reject(snooze(1)) : job.attempt)),
+    Wide.handle(async (f, width) => (await Promise.all(Array.from({ length: width }, (_, i) => Echo.run(f, i)))).length),
+    Saga.handle(async (f, end) => {
+      await Echo.run(f, "booked", { undo: () => Echo.run(f, "released", { name: "undo" }) });
+      f.publish("booked");
+      await (end === "fail" ? Decline.run(f) : Add.receive(f));
+    }),
+    Counter.handle(async (f, total) => {
+      const n = await Add.receive(f);
+      if (n < 0) f.reject(new Declined("negative"));
+      else f.reply(total + n);
+      return n === 0 ? total : Counter.again(total + Math.max(n, 0));
+    }),
+    Sleeper.handle(async (f) => {
+      await f.sleep("nap", 5);
+      const winner = await Promise.race([f.sleep("long", "30d"), Echo.run(f, "child")]);
+      return [winner, (await Add.receive(f, { within: 5 })) ?? "late", await f.first("first", { add: Add, timer: 5 })];
+    }),
+    Steps.handle(async (f) => [
+      await f.step("flaky", () => (++stepTries < 3 ? Promise.reject(new Error("down")) : stepTries)),
+      await f.step("declined", () => Promise.reject(new Declined("no"))).catch((error: unknown) => Declined.is(error)),
+      await Echo.map(f, [1, 2]),
+    ]),
+    Asker.handle(async (f) => {
+      const decision = f.ask("boss", { title: "Go?", form: [{ name: "cents", type: "number", required: true }] });
+      f.publish("asking");
+      const { by, values } = await decision;
+      return { by, values };
+    }),
+    Parent.handle((f) => Flaky.run(f, 5)),
+  ];
+}
+
+// Returns a result, or what a caller can learn from the error.
+async function endOf(call: Promise<unknown>): Promise<unknown> {
+  try {
+    return await call;
+  } catch (error) {
+    const name = error instanceof OutcomeError ? error.outcome : (error as Error).constructor.name;
+    return `${name}${Declined.is(error) ? ", declined" : ""}${TimeoutError.is(error) ? ", timeout" : ""}`;
+  }
+}
+
+async function untilPublished(run: Run): Promise<void> {
+  await run.watchPublished()[Symbol.asyncIterator]().next();
+}
+
+// What a scenario gets. `submit` also keeps the run, whose status is compared at the end. On a real engine, time passes by itself.
+interface Stage {
+  client: Client;
+  submit: Client["submit"];
+  letTimePass(): Promise<void>;
+}
+
+const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expected: unknown]> = {
+  "the ends of jobs": [
+    async ({ submit }) => {
+      const jobs = [Echo.job(2n ** 60n), Decline.job(), Flaky.job(3), Flaky.job(9), Hang.job(), Large.job(), Caller.job()];
+      return Promise.all(jobs.map(async (each) => endOf((await submit(each)).result())));
+    },
+    [2n ** 60n, "failed, declined", { storedIn: 2, attempt: 3 }, "failed", "failed, timeout", "NoResultError", "inner"],
+  ],
+  "snoozes, sleeps and time limits": [
+    async ({ submit, letTimePass }) => {
+      const runs = [await submit(Snoozer.job()), await submit(Sleeper.job())];
+      await letTimePass();
+      return Promise.all(runs.map((run) => run.result()));
+    },
+    [1, ["child", "late", "timer"]],
+  ],
+  "a graph that fails and is repaired": [
+    async ({ submit }) => {
+      const graph = workflow("order", { tags: ["web"] });
+      const parcels = graph.batch("parcels").addAll([Echo.job(1), Decline.job(undefined, { name: "lost" })]);
+      graph.add(Echo.job(2, { name: "survey" })).after(parcels);
+      graph.add(Echo.job(3, { name: "refund" })).after(parcels.on("failed"));
+      const run = await submit(graph);
+      const before = [await run.wait(), await run.wait({ path: "survey" }), await run.retry({ path: "parcels/lost" }), await run.wait()];
+      await run.dismiss({ path: "parcels/lost" });
+      return [...before, await run.wait(), await Echo.resultOf(run, "survey")];
+    },
+    ["failed", "skipped", 2, "failed", "succeeded", 2],
+  ],
+  "continuations": [
+    async ({ submit }) => {
+      const run = await submit(Split.job([1, 2, 3]));
+      return [await run.wait(), await Sum.resultOf(run, "sum")];
+    },
+    ["succeeded", 6],
+  ],
+  "the waits of a graph": [
+    async ({ submit }) => {
+      const graph = workflow("waits", { open: true });
+      graph.add(Add.wait({ name: "paid" }));
+      graph.add(approval({ title: "Go?" }, { name: "boss" }));
+      graph.add(ended(await submit(Echo.job("other")), { name: "other" }));
+      const run = await submit(graph);
+      const taken = [await Add.send(run, "paid", 1), await Add.send(run, "paid", 2)];
+      await run.reject("boss", "too dear");
+      await run.seal();
+      return [taken, await endOf(run.approve("boss")), await run.wait(), await Echo.resultOf(run, "other")];
+    },
+    [[true, false], "RefusedError", "failed", "other"],
+  ],
+  "a graph that is written with paths": [
+    async ({ client }) => {
+      const echo = (argsJson: string) => ({ case: "job", value: { kind: "echo", queue, argsJson } }) as const;
+      const nodes = [
+        { name: "sum", node: { case: "job", value: { kind: "sum", queue } } as const, after: [{ path: "parts" }] },
+        { in: "parts", node: echo("4") },
+        { name: "parts", node: { case: "batch", value: {} } as const },
+        { in: "parts", node: echo("5") },
+      ];
+      const { results } = await client.raw.workflows.submit({ submissions: [{ work: { case: "graph", value: { nodes } } }, {}] });
+      const run = client.run(results[0]!.id);
+      return [await run.wait(), await Sum.resultOf(run, "sum"), results[1]!.code];
+    },
+    ["succeeded", 9, "invalid_argument"],
+  ],
+  "unique keys and stored defaults": [
+    async ({ client, submit }) => {
+      await client.putKind(job(Stored.name, { queue, retry: { attempts: 1 }, uniqueByArgs: true, uniqueFor: "1h" }));
+      const [first, second] = [await submit(Stored.job()), await submit(Stored.job())];
+      const unique = uniqueName("key");
+      const holder = await submit(Echo.job(1, { unique, delay: "30d" }));
+      const refusal = await endOf(submit(Echo.job(2, { unique, onConflict: "refuse" })));
+      await (await client.find(unique)).cancel();
+      return [await first.result(), second.submitted, refusal, await holder.wait()];
+    },
+    [[true, 1], "joined", "AlreadyExistsError", "cancelled"],
+  ],
+  "refusals": [
+    async ({ client, submit }) => {
+      const run = await submit(Echo.job(1));
+      await run.wait();
+      const calls = [
+        () => client.find(uniqueName("nobody")), () => run.cancel({ path: "nothing" }), () => run.cancel(), () => Add.post(run, 1),
+        () => submit(Echo.job("x".repeat(1 << 20))), () => client.run("12").wait(), () => client.deleteSchedule(uniqueName("none")),
+      ];
+      return Promise.all(calls.map((call) => endOf(call())));
+    },
+    ["NotFoundError", "NotFoundError", undefined, "RefusedError", "InvalidError", "InvalidError", "NotFoundError"],
+  ],
+  "a flow with more children than it can list": [async ({ submit }) => (await submit(Wide.job(105))).result(), 105],
+  "the steps of a flow": [async ({ submit }) => (await submit(Steps.job())).result(), [3, true, [1, 2]]],
+  "undoing after a failure, a cancel and a forced cancel": [
+    async ({ submit }) => {
+      const runs = [await submit(Saga.job("fail")), await submit(Saga.job("wait")), await submit(Saga.job("wait"))] as const;
+      await Promise.all(runs.map(untilPublished));
+      await runs[1].cancel();
+      await runs[2].cancel({ force: true });
+      return Promise.all(runs.map(async (run) => [await endOf(run.result()), await endOf(Echo.resultOf(run, "undo"))]));
+    },
+    [["failed, declined", "released"], ["cancelled", "released"], ["cancelled", "NotFoundError"]],
+  ],
+  "messages and replies in a chain": [
+    async ({ client }) => {
+      const unique = uniqueName("counter");
+      const run = await Add.postOrStart(client, Counter.job(10, { unique }), 1, { id: "once" });
+      await Add.postTo(client, unique, 1, { id: "once" });
+      const replies = [await Add.request(run, 2), await endOf(Add.request(run, -1)), await Add.requestTo(client, unique, 0)];
+      return [replies, await run.result(), await endOf(Add.post(run, 1))];
+    },
+    [[13, "RejectedError, declined", 13], 13, "RefusedError"],
+  ],
+  "a question of a flow": [
+    async ({ submit }) => {
+      const run = await submit(Asker.job());
+      await untilPublished(run);
+      const withoutValues = await endOf(run.approve("boss"));
+      await run.approve("boss", { by: "ada", values: { cents: 5 } });
+      return [withoutValues, await run.result()];
+    },
+    ["InvalidError", { by: "ada", values: { cents: 5 } }],
+  ],
+  "a flow that is retried": [
+    async ({ submit }) => {
+      const run = await submit(Parent.job());
+      const before = await run.wait();
+      await run.retry();
+      return [before, await run.result()];
+    },
+    ["failed", { storedIn: 4, attempt: 5 }],
+  ],
+};
+
+async function observe(play: (stage: Stage) => Promise<unknown>, client: Client, letTimePass: () => Promise<void>) {
+  const submissions: Promise<Run | undefined>[] = [];
+  const submit: Client["submit"] = (work) => {
+    const run = client.submit(work);
+    submissions.push(run.catch(() => undefined));
+    return run;
+  };
+  const seen = await play({ client, submit, letTimePass });
+  const statuses = [];
+  for await (const run of submissions) {
+    if (!run) continue;
+    const { name, state, jobs, batches, tags, error } = await run.status();
+    statuses.push({ name, state, jobs, batches, tags, error: error?.split("\n")[0] });
+  }
+  return { seen, statuses };
+}
+
+describe("the simulated engine agrees with a real one on", () => {
+  for (const [name, [play, expected]] of Object.entries(scenarios)) {
+    test(name, async (context) => {
+      const client = createClient({ engine: (await sharedEngine()).url, logger });
+      const worker = createWorker(client, { handlers: createHandlers(), queues: [queue], signals: [] });
+      const running = worker.run();
+      context.after(() => Promise.all([worker.stop(), running]));
+      const real = await observe(play, client, async () => {});
+      assert.deepEqual(real.seen, expected);
+
+      await using t = await testEngine({ handlers: createHandlers(), client: { logger }, handlerTimeout: "10m" });
+      assert.deepEqual({ simulated: await observe(play, t.client, () => t.advance("1m")) }, { simulated: real });
+    });
+  }
+});
