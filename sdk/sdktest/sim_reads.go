@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -118,8 +119,9 @@ func (s *simServer) streamResults(_ context.Context, req *connect.Request[heddle
 }
 
 func (s *simServer) exportFlows(_ context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {
-	kind := req.Msg.GetFilter().GetKind()
-	if proto.Size(req.Msg.GetFilter()) > proto.Size(&heddlev1.JobFilter{Kind: kind}) {
+	filter := cmp.Or(req.Msg.GetFilter(), &heddlev1.JobFilter{})
+	kind := filter.GetKind()
+	if !proto.Equal(filter, &heddlev1.JobFilter{Kind: filter.Kind}) {
 		return nil, refusalOf(notSimulated("filters other than the kind"))
 	}
 	flows := slices.DeleteFunc(s.e.openFlows(), func(open *heddlev1.OpenFlow) bool {

@@ -20,6 +20,11 @@ type preparer struct{ limits wire.Limits }
 func prepare(message proto.Message, stored *kinds.Table) (err error) {
 	p := preparer{wire.DefaultLimits()}
 	p.limits.Kinds = stored
+	if m, ok := message.(interface{ GetWorkflowId() string }); ok && m.GetWorkflowId() != "" {
+		if _, err := wire.WorkflowID("workflow_id", m.GetWorkflowId()); err != nil {
+			return err
+		}
+	}
 	switch m := message.(type) {
 	case *heddlev1.Submission:
 		return p.submission(m)

@@ -1,6 +1,8 @@
 // Plays the same scenarios on the simulated engine and on a real one. Both must see what the scenario expects, and the same statuses.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { create } from "@bufbuild/protobuf";
+import { SubmitRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
 import {
   approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Handler, job, noRetry, OutcomeError, type Run,
   signal, snooze, TimeoutError, workflow,
@@ -55,7 +57,7 @@ function createHandlers(): Handler[] {
     }),
     Sum.handle(async (_, context) => {
       let sum = 0;
-      for await (const member of Echo.results(context, "parts")) sum += Number(member.result);
+      for await (const member of Echo.results(context, "parts")) sum += Number(member.value);
       return sum;
     }),
     Caller.handle((_, { client }) => Echo.call(client, "inner")),
@@ -173,7 +175,8 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
         { name: "parts", node: { case: "batch", value: {} } as const },
         { in: "parts", node: echo("5") },
       ];
-      const { results } = await client.raw.workflows.submit({ submissions: [{ work: { case: "graph", value: { nodes } } }, {}] });
+      const request = create(SubmitRequestSchema, { submissions: [{ work: { case: "graph", value: { nodes } } }, {}] });
+      const { results } = await client.raw.workflows.submit(request);
       const run = client.run(results[0]!.id);
       return [await run.wait(), await Sum.resultOf(run, "sum"), results[1]!.code];
     },

@@ -162,10 +162,10 @@ test("rates and closed resources follow the clock", async () => {
 
 test("codecs and middleware run, and the test sees plain values", async () => {
   const values = new Map<string, Uint8Array>();
-  const store = { put: async (key: string, value: Uint8Array) => void values.set(key, value), get: async (key: string) => values.get(key)! };
+  const store = { put: async (key: string, data: Uint8Array) => void values.set(key, data), get: async (key: string) => values.get(key)! };
   let attempts = 0;
   const worker = { middleware: [{ attempt: (_: unknown, next: () => Promise<void>) => next().then(() => void attempts++) }] };
-  await using t = await start({ handlers: [Work.stub()], client: { codecs: [largeValues(store)] }, worker });
+  await using t = await start({ handlers: [Work.stub()], client: { codecs: [largeValues({ store })] }, worker });
   const large = "x".repeat(2 << 20);
   await Work.call(t.client, large);
   assert.deepEqual([t.ran(Work)[0] === large, values.size, attempts], [true, 1, 1]);
