@@ -111,15 +111,14 @@ func (e *Engine) serveStream(_ context.Context, stream *connect.ClientStream[hed
 
 // take submits for a client, and answers as an engine does.
 func (e *Engine) take(s *heddlev1.Submission) (id, how string, refused *connect.Error) {
-	if err := payload.TransformInPlace(e.t.Context(), s, e.codecChain().Decode); err != nil {
+	if e.server != nil { // it has no codecs, and stores payloads as they come
+		if err := e.server.locked(func() error { return e.server.prepareSubmission(s) }); err != nil {
+			return "", "", refusalOf(err)
+		}
+	} else if err := payload.TransformInPlace(e.t.Context(), s, e.codecChain().Decode); err != nil {
 		return "", "", connect.NewError(connect.CodeInvalidArgument, err)
 	}
 	defer e.lock()()
-	if e.server != nil {
-		if err := e.server.prepareSubmission(s); err != nil {
-			return "", "", refusalOf(err)
-		}
-	}
 	r, err := e.accept(s)
 	switch {
 	case errors.As(err, new(keyTaken)):

@@ -112,7 +112,7 @@ func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, 
 	r.commandAt(dag.Event{Kind: dag.Retry, Downstream: req.GetDownstream(), Fresh: req.GetFresh()}, req.GetPath())
 	res := &heddlev1.RetryResponse{}
 	for _, n := range before {
-		if !n.IsBatch && n.State == dag.Ended && r.sim.Node(n.ID).State != dag.Ended {
+		if !n.IsBatch && n.State == dag.Ended && n.Outcome != dag.Skipped && r.sim.Node(n.ID).State != dag.Ended {
 			res.Jobs++
 		}
 	}

@@ -141,7 +141,6 @@ func (s *simServer) getRun(req *heddlev1.GetRequest) (*heddlev1.GetResponse, err
 		Nodes: int32(len(r.jobs) - 1), Open: root.Open, Flow: r.isSingle(1), Members: r.countsOf(r.sim.Members(dag.Root)),
 	}
 	if r.lone {
-		w.Name = r.jobs[1].spec.GetKind()
 		w.Tags = r.jobs[1].spec.GetOptions().GetTags()
 	}
 	if r.over() {
@@ -149,6 +148,7 @@ func (s *simServer) getRun(req *heddlev1.GetRequest) (*heddlev1.GetResponse, err
 	}
 	if r.isSingle(1) {
 		f := r.jobs[1].flow
+		w.Name = strings.TrimPrefix(r.jobs[1].spec.GetKind(), flow.Prefix)
 		w.Mark = f.mark.Mark
 		if f.stuck != "" {
 			w.Stuck = &heddlev1.Stuck{Error: f.stuck}

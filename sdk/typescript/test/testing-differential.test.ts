@@ -1,7 +1,7 @@
 // Plays the same scenarios on the simulated engine and on a real one. Both must see what the scenario expects, and the same statuses.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { create } from "@bufbuild/protobuf";
+import { fromJson } from "@bufbuild/protobuf";
 import { SubmitRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
 import {
   approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Handler, job, noRetry, OutcomeError, type Run,
@@ -143,7 +143,7 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
       await run.dismiss({ path: "parcels/lost" });
       return [...before, await run.wait(), await Echo.resultOf(run, "survey")];
     },
-    ["failed", "skipped", 2, "failed", "succeeded", 2],
+    ["failed", "skipped", 1, "failed", "succeeded", 2],
   ],
   "continuations": [
     async ({ submit }) => {
@@ -168,14 +168,12 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
   ],
   "a graph that is written with paths": [
     async ({ client }) => {
-      const echo = (argsJson: string) => ({ case: "job", value: { kind: "echo", queue, argsJson } }) as const;
-      const nodes = [
-        { name: "sum", node: { case: "job", value: { kind: "sum", queue } } as const, after: [{ path: "parts" }] },
-        { in: "parts", node: echo("4") },
-        { name: "parts", node: { case: "batch", value: {} } as const },
-        { in: "parts", node: echo("5") },
-      ];
-      const request = create(SubmitRequestSchema, { submissions: [{ work: { case: "graph", value: { nodes } } }, {}] });
+      const request = fromJson(SubmitRequestSchema, { submissions: [{ graph: { nodes: [
+        { name: "sum", job: { kind: "sum", queue }, after: [{ path: "parts" }] },
+        { in: "parts", job: { kind: "echo", queue, argsJson: "4" } },
+        { name: "parts", batch: {} },
+        { in: "parts", job: { kind: "echo", queue, argsJson: "5" } },
+      ] } }, {}] });
       const { results } = await client.raw.workflows.submit(request);
       const run = client.run(results[0]!.id);
       return [await run.wait(), await Sum.resultOf(run, "sum"), results[1]!.code];
@@ -261,7 +259,8 @@ async function observe(play: (stage: Stage) => Promise<unknown>, client: Client,
   for await (const run of submissions) {
     if (!run) continue;
     const { name, state, jobs, batches, tags, error } = await run.status();
-    statuses.push({ name, state, jobs, batches, tags, error: error?.split("\n")[0] });
+    // For a flow, a real engine shows the error of the child, with which the flow's own error ends.
+    statuses.push({ name, state, jobs, batches, tags, error: error?.split("\n")[0]?.replace(/^\w+ failed: /, "") });
   }
   return { seen, statuses };
 }
@@ -269,7 +268,7 @@ async function observe(play: (stage: Stage) => Promise<unknown>, client: Client,
 describe("the simulated engine agrees with a real one on", () => {
   for (const [name, [play, expected]] of Object.entries(scenarios)) {
     test(name, async (context) => {
-      const client = createClient({ engine: (await sharedEngine()).url, logger });
+      const client = createClient({ engine: (await sharedEngine()).url, logger, retryFor: "5m" });
       const worker = createWorker(client, { handlers: createHandlers(), queues: [queue], signals: [] });
       const running = worker.run();
       context.after(() => Promise.all([worker.stop(), running]));
