@@ -119,11 +119,12 @@ interface Stage {
 const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expected: unknown]> = {
   "the ends of jobs": [
     async ({ submit }) => {
-      const jobs = [Echo.job(2n ** 60n), Decline.job(), Flaky.job(3), Flaky.job(9), Hang.job(), Large.job(), Caller.job()];
+      const jobs = [Echo.job(2n ** 60n), Decline.job(), Flaky.job(3), Flaky.job(9), Large.job(), Caller.job()];
       return Promise.all(jobs.map(async (each) => endOf((await submit(each)).result())));
     },
-    [2n ** 60n, "failed, declined", { storedIn: 2, attempt: 3 }, "failed", "failed, timeout", "NoResultError", "inner"],
+    [2n ** 60n, "failed, declined", { storedIn: 2, attempt: 3 }, "failed", "NoResultError", "inner"],
   ],
+  "a timeout": [({ client }) => endOf(Hang.call(client)), "failed, timeout"],
   "snoozes, sleeps and time limits": [
     async ({ submit, letTimePass }) => {
       const runs = [await submit(Snoozer.job()), await submit(Sleeper.job())];
