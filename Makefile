@@ -19,7 +19,7 @@ TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}
 SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
 TYPESCRIPT := sdk/typescript
 
-.PHONY: help build test test-all test-typescript node-modules test-postgres race lint generate verify bench tools ui chaos soak release image
+.PHONY: help build test test-all test-typescript node-modules test-postgres race lint generate verify bench bench-node tools ui chaos soak release image
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -65,6 +65,7 @@ lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and oxlint
 	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
 	cd engine/admin/ui && npm ci --silent && npm run --silent lint
 	cd $(TYPESCRIPT) && npm run --silent check && npm run --silent lint
+	cd bench/node && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent lint
 
 # The generators run for seconds, so optimizing them would take longer than it saves.
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
@@ -96,6 +97,13 @@ bench: ## Heddle beside River, DBOS and Temporal (its last part needs the comman
 	cd bench && $(GO) run . -peer heddle-embedded-resident,dbos -w messages -seconds 2 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle,heddle-resident -w call100,call9000,call100-open,call9000-open -runs 3 -json
 	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
+
+bench-node: node-modules ## the TypeScript SDK beside Graphile Worker, pg-boss and DBOS (needs Node 22.18)
+	@node -e 'process.features.typescript || (console.error(`bench-node needs Node 22.18 or later, not $${process.version}; see bench/README.md`), process.exit(1))'
+	cd $(TYPESCRIPT) && npm run --silent build
+	cd bench/node && npm ci --silent --ignore-scripts
+	cd bench && $(GO) run . -peer heddle,graphile-worker,pg-boss -w node-noop -n 100000 -runs 3 -json $(BENCH_FLAGS)
+	cd bench && $(GO) run . -peer heddle,dbos -w node-flow0,node-flow4 -seconds 2 -runs 3 -json $(BENCH_FLAGS)
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
