@@ -3,7 +3,7 @@ import { beforeEach, test, type TestContext } from "node:test";
 import { context, propagation, SpanStatusCode, trace } from "@opentelemetry/api";
 import { MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { type Handler, job, snooze, workflow } from "../src/index.js";
+import { flow, type Handler, job, signal, snooze, workflow } from "../src/index.js";
 import { otelClient, type OtelOptions, otelWorker } from "../src/otel/index.js";
 import { quickRetries, startWorker } from "./support/worker.js";
 
@@ -75,4 +75,22 @@ test("only failures are errors, and the metrics count every attempt", async (t) 
   const pointsOf = (name: string) => metrics.find(({ descriptor }) => descriptor.name === `messaging.${name}`)!.dataPoints;
   assert.deepEqual([pointsOf("client.sent.messages")[0]?.value, pointsOf("client.consumed.messages")[0]?.value], [1, 3]);
   assert.deepEqual(pointsOf("process.duration").map(({ attributes }) => attributes["error.type"]), [undefined, "RangeError", undefined]);
+});
+
+test("what a flow does after a message continues the trace of its sender", async (t) => {
+  const Go = signal("go");
+  const Order = flow<string>("order");
+  const order = Order.handle(async (f, queue) => {
+    await Task.run(f, undefined, { queue });
+    await Go.receive(f);
+    await Next.run(f, undefined, { queue });
+    await f.step("thank", () => {});
+  });
+  const { client, queue } = await startTraced(t, [order, Task.stub(), Next.stub()]);
+  const run = await client.submit(Order.job(queue, { queue }));
+  await Go.post(run, undefined);
+  await run.result();
+  const parents = ["process task", "receive go", "process next", "step thank"].flatMap(parentsOf);
+  assert.deepEqual(parents, ["process flow:order", "send go", "send go", "send go"]);
+  assert.equal(spansNamed("process flow:order")[0]?.attributes["messaging.heddle.ending"], "parked");
 });
