@@ -74,7 +74,7 @@ func TestImportOfALongQueue(t *testing.T) {
 // An engine that starts in the same moment as the leader takes back nothing of what that has said.
 func TestLimitsPublishedAtOnce(t *testing.T) {
 	s := openStore(t)
-	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, Together: true, LooksAgain: true})
+	all := bounds.DefaultEngine().With(bounds.Engine{Unique: true, Limits: true, Waits: true, Frees: true, Flows: true, Tags: true, JSON: true, Together: true, UniqueByArgs: true, LooksAgain: true})
 	for range 20 {
 		exec(t, s, `COMMENT ON TABLE submissions IS NULL`)
 		var wg sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/argskey"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/payload/storedform"
 )
 
 // ApplyUnique replaces unique_by_args in a submission by the key that it stands for, and adds the defaults for a unique key.
@@ -62,7 +62,7 @@ func keyFromArgs(s *heddlev1.Submission) (string, error) {
 		reason = "is a stored default of the kind"
 	}
 	switch {
-	case payload.IsEncoded(args):
+	case storedform.IsEncoded(args):
 		return "", fmt.Errorf("%s, but a codec has encoded the arguments, so the engine cannot compare them; set unique instead", reason)
 	case len(args) > 0 && (!json.Valid(args) || !utf8.Valid(args)):
 		return "", fmt.Errorf("%s, but the arguments are not JSON; correct them, or set unique instead", reason)

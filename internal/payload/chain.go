@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+
+	"github.com/heddle-io/heddle/internal/payload/storedform"
 )
 
 // Codec is heddle.Codec, which documents the methods.
@@ -37,12 +39,9 @@ func codecError(format string, args ...any) error {
 }
 
 const (
-	// encodedPrefix begins every encoded payload. Unlike an object, an array with items of several types
-	// fits no struct, map or typed slice. So programs that know no codecs fail on it, and do not read zero values.
-	encodedPrefix  = `["heddle_codec",`
-	version1Prefix = encodedPrefix + "1,"
+	version1Prefix = storedform.Prefix + "1,"
 	// standInPrefix begins the stand-ins of DecodeOrStandIn, which are never stored. No stored form has the version 0.
-	standInPrefix = encodedPrefix + "0,"
+	standInPrefix = storedform.Prefix + "0,"
 )
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9._/-]{1,64}$`)
@@ -80,12 +79,8 @@ func (c Chain) byName(name string) Codec {
 	return nil
 }
 
-// IsEncoded reports whether a payload, or the beginning of one, is in the stored form of codecs. The number
-// of the version has to follow the prefix, because a list of words that a stranger has typed could begin with that too.
-func IsEncoded(value []byte) bool {
-	rest, hasPrefix := bytes.CutPrefix(value, []byte(encodedPrefix))
-	return hasPrefix && len(rest) > 0 && '0' <= rest[0] && rest[0] <= '9'
-}
+// IsEncoded reports whether a payload, or the beginning of one, is in the stored form of codecs.
+func IsEncoded(value []byte) bool { return storedform.IsEncoded(value) }
 
 // Encode returns the stored form of a value. A value that only looks encoded is wrapped too, so that nobody
 // can have a stolen payload decrypted by passing it in as data.
