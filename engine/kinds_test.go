@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -16,9 +17,9 @@ import (
 // putDefaultQueue stores the queue of the kind "charge". It repeats the call while the engines are not ready.
 func putDefaultQueue(t *testing.T, e *Engine, queue string) (err error) {
 	t.Helper()
-	client := enginetest.Dial(t, e.Addr())
+	client := heddlev1connect.NewKindServiceClient(e.HTTPClient(), "http://engine")
 	eventually(t, "the call is answered", func() bool {
-		_, err = client.Kinds.Put(t.Context(), connect.NewRequest(&heddlev1.KindServicePutRequest{Defaults: &heddlev1.KindDefaults{Kind: "charge", Queue: queue}}))
+		_, err = client.Put(t.Context(), connect.NewRequest(&heddlev1.KindServicePutRequest{Defaults: &heddlev1.KindDefaults{Kind: "charge", Queue: queue}}))
 		return connect.CodeOf(err) != connect.CodeUnavailable
 	})
 	return err

@@ -217,7 +217,7 @@ func TestBadPayloadsAndChains(t *testing.T) {
 		`1,["a"],"MW`: "damaged", `1,["a"]]`: "damaged", `2,["a"],"MWE="]`: "later release", `1,["b"],"MWE="]`: `the codec "b"`,
 		`1,["a"],"MQ=="]`: "panic: another suffix", `1,["a"],"YQ=="]`: "to nothing",
 	} {
-		standIn, _ := Chain{suffix("a")}.DecodeOrStandIn(t.Context(), []byte(encodedPrefix+rest))
+		standIn, _ := Chain{suffix("a")}.DecodeOrStandIn(t.Context(), []byte(`["heddle_codec",`+rest))
 		if err := CheckDecoded(standIn); !errors.Is(err, ErrCodec) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", rest, err)
 		}
