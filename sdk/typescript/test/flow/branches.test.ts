@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { signal } from "../../src/index.js";
-import { gate, stage } from "./stage.js";
+import { gate } from "../support/worker.js";
+import { stage } from "./stage.js";
 
 const Left = signal<string>("left");
 const Right = signal<string>("right");

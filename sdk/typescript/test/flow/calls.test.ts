@@ -32,7 +32,7 @@ test("a step keeps its key through its tries, and its error keeps its type", asy
 });
 
 test("a cart replies, rejects, publishes and begins anew", async (t) => {
-  const { start, Main, logged } = await stage(t);
+  const { start, Main, lines } = await stage(t);
   const Add = signal("add", { value: z.string() });
   const run = await start(async (f, args) => {
     const items = args as string[];
@@ -51,6 +51,7 @@ test("a cart replies, rejects, publishes and begins anew", async (t) => {
   assert.equal(await Add.request(run, "b"), 2);
   assert.equal(await Add.request(run, "c"), 3);
   assert.deepEqual(await run.published(), ["a", "b", "c"]);
+  const logged = lines.map(({ message }) => String(message));
   assert.deepEqual(logged.filter((line) => line.startsWith("got ")), ["got a", "got a", "got b", "got c"]);
 });
 

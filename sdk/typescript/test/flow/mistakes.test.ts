@@ -30,10 +30,10 @@ const mistakes: [string, (f: Flow) => unknown, RegExp][] = [
   ["a missing f", () => Other.run({} as never, 1), /pass the flow's f first/],
 ];
 
-test("a mistake makes the flow stuck, undoes nothing, and is healed by a release", { concurrency: true }, async (t) => {
-  const tests = mistakes.map(([name, mistake, error]) =>
-    t.test(name, async (t) => {
-      const { start, untilStuck, deploy, Echo, echoed } = await stage(t);
+test("a mistake makes the flow stuck, undoes nothing, and is healed by a release", async (t) => {
+  const { start, untilStuck, deploy, Echo, echoed } = await stage(t);
+  for (const [name, mistake, error] of mistakes) {
+    await t.test(name, async () => {
       const run = await start((f) => {
         f.undo(() => Echo.run(f, "refund"));
         return mistake(f);
@@ -42,9 +42,8 @@ test("a mistake makes the flow stuck, undoes nothing, and is healed by a release
       deploy(() => "healed");
       assert.equal(await run.result(), "healed");
       assert.deepEqual(echoed, []);
-    }),
-  );
-  await Promise.all(tests);
+    });
+  }
 });
 
 test("dismiss replaces an answer that JSON could not hold, and the step does not run again", async (t) => {
