@@ -47,9 +47,10 @@ test("a mistake makes the flow stuck, undoes nothing, and is healed by a release
 });
 
 test("dismiss replaces an answer that JSON could not hold, and the step does not run again", async (t) => {
-  const { start, untilStuck } = await stage(t);
+  const { deploy, client, Main, untilStuck } = await stage(t);
   let tries = 0;
-  const run = await start((f) => f.step("divide", () => ++tries * NaN));
+  deploy((f) => f.step("divide", () => ++tries * NaN));
+  const run = await client.submit(Main.job(undefined, { retry: { initial: "1h" } })); // The engine refuses a dismissal during a round.
   assert.match(await untilStuck(run), /JSON cannot hold NaN.*dismiss the step/);
   await run.dismiss({ path: "divide", result: 7 });
   assert.deepEqual([await run.result(), tries], [7, 1]);
