@@ -1,0 +1,71 @@
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import pg from "pg";
+import postgres from "postgres";
+import { approval, createClient, flow, InvalidError, job, newRunId, NotFoundError, signal, type Transaction, workflow } from "../src/index.js";
+import { sharedEngine } from "./support/engine.js";
+import { startWorker } from "./support/worker.js";
+
+const { url, databaseUrl } = await sharedEngine();
+const pool = new pg.Pool({ connectionString: databaseUrl });
+const sql = postgres(databaseUrl, { connect_timeout: 300 });
+after(() => Promise.all([pool.end(), sql.end()]));
+
+async function withPg<T>(work: (tx: Transaction) => Promise<T>): Promise<T> {
+  const tx = await pool.connect();
+  try {
+    await tx.query("BEGIN");
+    const result = await work(tx);
+    await tx.query("COMMIT");
+    return result;
+  } finally {
+    tx.release(true); // Closing the connection rolls back what is not committed.
+  }
+}
+
+function withPostgres<T>(work: (tx: Transaction) => Promise<T>): Promise<T> {
+  return sql.begin((tx) => work(tx)) as Promise<T>;
+}
+
+const Echo = job<unknown>("echo");
+const Note = signal<unknown>("note");
+const Listen = flow("listen");
+const handlers = [Echo.handle((value) => value), Listen.handle(async (f) => [await Note.receive(f), await Note.receive(f)])];
+const awkward = { text: "it's \\ \0 $1 😀 \udce9", id: 2n ** 63n - 1n };
+
+for (const [library, inTransaction] of Object.entries({ pg: withPg, postgres: withPostgres })) {
+  test(`with ${library}, work and messages exist only after a commit`, async (t) => {
+    const { client, queue } = await startWorker(t, handlers);
+    const id = newRunId();
+    const listen = Listen.job(undefined, { queue, unique: queue });
+    await assert.rejects(inTransaction(async (tx) => {
+      await client.submit(Echo.job(1, { queue }), { tx, id });
+      await Note.postOrStart(client, listen, "rolled back", { tx });
+      throw new Error("undo");
+    }), /undo/);
+
+    const graph = workflow("graph", { tolerance: "50%", runAt: new Date(), tags: ["tx"], unique: id, uniqueFor: "forever" });
+    const echo = graph.batch("inner").add(Echo.job(awkward, { queue, name: "echo", timeout: "1h", retry: { delays: [1.5], jitter: 0 } }));
+    graph.add(approval({ title: "Again?", form: [{ name: "n", type: "number" }] })).after(echo.on("failed"));
+    const runs = await inTransaction(async (tx) => {
+      const written = await client.submitMany([graph, Echo.job(awkward, { queue }), listen], { tx });
+      await Note.postTo(client, queue, awkward, { tx });
+      await Note.postOrStart(client, listen, 2, { tx });
+      return written;
+    });
+    assert.deepEqual(await Promise.all(runs.map((run) => run.result())), [undefined, awkward, [awkward, 2]]);
+    assert.deepEqual(await Echo.resultOf(runs[0]!, "inner/echo"), awkward);
+    await assert.rejects(client.run(id).status(), NotFoundError);
+  });
+}
+
+test("what is not a transaction, or cannot be submitted, is refused", async () => {
+  const client = createClient({ engine: url, retryFor: "5m" });
+  for (const tx of [pool, sql, null, {}, () => {}]) await assert.rejects(client.submit(Echo.job(1), { tx: tx as never }), /InvalidError: tx/);
+  await assert.rejects(withPg((tx) => client.submit(Echo.job("x".repeat(2e6)), { tx })), InvalidError);
+  await assert.rejects(withPg((tx) => createClient({ engine: url, schema: 'a"b' }).submit(Echo.job(1), { tx })), /a"b.*option schema/);
+  const circle = workflow("circle");
+  const node = circle.add(Echo.job(1));
+  node.after(circle.add(Echo.job(2)).after(node));
+  await assert.rejects((await withPg((tx) => client.submit(circle, { tx }))).wait(), /refused after.*cycle/);
+});
