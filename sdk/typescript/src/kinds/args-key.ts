@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 
 const maxKindBytes = 167;
 const emptyValues = new Set(["null", "false", "0", '""', "[]", "{}", '"0001-01-01T00:00:00Z"']);
-const rfc3339 = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
+const rfc3339 = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/;
 
 /** Returns the unique key for a kind, and for arguments that have been through JSON. */
 export function argsKey(kind: string, args: unknown): string {
