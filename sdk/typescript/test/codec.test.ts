@@ -17,7 +17,8 @@ const plain = Buffer.from('{"to":"ada"}');
 
 test("encryption gives the bytes in the manual, however its key file was saved", async () => {
   const windows = `\ufeff${keyFile.replaceAll("\n", " # note\r\n")}`;
-  for (const content of [keyFile, windows, Buffer.from(windows), Buffer.from(windows, "utf16le"), Buffer.from(windows, "utf16le").swap16()]) {
+  const utf16 = Buffer.from(windows, "utf16le");
+  for (const content of [keyFile, windows, Buffer.from(windows), utf16, Buffer.from(utf16).swap16()]) {
     const chain = new CodecChain([encryption(content)]);
     assert.equal(String(await chain.encode(plain)), stored);
     assert.deepEqual(await chain.decode(Buffer.from(stored)), plain);
@@ -67,7 +68,8 @@ test("no call of the client carries a payload in clear", async (t) => {
     for (;;) f.reply(await Ask.receive(f));
   });
   const proxy = await startProxy(t);
-  const { client, queue } = await startWorker(t, [Echo.handle((text) => text), desk], {}, { engine: proxy.url, codecs: [encryption(keyFile)] });
+  const codecs = [encryption(keyFile)];
+  const { client, queue } = await startWorker(t, [Echo.handle((text) => text), desk], {}, { engine: proxy.url, codecs });
 
   const echo = Echo.job(secret, { queue });
   const graph = workflow("secrets");

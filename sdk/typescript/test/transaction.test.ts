@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import pg from "pg";
 import postgres from "postgres";
-import { approval, createClient, flow, InvalidError, job, newRunId, NotFoundError, signal, type Transaction, workflow } from "../src/index.js";
+import {
+  approval, createClient, flow, InvalidError, job, newRunId, NotFoundError, signal, type Transaction, workflow,
+} from "../src/index.js";
 import { sharedEngine } from "./support/engine.js";
 import { startWorker } from "./support/worker.js";
 
@@ -59,9 +61,13 @@ for (const [library, inTransaction] of Object.entries({ pg: withPg, postgres: wi
   });
 }
 
-test("what is not a transaction, or cannot be submitted, is refused", async () => {
+test("what is not a transaction, or cannot be submitted, is refused", async (t) => {
   const client = createClient({ engine: url, retryFor: "5m" });
-  for (const tx of [pool, sql, null, {}, () => {}]) await assert.rejects(client.submit(Echo.job(1), { tx: tx as never }), /InvalidError: tx/);
+  const withoutBegin = await pool.connect();
+  t.after(() => withoutBegin.release());
+  for (const tx of [pool, sql, withoutBegin, null, {}, () => {}]) {
+    await assert.rejects(client.submit(Echo.job(1), { tx: tx as never }), /InvalidError: tx/);
+  }
   await assert.rejects(withPg((tx) => client.submit(Echo.job("x".repeat(2e6)), { tx })), InvalidError);
   await assert.rejects(withPg((tx) => createClient({ engine: url, schema: 'a"b' }).submit(Echo.job(1), { tx })), /a"b.*option schema/);
   const circle = workflow("circle");

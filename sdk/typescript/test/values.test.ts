@@ -12,7 +12,8 @@ import { toMillis } from "../src/values/duration.js";
 import { parse, stringify } from "../src/values/json.js";
 
 test("large integers stay exact, and texts stay texts", () => {
-  const text = '{"id":9007199254740993,"low":[-9223372036854775808],"safe":9007199254740991,"f":0.1234567890123456,"s":"\\" 9007199254740993"}';
+  const text =
+    '{"id":9007199254740993,"low":[-9223372036854775808],"safe":9007199254740991,"f":0.1234567890123456,"s":"\\" 9007199254740993"}';
   const value = { id: 9007199254740993n, low: [-(2n ** 63n)], safe: 9007199254740991, f: 0.1234567890123456, s: '" 9007199254740993' };
   assert.deepEqual(parse(text), value);
   assert.equal(stringify(value), text);

@@ -111,7 +111,10 @@ export class Run<R = unknown> {
   async dismiss(options: PathOptions & { result?: unknown; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "result", "note", "signal"]);
     const result = await this.#client.codecs.encode(encodeValue(options.result));
-    await this.#ask(methods.dismiss, { ...options, result }, { signal: options.signal, onceOnly: true });
+    // A job that was submitted alone has no path, so it goes by its number.
+    const whole = options.path ? undefined : (await this.#ask(methods.get, {}, options)).workflow;
+    const node = whole?.nodes === 1 && !whole.flow ? 1 : 0;
+    await this.#ask(methods.dismiss, { ...options, node, result }, { signal: options.signal, onceOnly: true });
   }
 
   /** Ends the hold of a failed node that has `holdOnFailure`. */
@@ -193,6 +196,7 @@ export class Run<R = unknown> {
       const answer = await this.#ask(methods.wait, { path, lease: handler?.lease, timeout: durationProto(longPollMs) }, { signal });
       if (answer.refused) throw new InvalidError(`wait: the work was refused after its transaction had committed: ${answer.error}`);
       if (answer.ended) return answer;
+      if (!path) void waiter.warnOfMissingWorker(this.id);
     }
   }
 

@@ -66,6 +66,9 @@ function executorOf(tx: Transaction): Execute {
   if ("idleCount" in members || ("unsafe" in members && "reserve" in members)) {
     throw new InvalidError("tx: this is a pool; pass the connection on which your transaction runs");
   }
+  if (typeof members.getTransactionStatus === "function" && members.getTransactionStatus() === "I") {
+    throw new InvalidError('tx: this client has no open transaction; await its query("BEGIN") first');
+  }
   for (const method of [members.unsafe, members.query]) {
     if (typeof method === "function") return method.bind(tx);
   }

@@ -71,7 +71,7 @@ export class Waiter {
     if (waits.every((wait) => wait.canAbort)) group.request = new AbortController();
     const ends = await this.#ask(waits, group.request?.signal);
     if (!ends) return waits.forEach((wait) => wait.resolve(undefined));
-    if (ends.length === 0) void this.#warnOfMissingWorker(waits[0]!);
+    if (ends.length === 0) void this.warnOfMissingWorker(uuidText(waits[0]!.workflowId));
     for (const end of ends) {
       const wait = waits[end.place];
       if (wait && group.waits.delete(wait)) wait.resolve(end.succeeded ? end : undefined);
@@ -99,11 +99,10 @@ export class Waiter {
     }
   }
 
-  // A caller without a time limit would otherwise never learn why it hangs.
-  async #warnOfMissingWorker(wait: RunWait): Promise<void> {
+  /** Logs if no worker takes the job of a run, at most once a minute. A caller would otherwise never learn why it hangs. */
+  async warnOfMissingWorker(id: string): Promise<void> {
     if (performance.now() - this.#explainedAt < explainEveryMs) return;
     this.#explainedAt = performance.now();
-    const id = uuidText(wait.workflowId);
     try {
       const { reasons } = await this.#connection.ask("explain", JobService.method.explain, { id }, { retryForMs: 0 });
       const reason = reasons.find(({ code }) => code.startsWith("no worker"));
