@@ -94,6 +94,12 @@ describe("the packed package", () => {
     assert.equal(await shell("node idle.cjs"), "[]\n");
   });
 
+  test("has entry points that load, and whose types are complete", async () => {
+    const imports = ["testing", "otel", "proto/common"].map((entry) => `import "@heddle-io/sdk/${entry}";`);
+    writeFileSync(join(folderWithLibraries("entries"), "all.ts"), imports.join("\n"));
+    await shell("npx tsc --strict --module nodenext --types node entries/all.ts && node entries/all.js");
+  });
+
   test("has the types that the manual uses", async () => {
     const folder = folderWithLibraries("manual");
     for (const page of readdirSync(manual).filter((file) => file.endsWith(".md"))) {
