@@ -58,6 +58,14 @@ test("stored defaults reach a caller that does not know them", async () => {
   assert.equal((await client.submit(Charge.job({ at: new Date(0) }))).id, run.id);
 });
 
+test("a job that submits its own kind and arguments gets a successor, and does not join itself", async (t) => {
+  const Poll = job(uniqueName("poll"));
+  const poll = Poll.handle(async (_, context) => (await context.client.submit(Poll.job(undefined, { delay: "1d" }))).submitted);
+  const { queue } = await startWorker(t, [poll]);
+  await client.putKind(job(Poll.name, { queue, uniqueByArgs: true }));
+  assert.equal(await Poll.call(client), "waits");
+});
+
 test("schedules and limits are stored as they were given", async () => {
   const name = uniqueName("nightly");
   await client.applySchedules(name, [{ name, cron: "0 0 29 2 *", zone: "Europe/Berlin", jitter: "1m", work: Idle.job(1) }]);

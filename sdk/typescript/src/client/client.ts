@@ -251,7 +251,8 @@ export class Client {
     const run = await aroundSubmit(this.middleware, outgoing, async () => {
       checkHeaders("headers", plain.headers);
       // With this header, work under the key of the handler's own run starts after that run, and does not join it.
-      if (this.handler && plain.unique && tx === undefined) plain.headers["heddle-submitted-by"] = this.handler.runId;
+      // The key may also come from the stored defaults of the kind.
+      if (this.handler && tx === undefined) plain.headers["heddle-submitted-by"] = this.handler.runId;
       const submission = await this.codecs.encodeMessage(SubmissionSchema, plain);
       signal?.throwIfAborted();
       if (tx === undefined) return this.#send(work, submission, signal);
