@@ -4,7 +4,7 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test, type TestContext } from "node:test";
 import pg from "pg";
@@ -37,12 +37,14 @@ function shell(script: string, cwd = project): Promise<string> {
   });
 }
 
-// Returns a folder inside the project, which also sees the libraries that the manual and the example use.
+// Returns a new folder in the project. That also gets the libraries of the manual and the example, which the quick start runs without.
 function folderWithLibraries(name: string): string {
   const folder = join(project, name);
-  mkdirSync(join(folder, "node_modules/@types"), { recursive: true });
-  for (const library of ["zod", "pg", "vitest", "@opentelemetry", "@types/pg"]) {
-    symlinkSync(resolve("node_modules", library), join(folder, "node_modules", library));
+  mkdirSync(folder);
+  for (const library of ["zod", "pg", "vitest", "@opentelemetry/api", "@types/pg"]) {
+    const link = join(project, "node_modules", library);
+    mkdirSync(dirname(link), { recursive: true });
+    if (!existsSync(link)) symlinkSync(resolve("node_modules", library), link);
   }
   return folder;
 }
