@@ -103,7 +103,7 @@ bench-node: node-modules ## the TypeScript SDK beside Graphile Worker, pg-boss a
 	cd $(TYPESCRIPT) && npm run --silent build
 	cd bench/node && npm ci --silent --ignore-scripts
 	cd bench && $(GO) run . -peer heddle,graphile-worker,pg-boss -w node-noop -n 100000 -runs 3 -json $(BENCH_FLAGS)
-	cd bench && $(GO) run . -peer heddle,dbos -w node-flow0,node-flow4 -seconds 2 -runs 3 -json $(BENCH_FLAGS)
+	cd bench && $(GO) run . -peer heddle,dbos -w node-flow4 -seconds 2 -runs 3 -json $(BENCH_FLAGS)
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)

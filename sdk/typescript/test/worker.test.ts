@@ -221,14 +221,14 @@ test("a codec that fails for a while costs no attempt and repeats no work", asyn
 
 test("a stop gives back the job of a handler that ignores its signal, and says so", async (t) => {
   const started = gate();
-  const listeners = process.listenerCount("SIGUSR2");
+  const listeners = process.listenerCount("SIGHUP");
   const deaf = Task.handle(() => new Promise(() => started.open()));
-  const { client, queue, running } = await startWorker(t, [deaf], { stopTimeout: 0, stopGrace: 0, signals: ["SIGUSR2"] });
+  const { client, queue, running } = await startWorker(t, [deaf], { stopTimeout: 0, stopGrace: 0, signals: ["SIGHUP"] });
   const run = await client.submit(Task.job(null, { queue }));
   await started.opened;
-  process.kill(process.pid, "SIGUSR2");
+  process.kill(process.pid, "SIGHUP");
   await assert.rejects(running, { name: "ShutdownError", message: /1 of the handlers/ });
-  assert.equal(process.listenerCount("SIGUSR2"), listeners);
+  assert.equal(process.listenerCount("SIGHUP"), listeners);
   await startWorker(t, [Task.stub("done")], { queues: { [queue]: 2, spare: 1 } });
   assert.equal(await run.result(), "done");
 });

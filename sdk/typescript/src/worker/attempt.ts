@@ -1,7 +1,7 @@
 import { performance } from "node:perf_hooks";
 import { isEncoded } from "../codec/stored-form.js";
 import { controlOf } from "../control.js";
-import { causesOf, CodecError, LeaseLostError, messageOf, NotFoundError, TimeoutError } from "../errors.js";
+import { causesOf, CodecError, HeddleError, LeaseLostError, messageOf, NotFoundError, TimeoutError } from "../errors.js";
 import { playRound } from "../flow/play.js";
 import type { Graph } from "../gen/heddle/v1/common_pb.js";
 import { type AttemptReport, Ending, type HeldLease, type Lease, type PollResponse } from "../gen/heddle/v1/worker_pb.js";
@@ -220,7 +220,8 @@ export class Attempt implements RunningAttempt {
 
   #logFailure({ ending, error = "" }: End, thrown: unknown): void {
     const isFinal = ending === Ending.FAILED_NO_RETRY || (!this.lease.flow && this.lease.attempt >= this.lease.maxAttempts);
-    const stack = thrown instanceof Error && !/^ +at /m.test(error) ? thrown.stack : undefined;
+    const usersError = causesOf(thrown).find((each): each is Error => each instanceof Error && !(each instanceof HeddleError));
+    const stack = /^ +at /m.test(error) ? undefined : usersError?.stack;
     this.logProblem(isFinal ? "error" : "warn", isFinal ? "job failed for good" : "attempt failed", error, stack);
   }
 
