@@ -3,10 +3,10 @@ import { Outcome } from "../gen/heddle/v1/common_pb.js";
 import { type Call as CallMessage, type CallNotes, CallNotesSchema, CallSchema, CallType } from "../gen/heddle/v1/flow_pb.js";
 import type { Round } from "./round.js";
 
-/** A call without any values. Copying it is faster than creating a message. Nothing may change its lists. */
-export const emptyCall = create(CallSchema);
+/** A call without any values, for copying. V8 copies this literal much faster than what `create` returns. Nothing may change its lists. */
+export const emptyCall: CallMessage = { ...create(CallSchema), notes: undefined, counts: undefined, $unknown: undefined };
 
-const emptyNotes = create(CallNotesSchema);
+const emptyNotes = { ...create(CallNotesSchema), argsGaps: undefined };
 
 /** The types of calls that this package can make, as errors name them. */
 export const callTypeNames: Partial<Record<CallType, string>> = {

@@ -25,7 +25,7 @@ const maxWriteBytes = 512 << 10;
 /** A node counts so much beside its payload that 2,000 of them fill a write. */
 const bytesPerNode = maxWriteBytes / 2000;
 
-const emptyWrite = create(RoundSchema);
+const emptyWrite: Write = { ...create(RoundSchema), undos: undefined, awaited: undefined };
 
 /** Gathers what a round changes, and stores it. Only the driver sends, so there is one request at a time. */
 export class Writer {
