@@ -3,13 +3,13 @@
 - {name: steps, words: [step], what: "[Steps](../steps.md)"}
 - {name: logs, words: [log, progress], what: "[Progress and logs](../progress.md)"}
 - {name: heartbeat-timeout, words: [heartbeatTimeout], what: "[A time limit for silent handlers](../retries.md#four-time-limits)", instead: Set a timeout.}
-- {name: codecs, what: "[Codecs](../codecs.md)"}
-- {name: client, what: A client, instead: "Use [HTTP](../http.md)."}
+- {name: codecs, words: [keyFile], what: "[Codecs](../codecs.md)"}
+- {name: client, words: [actor], what: A client, instead: "Use [HTTP](../http.md)."}
 - {name: graphs, within: client, words: [graph, then, resultOf], what: "[Graphs](../workflows.md)"}
-- {name: flows, what: "[Flows](../flows.md)"}
+- {name: flows, words: [flow], what: "[Flows](../flows.md)"}
 - {name: branches, within: flows, words: [all, race, foreign], what: Branches of a flow that run side by side, instead: Start several children.}
 - {name: since, within: flows, words: [since], what: "[`Since`](../changing-flows.md#what-needs-since)"}
-- {name: strict, within: flows, what: "[Strict flows](../changing-flows.md#strict-flows)"}
+- {name: strict, within: flows, words: [strict], what: "[Strict flows](../changing-flows.md#strict-flows)"}
 - {name: preview, within: flows, words: [preview], what: "[The preview](../changing-flows.md#see-it-before-you-deploy)"}
 - {name: tags, within: flows, words: [tag], what: Tags that a flow sets itself, instead: Tag the flow when you submit it.}
 - {name: take, within: flows, words: [take], what: "[Keeping several messages open](../flows-together.md#answering-later)", instead: Reply before you receive the next one.}

@@ -1,0 +1,147 @@
+# Flows whose code changes while they wait.
+
+- name: a step is added above
+  flow: &added [{release: [[], [{step: new}]]}, {step: a}, {receive: go}]
+  moves: &deploy [{parked: go}, {deploy: 1}, {post: go}]
+  want: {effects: [a, new], calls: [a, go, new]}
+
+- name: an added step does not move the time
+  flow: [{release: [[], [{step: new}]]}, {list: [{now: true}, {step: a}, {now: true}, {receive: go}]}]
+  moves: *deploy
+  want: {result: [$began, a, $ended0, null]}
+
+- name: a step is removed
+  flow: &removed [{release: [[{step: old}], []]}, {receive: go}, {run: [{effect: a}]}]
+  moves: *deploy
+  want: {effects: [old, a]}
+
+- name: steps change places
+  flow: &moved [{list: [{release: [[{step: a}, {step: b}], [{step: b}, {step: a}]]}, {receive: go}]}]
+  moves: *deploy
+  want: {result: [a, null], effects: [a, b]}
+
+- name: a wait keeps its time
+  flow: [{release: [[{receive: go, ms: 3600000}], [{receive: go, ms: 0}]]}]
+  moves: [{parked: go}, {deploy: 1}, {post: go, with: 7}]
+  want: {result: 7}
+
+- name: a child with a name may get other arguments
+  flow: [{list: [{release: [[{run: [{value: 1}], options: {name: a}}], [{run: [{value: 2}], options: {name: a}}]]}, {receive: go}]}]
+  moves: *deploy
+  want: {result: [1, null]}
+
+# The flow is stuck until a rollback.
+
+- name: a bug undoes nothing
+  flow: [{step: a, undoWith: &undo [{step: undo a}]}, {receive: go}, {release: [[], [{bug: oops}]]}]
+  moves: [{parked: go}, {deploy: 1}, {post: go}, {stuck: oops}, {deploy: 0}]
+  want: {effects: [a]}
+
+- name: a call changes its type
+  flow: &retyped [{release: [[{step: a}], [{try: [{sleep: a, ms: 1}]}]]}, {receive: go}]
+  moves: [{parked: go}, {deploy: 1}, {post: go}, {stuck: '"a"'}, {deploy: 0}]
+  want: {effects: [a], calls: [a, go]}
+
+- name: a child gets other arguments
+  flow: [{release: [[{run: [{value: 9007199254740993}]}], [{run: [{value: 9007199254740992}]}]]}, {receive: go}]
+  moves: [{parked: go}, {deploy: 1}, {post: go}, {stuck: '"script"'}, {deploy: 0}]
+  want: {calls: [script, go]}
+
+- name: an undo function is owed
+  flow: &owing [{step: a}, {release: [[{undo: *undo}], []]}, {receive: go}]
+  moves: [{parked: go}, {deploy: 1}, {do: cancel}, {stuck: undo}, {deploy: 0}]
+  want: {outcome: cancelled, mark: undone, effects: [a, undo a]}
+
+- name: an undo function is waived
+  flow: *owing
+  moves: [{parked: go}, {deploy: 1}, {do: cancel}, {stuck: undo}, {api: WorkflowService/Dismiss}]
+  want: {outcome: cancelled, mark: undo skipped, effects: [a]}
+
+- name: a cancel stops a flow at its bug
+  flow: [{step: a, undoWith: *undo}, {bug: oops}]
+  moves: [{stuck: oops}, {do: cancel}]
+  want: {outcome: cancelled, mark: unsure, effects: [a, undo a]}
+
+- name: a rejected message would be accepted
+  flow: [{receive: pay}, {release: [[{reject: too much}], [{reply: 1}]]}, {receive: go}]
+  moves: [{post: pay}, {parked: go}, {deploy: 1}, {post: go}, {stuck: '"pay"'}, {deploy: 0}]
+  want: {}
+
+- name: an accepted message would be rejected
+  flow: [{receive: pay}, {release: [[{reply: 1}], [{reject: too much}]]}, {receive: go}]
+  moves: [{post: pay}, {parked: go}, {deploy: 1}, {post: go}, {stuck: '"pay"'}, {deploy: 0}]
+  want: {}
+
+# Since.
+
+- name: since is false for past turns and true for new ones
+  flow:
+    - list: [&change {release: [[{step: old}], [{since: change, new: [{step: new}], old: [{step: old}]}]]}, {receive: go}, *change, {run: []}]
+  moves: *deploy
+  want: {result: [old, null, new, null], effects: [old, new]}
+
+- name: since keeps a rollback from taking the old branch too
+  flow: [{receive: begin}, *change, {receive: go}]
+  moves: [{deploy: 1}, {post: begin}, {parked: go}, {deploy: 0}, {post: go}, {stuck: '"old"'}, {deploy: 1}]
+  want: {effects: [new]}
+
+# Strict flows.
+
+- name: a strict flow makes no call above its place
+  strict: *added
+  moves: [{parked: go}, {deploy: 1}, {post: go}, {stuck: '"new"'}, {deploy: 0}]
+  want: {effects: [a], calls: [a, go]}
+
+- name: a strict flow does not return early
+  strict: &early [{step: a}, {release: [[{receive: go}], []]}]
+  moves: [{parked: go}, {deploy: 1}, {post: go, with: 7}, {stuck: '"go"'}, {deploy: 0}]
+  want: {result: 7}
+
+- name: a strict flow may change the order of its calls
+  strict: *moved
+  moves: *deploy
+  want: {result: [a, null], effects: [a, b]}
+
+- name: a strict flow stores a step before it begins
+  strict: [{step: a}]
+  hold: [a]
+  moves: [{began: a}, {api: FlowService/Get, with: {id: $run/1}, value: {calls: [{name: a}]}}, {resume: a}]
+  want: {result: a}
+
+# The preview.
+
+- name: the preview finds a late call, and runs nothing
+  flow: *added
+  moves:
+    - {parked: go}
+    - {actor: &preview {do: preview, run: $run}, value: []}
+    - {deploy: 1}
+    - {actor: *preview, value: [late call]}
+    - {deploy: 0}
+    - {post: go}
+  want: {effects: [a], calls: [a, go]}
+
+- name: the preview finds a flow that would be stuck
+  flow: *retyped
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [stuck]}, {deploy: 0}, {post: go}]
+  want: {}
+
+- name: the preview finds an undo function that is owed
+  flow: *owing
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [stuck if cancelled]}, {deploy: 0}, {post: go}]
+  want: {}
+
+- name: the preview finds a call that is left out
+  flow: *removed
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [unreached]}, {deploy: 0}, {post: go}]
+  want: {}
+
+- name: the preview finds an early end
+  flow: *early
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [ends early]}, {deploy: 0}, {post: go}]
+  want: {}
+
+- name: the preview has nothing against since
+  flow: [*change, {receive: go}]
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: []}, {deploy: 0}, {post: go}]
+  want: {}
