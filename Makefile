@@ -59,11 +59,12 @@ test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from 
 race: ## run all tests under the race detector
 	$(GO) test -race -timeout 60m ./...
 
-lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and oxlint on the TypeScript (needs Node 20.19 and npm)
+lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and the linters of TypeScript and Python (needs Node 20.19, npm, ruff and mypy)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
 	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
 	cd engine/admin/ui && npm ci --silent && npm run --silent lint
+	tools/lint-python.sh
 	cd $(TYPESCRIPT) && npm run --silent check && npm run --silent lint
 	cd bench/node && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent lint
 

@@ -126,6 +126,14 @@ func fetch(ctx context.Context, verb, url string, headers http.Header, body []by
 	return &response{status: res.StatusCode, header: res.Header, body: body}, err
 }
 
+// isTemporary reports whether the response is an error that may pass. A stuck flow refuses some commands while a round is running.
+func (r *response) isTemporary() bool {
+	if r.status == http.StatusBadRequest {
+		return bytes.Contains(r.body, []byte("try again in a moment"))
+	}
+	return r.status >= http.StatusTooManyRequests && r.status != http.StatusNotImplemented
+}
+
 func (r *response) String() string {
 	if r.message == nil {
 		return fmt.Sprintf("%d %.300q", r.status, r.body)

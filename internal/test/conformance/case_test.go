@@ -109,7 +109,7 @@ type expectation struct {
 	AnyOrder bool
 	// Keys has a list for each effect. It derives the effect's key from that of the run's job, as docs/protocol.md says.
 	Keys [][][]string
-	// Calls is a pattern for the names of the flow's stored calls, and Mark is its mark, such as "undone".
+	// Calls is a pattern for the names of the flow's stored calls, and Mark one for its mark, such as "undone".
 	Calls json.RawMessage
 	Mark  string
 	// Secret is a text that no request of the actor may contain.

@@ -223,7 +223,7 @@ func (p *play) checkFlow(want *expectation) error {
 	for _, c := range flow.GetCalls() {
 		names = append(names, c.GetName())
 	}
-	if got := wordFor(flow.GetJob().GetMark()); got != cmp.Or(want.Mark, "unspecified") {
+	if got := wordFor(flow.GetJob().GetMark()); !matches(cmp.Or(want.Mark, "unspecified"), got) {
 		return fmt.Errorf("mark: got %q (%s), want %q", got, flow.GetJob().GetMarkReason(), want.Mark)
 	}
 	return compare("calls", want.Calls, toJSON(names))

@@ -141,7 +141,7 @@ func (s *stage) callEngine(method string, request any) (json.RawMessage, error) 
 	err := j.poll(func() bool {
 		var err error
 		res, err = fetch(j.ctx, http.MethodPost, s.engines.survivor()+"/heddle.v1."+method, http.Header{"Content-Type": {"application/json"}}, toJSON(request))
-		return err == nil && res.status < http.StatusTooManyRequests
+		return err == nil && !res.isTemporary()
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", method, err)

@@ -94,6 +94,7 @@
   want: {result: {mayHaveRun: true}}
 
 - name: the result of a step is too large
+  options: {attempts: 0} # the default policy leaves time between the rounds, which Dismiss needs
   flow: [{step: a, body: [{effect: a}, {text: 1100000}]}]
   moves: [{stuck: '"a"'}, {api: WorkflowService/Dismiss, with: {workflowId: $run, step: a, resultJson: "7"}}]
   want: {result: 7, effects: [a]}
@@ -111,7 +112,8 @@
 - name: undo survives faults
   flow: [{step: a, undoWith: *undoA}, {fail: not paid}]
   atEveryWrite: *faults
-  want: {outcome: failed, mark: undone, error: not paid, effects: [a, undo a], calls: [a, undo, undo a]}
+  # A worker that has got no answer to the write of a step cannot know whether it was stored, so the flow may be unsure.
+  want: {outcome: failed, mark: ~undone|unsure, error: not paid, effects: [a, undo a], calls: [a, undo, undo a]}
 
 - name: undo does not run after a success
   flow: [{step: a, undoWith: *undoA}, {run: *b}]

@@ -53,6 +53,7 @@
   want: {outcome: cancelled, mark: undone, effects: [a, undo a]}
 
 - name: an undo function is waived
+  options: {attempts: 0} # the default policy leaves time between the rounds, which Dismiss needs
   flow: *owing
   moves: [{parked: go}, {deploy: 1}, {do: cancel}, {stuck: undo}, {api: WorkflowService/Dismiss}]
   want: {outcome: cancelled, mark: undo skipped, effects: [a]}
@@ -138,7 +139,7 @@
 
 - name: the preview finds an early end
   flow: *early
-  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [ends early]}, {deploy: 0}, {post: go}]
+  moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: [ends early, unreached]}, {deploy: 0}, {post: go}]
   want: {}
 
 - name: the preview has nothing against since

@@ -150,7 +150,7 @@
 - name: an error sets the delay
   job: [{effect: a}, {fail: later, after: 3600000}]
   moves:
-    - {api: JobService/Get, with: {id: $run/1}, until: {job: {error: ~later}}}
+    - {api: JobService/Get, with: {id: $run/1}, until: {job: {attempts: [{error: ~later}]}}}
     - {heartbeats: 2}
     - {do: cancel}
   want: {outcome: cancelled, attempts: [1]}

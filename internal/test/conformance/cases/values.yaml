@@ -65,11 +65,11 @@
   want: {calls: ["~^x世{64}$", script, "~^x世{64}#2$"]}
 - name: names in undo functions
   flow: [{step: a}, {step: undo}, {undo: [{step: a}, {run: []}, {step: a}]}, {fail: not paid}]
-  want: {outcome: failed, mark: undone, calls: [a, undo, undo, a#2, script, a#3], effects: [a, undo, a, a]}
+  want: {outcome: failed, mark: undone, calls: [a, undo, undo#2, a#2, script, a#3], effects: [a, undo, a, a]}
 - name: names of children are used once
   flow: [&named {run: [], options: {name: a}}, *named]
   moves: [{stuck: '"a"'}, {do: cancel}]
-  want: {outcome: cancelled}
+  want: {outcome: cancelled, mark: unsure}
 
 # Idempotency keys.
 - name: keys of a job

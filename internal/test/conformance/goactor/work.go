@@ -68,7 +68,7 @@ func (c *Client) jobOptions(o options) heddle.JobOptions {
 	converted := heddle.JobOptions{
 		Name: o.Name, Queue: cmp.Or(o.Queue, c.queue), Priority: o.Priority, Key: o.Key, Tags: o.Tags, Headers: o.Headers,
 		Delay: o.Delay.duration(), Timeout: o.Timeout.duration(), HeartbeatTimeout: o.HeartbeatTimeout.duration(), Deadline: o.Deadline.duration(),
-		Unique: o.Unique, UniqueByArgs: o.UniqueByArgs,
+		Unique: o.Unique, UniqueByValues: o.UniqueByArgs,
 	}
 	if o.Attempts != 0 {
 		converted.Retry = &heddle.Retry{Attempts: o.Attempts, Backoff: heddle.Fixed, Initial: time.Millisecond}
