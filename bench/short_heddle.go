@@ -57,6 +57,7 @@ var quiet = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: 
 func (h *heddleCaller) embed(ctx context.Context, dsn string) error {
 	cfg := engine.DefaultConfig()
 	cfg.Postgres, cfg.Discover, cfg.Listen, cfg.Logger = dsn, true, "127.0.0.1:0", quiet
+	cfg.DiscoverListen = "127.0.0.1:0"
 	e, err := engine.New(cfg)
 	if err == nil {
 		err = e.Start(ctx)
