@@ -164,7 +164,7 @@ func TestPauseAndDrain(t *testing.T) {
 
 	r := s.submit(campaign(3, 0))
 	p.visit("/workflows/" + r.ID())
-	p.sees("submitted") // else the only Pause is that of the live data
+	p.sees("submitted")
 	p.click("Pause")
 	p.sees("paused")
 	s.crew("second", 4)

@@ -351,12 +351,14 @@ func (p *page) misses(texts ...string) {
 }
 
 // found is a script that names the elements a person would call by a name: what
-// can be clicked, with this label or text, the shortest first.
+// can be clicked, with this label or text, the shortest first. The switch for live data needs its full name,
+// or it would get the click for a "Pause" or "Resume" that has not appeared yet.
 const found = `((name) => {
   const label = (e) => (e.getAttribute("aria-label") || e.innerText || e.textContent || "").replace(/\s+/g, " ").trim();
   const seen = (e) => { const r = e.getBoundingClientRect(); return r.width > 0 && r.height > 0 && getComputedStyle(e).visibility !== "hidden"; };
   return [...document.querySelectorAll("a,button,summary,label,input,select,[role=button],[role=tab],[role=link],[role=menuitem],[role=option],[role=checkbox],[tabindex]")]
     .filter((e) => seen(e) && !e.disabled && label(e).toLowerCase().includes(name.toLowerCase()))
+    .filter((e) => !label(e).endsWith(" live data") || label(e) === name)
     .sort((a, b) => label(a).length - label(b).length);
 })`
 

@@ -160,6 +160,9 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	p.visit("/workflows/" + r.ID() + "?view=table")
 	p.sees(why)
 	p.click("Pause")
+	s.eventually("the workflow is paused", func() bool { // leaving the page earlier would abort the call
+		return s.count(`select count(*) from heddle.workflows where flags & 1 <> 0`) == 1
+	})
 	p.visit("/batches")
 	p.until(`document.querySelector("tbody tr")?.innerText.includes("paused")`)
 	p.visit("/batches/" + r.ID() + "/1")
