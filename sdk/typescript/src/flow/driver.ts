@@ -1,13 +1,17 @@
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
 import type { Waiter } from "./answers.js";
 import type { Call } from "./call.js";
-import { type Exit, exitAfterThrow, exitOf, ExitSignal, RefusedCall, stuck, type Wakers } from "./exit.js";
+import { type Exit, exitAfterReturn, exitAfterThrow, exitOf, ExitSignal, RefusedCall, stuck, type Wakers } from "./exit.js";
 import { runInFlow } from "./rejections.js";
 import type { Round } from "./round.js";
+import { quote } from "./text.js";
 
 // It is taken now, because the fake timers of a test framework may replace it.
 const { nextTick } = process;
 
 const foreignPromise = "a promise that is not one of its calls; put that work into f.step, and use f.sleep for timers";
+
+const typesOfWork = new Set([CallType.STEP, CallType.CHILD, CallType.MAP]);
 
 /** Returns a promise that is never settled. It is a new one each time, because a shared one would keep its awaiters in memory. */
 export function never<T>(): Promise<T> {
@@ -38,6 +42,8 @@ export class Driver {
   /** The function has returned or thrown, but may have left steps behind. */
   #functionEnd?: Exit;
   #exit?: Exit;
+  /** The first step or child whose promise the function has got since its last answer. It cannot have awaited that yet. */
+  #newWork?: Call;
 
   constructor(private readonly round: Round) {}
 
@@ -63,6 +69,7 @@ export class Driver {
     this.refusedCall = undefined;
     this.#functionEnd = undefined;
     this.#exit = undefined;
+    this.#newWork = undefined;
     this.round.answers.clear();
     this.round.waits.clear();
   }
@@ -71,13 +78,29 @@ export class Driver {
     const number = this.functionNumber;
     const onEnd = (exit: Exit) => {
       if (number !== this.functionNumber) return;
-      if (this.#mayCall) this.#functionEnd = exit;
-      else this.#end(stuck(`the flow has waited for ${foreignPromise}`).exit);
+      if (this.#mayCall) this.#functionEnd = this.#checkAwaited(exit);
+      else this.#endAsStuck(new Error(`the flow has waited for ${foreignPromise}`));
     };
     runInFlow(this.round, async () => fn()).then(
-      (value) => onEnd({ type: "returned", value }),
+      (value) => onEnd(exitAfterReturn(value)),
       (thrown) => onEnd(exitAfterThrow(thrown)),
     );
+  }
+
+  /** A flow may leave work behind. An undo function may not, because a refund that fails would then count as done. */
+  #checkAwaited(exit: Exit): Exit {
+    if (exit.type !== "returned" || !this.#newWork) return exit;
+    const { isUndoing, isPastReplay, host } = this.round;
+    const { name } = this.#newWork;
+    if (isUndoing) return stuck(`an undo function has not awaited its call ${quote(name)}; await it, or return its promise`).exit;
+    if (isPastReplay) host.context.log.warn("the flow has returned without awaiting a call, so no code after it will run", { call: name });
+    return exit;
+  }
+
+  /** If the function was forgotten to wait for a call, it is too late to make the flow stuck, and only the log can tell. */
+  #endAsStuck(error: Error): void {
+    if (this.#exit?.type === "parked") this.round.host.context.log.error(error.message);
+    this.#end({ type: "stuck", error });
   }
 
   async #untilAtRest(): Promise<void> {
@@ -115,6 +138,7 @@ export class Driver {
     this.round.replies.noteAnswer(waiter);
     this.round.noteAnswerRead(waiter.call);
     waiter.settle();
+    this.#newWork = undefined;
     this.#mayCall = true;
     return this.#untilAtRest();
   }
@@ -162,7 +186,7 @@ export class Driver {
   #refuseStrayCall(): void {
     const inStep = "inside a step, which later rounds skip; make the call before or after the step";
     const error = new Error(`the flow has made a call ${inStep}. Or it has waited for ${foreignPromise}`);
-    this.#end({ type: "stuck", error });
+    this.#endAsStuck(error);
     this.round.steps.abandon(error); // A step that waits for its call would never return.
   }
 
@@ -181,6 +205,7 @@ export class Driver {
       };
     });
     this.round.answers.add(waiter);
+    if (typesOfWork.has(call.data.type)) this.#newWork ??= call;
     return { promise, waiter };
   }
 }

@@ -33,6 +33,7 @@ export function durationEvent(duration: Duration, field: string): WaitEvent {
 
 /** Returns the event that comes at a time. */
 export function timeEvent(time: Date, field: string): WaitEvent {
+  if (typeof time === "string") throw stuck(`${field} is a string, as every Date is once it has been stored; pass it to new Date`);
   if (!types.isDate(time) || Number.isNaN(time.getTime())) throw invalid(field, typeof time, "must be a valid Date");
   const dueUs = Math.max(Math.min(time.getTime(), maxDueMs) * 1000, 1); // 0 would stand for no time.
   return { dueUs: () => dueUs };

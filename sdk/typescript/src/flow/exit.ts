@@ -1,6 +1,7 @@
 // The ways in which the function of a flow, an undo function or a whole round can end.
 import { ControlError, noRetry } from "../control.js";
 import { CodedError, messageOf, OutcomeError, RejectedError, TimeoutError, UndecidedError } from "../errors.js";
+import { Job } from "../kinds/job.js";
 import type { Call } from "./call.js";
 
 /** What wakes a parked flow. A time of 0 is none. */
@@ -73,6 +74,13 @@ export class BugError extends Error {
     const frames = isError ? (String(thrown.stack).match(/\n +at .*/g) ?? []) : [];
     super(`the function has thrown ${what}; correct the code, or throw f.fail(...) to end the flow\n${frames.join("")}`.trimEnd());
   }
+}
+
+/** Returns the exit of a function that has returned. Some values show that it has not done what it was meant to. */
+export function exitAfterReturn(value: unknown): Exit {
+  if (value instanceof Error) return stuck("the function has returned an error; throw it, or return its message").exit;
+  if (value instanceof Job) return stuck("the function has returned a job, which nothing would run; use run(f, ...) instead of job").exit;
+  return { type: "returned", value };
 }
 
 /** Returns the exit of a function that has thrown. */

@@ -109,6 +109,7 @@ export class Flow {
    */
   first<K extends string>(name: string, events: Record<K, FlowEvent>): Promise<K> {
     return this.#call(() => {
+      if (Array.isArray(events)) throw new InvalidError(`the events of ${quote(name)} are a list; name them, as in { late: "1h" }`);
       const keys = Object.keys(events) as K[];
       const list = keys.map((key) => eventOf(this.round, key, events[key]));
       return this.round.waits.wait({ name, type: CallType.FIRST, kind: "" }, list, (winner) => keys[winner] as K);
@@ -162,9 +163,9 @@ export class Flow {
     return this.round.driver.request(() => this.round.since(change)) ?? false;
   }
 
-  /** Returns an error that ends the flow as failed when it is thrown. Most other errors count as bugs, and make it stuck. */
-  fail(reason: unknown): Error {
-    return noRetry(reason);
+  /** Throws an error that ends the flow as failed. Write `throw f.fail(...)`, so that TypeScript knows that the code ends there. */
+  fail(reason: unknown): never {
+    throw noRetry(reason);
   }
 
   /** Returns the time of the newest answer that the function has got, or else that of the start. It is the same in every round. */

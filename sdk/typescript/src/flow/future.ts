@@ -56,6 +56,11 @@ export class Future<R = unknown> {
     const flowPath = await pathOfFlow(this.call.round);
     return flowPath ? `${flowPath}/${this.call.name}` : this.call.name;
   }
+
+  /** @internal Refuses to be stored in place of its result. */
+  toJSON(): never {
+    throw new InvalidError("JSON cannot hold a future; await its get(), or use run instead of start");
+  }
 }
 
 /** Returns the path of a flow in its run, and throws if it has none. */

@@ -27,6 +27,7 @@ const bytesPerJob = 48;
 export function mapChildren<A, R>(round: Round, kind: Kind<A, R>, list: Iterable<A>, { undo, ...options }: ChildOptions<R> = {}) {
   const start = (): Promise<R[]> => {
     if (undo !== undefined) checkFunction("undo", undo);
+    if (typeof list === "string") throw stuck("map would run a job for each character of a string; pass a list, or use run");
     const jobs = [...list].map((args) => kind.job(args, options));
     if (!jobs[0]) return Promise.resolve([]);
     const key = callKeyOf(jobs[0], CallType.MAP, options.name);

@@ -55,7 +55,7 @@ test("a step that ends after another branch has failed is undone", async (t) => 
   const booked = gate();
   const run = await start((f) => {
     const hotel = f.step("hotel", () => booked.opened.then(() => "B1"), { undo: (id) => Echo.run(f, `release ${id}`) });
-    const car = f.step("car", () => Promise.reject(f.fail("no cars")), { undo: () => Echo.run(f, "release the car") });
+    const car = f.step("car", () => f.fail("no cars"), { undo: () => Echo.run(f, "release the car") });
     return Promise.all([hotel, car]).finally(booked.open);
   });
   await assert.rejects(run.result(), /car failed: no cars/);

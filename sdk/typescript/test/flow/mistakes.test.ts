@@ -27,6 +27,12 @@ const mistakes: [string, (f: Flow) => unknown, RegExp][] = [
   ["a repeated name", (f) => [1, 2].map((n) => Other.start(f, n, { name: "x" })), /used the name "x" twice/],
   ["a reply without a message", (f) => f.reply(1), /replied before it has received/],
   ["again of another kind", () => flow("other").again(), /only begin anew as its own kind/],
+  ["a returned error", () => new Error("oops"), /has returned an error; throw it/],
+  ["a returned job", () => Other.job(1), /has returned a job, which nothing would run/],
+  ["a future as arguments", (f) => Other.run(f, Other.start(f, 1)), /JSON cannot hold a future/],
+  ["a map over a string", (f) => Other.map(f, "abc"), /each character of a string/],
+  ["a list in first", (f) => f.first("which", [Go, "1h"] as never), /are a list; name them/],
+  ["a stored Date", (f) => f.sleepUntil("due", new Date().toJSON() as never), /pass it to new Date/],
   ["a missing f", () => Other.run({} as never, 1), /pass the flow's f first/],
 ];
 
@@ -44,6 +50,59 @@ test("a mistake makes the flow stuck, undoes nothing, and is healed by a release
       assert.deepEqual(echoed, []);
     });
   }
+});
+
+test("fail ends the flow even without throw", async (t) => {
+  const { start, Echo, echoed } = await stage(t);
+  const run = await start(async (f) => {
+    f.undo(() => Echo.run(f, "release"));
+    f.fail("not paid");
+    await Echo.run(f, "ship");
+  });
+  await assert.rejects(run.result(), /not paid/);
+  assert.deepEqual(echoed, ["release"]);
+});
+
+test("an undo function that does not await its work is stuck until a release", async (t) => {
+  const { start, untilStuck, deploy, Echo, echoed } = await stage(t);
+  const undos: ((f: Flow) => unknown)[] = [
+    (f) => void Echo.run(f, "refund"),
+    (f) => void Echo.map(f, ["refund"]),
+    (f) => void f.step("refund", () => echoed.push("refund")),
+    () => Echo.job("refund"),
+  ];
+  const codeWith = (undo: (f: Flow) => unknown) => async (f: Flow) => {
+    await f.step("charge", () => 1, { undo: () => undo(f) });
+    throw f.fail("sold out");
+  };
+  for (const undo of undos) {
+    const run = await start(codeWith(undo));
+    assert.match(await untilStuck(run), /has not awaited its call|has returned a job/);
+    deploy(codeWith((f) => Echo.run(f, "refund")));
+    assert.equal(await run.wait(), "failed");
+    assert.deepEqual(echoed.splice(0), ["refund"]);
+  }
+});
+
+test("the log tells of a call that nothing awaits, but not of the loser of a race", async (t) => {
+  const { start, Echo, lines } = await stage(t);
+  const race = await start((f) => Promise.race([Echo.run(f, "a"), f.sleep("limit", 0)]));
+  await race.result();
+  assert.doesNotMatch(JSON.stringify(lines), /without awaiting/);
+  const loop = await start((f) => ["a", "b"].forEach((text) => Echo.run(f, text)));
+  await loop.result();
+  assert.match(JSON.stringify(lines), /without awaiting/);
+});
+
+test("the log tells of a foreign promise that settles while the flow waits for a call", async (t) => {
+  const { start, untilStored, Echo, lines } = await stage(t);
+  let respond = () => {};
+  const response = new Promise<void>((resolve) => (respond = resolve));
+  const run = await start((f) => Promise.all([response.then(() => Echo.run(f, "late")), Go.receive(f)]));
+  await untilStored(run, "go");
+  respond();
+  await response;
+  assert.match(JSON.stringify(lines), /not one of its calls/);
 });
 
 test("dismiss replaces an answer that JSON could not hold, and the step does not run again", async (t) => {
