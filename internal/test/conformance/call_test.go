@@ -61,6 +61,15 @@ func readCall(r *http.Request, method protoreflect.MethodDescriptor, engine stri
 
 func (c *call) name() string { return string(c.method.Name()) }
 
+// context returns the context in which to forward the call. A stopping worker waits only seconds for its last calls, so
+// those go on without it.
+func (c *call) context() context.Context {
+	if c.name() == "Report" || c.name() == "CloseSession" {
+		return context.WithoutCancel(c.incoming.Context())
+	}
+	return c.incoming.Context()
+}
+
 func (c *call) isJSON() bool { return strings.Contains(c.incoming.Header.Get("Content-Type"), "json") }
 
 func newMessage(descriptor protoreflect.MessageDescriptor) proto.Message {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/google/uuid"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -49,6 +50,9 @@ func (j *journal) nextFault(at string) *fault {
 // exchange passes a call to the engine, with the fault that is due.
 func (p *proxy) exchange(c *call) (*response, error) {
 	j := p.stage.journal.Load()
+	if p.stage.isLeftOver(c, j) {
+		return c.forward(c.context())
+	}
 	if f := j.nextFault(c.name()); f != nil {
 		// The context is not that of the request, which has to arrive even if its actor is killed.
 		return p.applyFault(j, f, c, func() (*response, error) { return c.forward(j.ctx) })
@@ -62,6 +66,19 @@ func (p *proxy) exchange(c *call) (*response, error) {
 		return p.applyFault(j, f, c, func() (*response, error) { return res, nil })
 	}
 	return res, nil
+}
+
+// isLeftOver reports whether a call only reports on runs of earlier plays, as after a response that was dropped at their end.
+// A fault there would hit the current play at an arbitrary moment.
+func (s *stage) isLeftOver(c *call, current *journal) bool {
+	rounds := roundsOf(c.request)
+	for _, r := range rounds {
+		run, _ := uuid.FromBytes(r.GetLease().GetWorkflowId()) // a malformed id belongs to no play
+		if owner, isKnown := s.journalsByRun.Load(run.String()); !isKnown || owner == current {
+			return false
+		}
+	}
+	return len(rounds) > 0
 }
 
 func leasesOf(res *response) []*heddlev1.Lease {

@@ -30,6 +30,7 @@ type journal struct {
 	interruptions []string           // the reasons that no move has seen yet
 	responses     map[int]outputLine // by the ids of commands
 	answered      map[string]int     // how many calls of each method the engine has answered
+	pollsClosed   uint64             // the highest number in the heartbeats that it has answered
 	rounds        []*heddlev1.LeasedRound
 	story         []string
 }
@@ -80,7 +81,10 @@ func (j *journal) addLine(from *process, line outputLine) {
 	case line.Effect != "":
 		j.addEffect(&effect{outputLine: line, actor: from})
 	case line.Interrupted != "":
-		j.interruptions = append(j.interruptions, line.Interrupted)
+		// The line may be read so late that its effect belongs to an earlier play.
+		if slices.ContainsFunc(j.effects, func(e *effect) bool { return e.actor == from && e.ID == line.ID }) {
+			j.interruptions = append(j.interruptions, line.Interrupted)
+		}
 	default:
 		j.responses[line.Done] = line
 	}

@@ -49,6 +49,9 @@ func (p *play) act(action string) (err error) {
 		_, err = p.awaitEnd(p.variables["run"])
 	case "await-faults":
 		err = p.await(func() bool { return len(p.faults) == 0 })
+	case "await-closed-polls": // only then does the engine miss a lease that a heartbeat leaves out
+		lastGrant := tested.lastGrant.Load()
+		err = p.await(func() bool { return p.pollsClosed >= lastGrant })
 	case "unblock":
 		err = os.WriteFile(p.variables["file"], nil, 0o600)
 	case "close-session":
@@ -194,6 +197,7 @@ func (p *play) checkCommand(m move) error {
 		return fmt.Errorf("the command has failed: %s", response.Error)
 	case m.As != "":
 		p.variables[m.As] = fmt.Sprint(fromJSON(response.Value))
+		p.stage.journalsByRun.Store(p.variables[m.As], p.journal)
 	}
 	return compare("value", p.expand(m.Value), response.Value)
 }

@@ -173,6 +173,9 @@ func (p *proxy) observeResponse(c *call, res *response) {
 		}
 	case *heddlev1.HeartbeatResponse:
 		isRoutine = len(message.GetCancel())+len(message.GetLost()) == 0 && !message.GetReopen() && !message.GetDrain()
+		if heartbeat, _ := c.request.(*heddlev1.HeartbeatRequest); !message.GetReopen() {
+			j.locked(func() { j.pollsClosed = max(j.pollsClosed, heartbeat.GetPollsClosed()) })
+		}
 	}
 	if !isRoutine {
 		j.note("%s gets from %s %v", p.program.name, c.name(), res)

@@ -31,7 +31,7 @@ func (r *relay) side() int { return int(r.rounds.Load() % 2) }
 
 // forward sends a call to the engine when its turn has come. A nil relay holds nothing back.
 func (r *relay) forward(from *proxy, c *call) (*response, error) {
-	ctx := c.incoming.Context()
+	ctx := c.context()
 	if r == nil || c.name() != "Poll" {
 		return c.forward(ctx)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -97,8 +98,9 @@ type stage struct {
 	proxies []*proxy
 	relay   *relay // nil with one actor
 
-	journal     atomic.Pointer[journal] // of the current or last play
-	lastCommand int
+	journal       atomic.Pointer[journal] // of the current or last play
+	journalsByRun sync.Map                // that of the play which has submitted each run
+	lastCommand   int
 }
 
 // startStage starts the actors. Close the stage even after an error.

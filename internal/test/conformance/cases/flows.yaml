@@ -87,6 +87,7 @@
 
 - name: a step that was lost may have run
   setup: {engine: impatient}
+  options: {attempts: 10} # a machine that stalls loses further sessions
   oneLanguage: true
   flow: [{try: [{step: a, body: [{effect: a}, {fail: no money, final: true}]}]}]
   hold: [a]

@@ -8,7 +8,7 @@
   job: *work
   copies: 4
   hold: [a, a, a, a]
-  moves: [{began: a, count: 4}, {heartbeats: 2}, {resume: a, count: 4}]
+  moves: [{began: a, count: 4}, {do: await-closed-polls}, {heartbeats: 1}, {resume: a, count: 4}]
   want: {effects: [a, a, a, a], attempts: [1, 1, 1, 1]}
 
 - name: no more jobs than slots

@@ -133,6 +133,7 @@
     - {again: *secret}
   moves:
     - {actor: {do: post, run: $run, signal: go, message: top secret, reply: true}, value: top secret}
+    - {do: await-end}
     - {actor: {do: published, run: $run}, value: top secret}
     - {actor: {do: call, args: *secret}, value: top secret}
   want: {secret: top secret}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -44,7 +45,9 @@ func Run(interceptors ...connect.Interceptor) error {
 		return err
 	}
 	a := &actor{Client: client, waiting: map[int]chan script{}}
-	a.worker = heddle.NewWorker(client.sdk, heddle.WorkerConfig{Queues: []string{client.queue}, Slots: slots, StopTimeout: millis(stopMs).duration()})
+	a.worker = heddle.NewWorker(client.sdk, heddle.WorkerConfig{
+		Queues: []string{client.queue}, Slots: slots, StopTimeout: millis(stopMs).duration(), StopGrace: time.Hour,
+	})
 	scriptJob.Handle(a.worker, a.handleJob)
 	for _, kind := range scriptFlows {
 		kind.Handle(a.worker, a.flowFunction(kind))
