@@ -166,6 +166,9 @@ class _Engines:
             problem = f"{response.status} {body[:500]}"
             retry_after = response.getheader("Retry-After", "")
             session_is_gone = response.status == 404 and method != "OpenSession"  # the next heartbeat says so
+            if session_is_gone and method == "Poll":  # no fault, because a stop ends the last poll like this
+                time.sleep(pause)
+                return None
             if retry_after.isdigit():
                 pause = int(retry_after)
             elif response.status < 500 and response.status not in (408, 499) and not session_is_gone:
@@ -191,6 +194,7 @@ class _Session:
         # This lock guards the rest. A heartbeat must see polls_closed and held as of the same moment.
         self.changed = threading.Condition()
         self.held: dict[tuple[object, ...], Job] = {}
+        self.cancels: set[tuple[object, ...]] = set()  # since the last poll began, because one may overtake its lease
         self.last_poll = 0
         self.polls_closed = 0
         self.commands_seen = 0
@@ -211,6 +215,7 @@ class _Session:
                 free_slots = self.worker.slots - len(self.held)
                 if free_slots > 0 and self.polls_closed == self.last_poll and self.takes_jobs():
                     self.last_poll += 1
+                    self.cancels.clear()
                     self.spawn(self.poll, self.last_poll, free_slots)
                 self.changed.wait(0.1)  # Worker.stop does not notify, because a signal handler must not take locks
             self.polls_closed = self.last_poll
@@ -261,6 +266,8 @@ class _Session:
             if number > self.polls_closed and self.takes_jobs():
                 for lease in response.get("leases", []):
                     job = self.held[_lease_key(lease)] = Job(lease)
+                    if _lease_key(lease) in self.cancels:
+                        job._stop("cancelled")
                     self.spawn(self.work, job)
             self.polls_closed = max(self.polls_closed, number)
             self.changed.notify()
@@ -288,6 +295,7 @@ class _Session:
             for lease in commands.get(field, []):
                 if job := self.held.get(_lease_key(lease)):
                     job._stop(reason)
+        self.cancels.update(_lease_key(lease) for lease in commands.get("cancel", []))
         if commands.get("reopen"):
             self.abandon()
         if commands.get("drain"):
