@@ -60,7 +60,7 @@ test("a held failure blocks until it is given up, and cleanup survives a cancel"
 test("waits end by a signal, a decision, a time or another run", async (t) => {
   const { client, queue } = await startWorker(t, [root]);
   const Paid = signal<number>("paid");
-  const other = await client.submit(Root.job(25, { queue, unique: queue }));
+  const other = await client.submit(Root.job(25, { queue, unique: queue, uniqueFor: "1h" }));
   const graph = workflow("waits", { tolerance: 2 });
   graph.add(Paid.wait({ name: "paid" }));
   graph.add(Paid.wait({ name: "unpaid", within: 1 }));

@@ -26,6 +26,15 @@ const env = {
   npm_config_audit: "false",
 };
 
+// What the quick start downloads gets the version in the lock file, so that nobody else's release can fail these tests.
+function lockedVersion(name: string): string {
+  return JSON.parse(readFileSync("package-lock.json", "utf8")).packages[`node_modules/${name}`].version;
+}
+
+function withLockedTools(script: string): string {
+  return script.replace(/ (typescript|@types\/node)(@\S+)?(?=\s)/g, (_, name: string) => ` ${name}@${lockedVersion(name)}`);
+}
+
 function blocksOf(page: string, language: string): string[] {
   const blocks = readFileSync(join(manual, page), "utf8").matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gms"));
   return [...blocks].map((block) => block[1]!);
@@ -72,9 +81,11 @@ describe("the packed package", () => {
     const isSource = (path: string) => !/^(node_modules|dist|build.*)$/.test(basename(path));
     cpSync(".", join(env.CHECKOUT, "sdk/typescript"), { recursive: true, filter: isSource });
     mkdirSync(project);
+    const overrides = Object.fromEntries(["@bufbuild/protobuf", "undici-types"].map((name) => [name, lockedVersion(name)]));
+    writeFileSync(join(project, "package.json"), JSON.stringify({ overrides }));
     await shell(install);
     writeFileSync(join(project, "hello.ts"), source);
-    output = await shell(compileAndRun);
+    output = await shell(withLockedTools(compileAndRun));
   });
   after(() => rmSync(scratch, { recursive: true, force: true }));
 

@@ -4,7 +4,10 @@ import { EventEmitter, once } from "node:events";
 import { createServer, request as httpRequest } from "node:http";
 import type { AddressInfo } from "node:net";
 import { pipeline } from "node:stream";
+import { buffer } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
+import { fromBinary, toBinary } from "@bufbuild/protobuf";
+import { HeartbeatRequestSchema } from "../src/gen/heddle/v1/worker_pb.js";
 import { createClient, job } from "../src/index.js";
 import { sharedEngine } from "./support/engine.js";
 import { startWorker } from "./support/worker.js";
@@ -13,17 +16,24 @@ const Task = job("task");
 const { url: engine } = await sharedEngine();
 const client = createClient({ engine, retryFor: "5m" });
 
+// A worker learns of the leader from the answer to a heartbeat, which the engine would hold for long.
+function withoutWait(heartbeat: Uint8Array): Uint8Array {
+  return toBinary(HeartbeatRequestSchema, { ...fromBinary(HeartbeatRequestSchema, heartbeat), wait: undefined });
+}
+
 // Its `calls` emits the name of each method that is called.
 async function startMember(t: TestContext, headers: Record<string, string> = {}) {
   const calls = new EventEmitter();
   const server = createServer((request, response) => {
-    calls.emit(request.url!.split("/").at(-1)!);
+    const method = request.url!.split("/").at(-1)!;
+    calls.emit(method);
+    delete request.headers["content-length"];
     const passedOn = httpRequest(engine + request.url, { method: "POST", headers: request.headers }, (answer) => {
       pipeline(answer, response.writeHead(answer.statusCode!, { ...answer.headers, "heddle-members": "", ...headers }), () => {});
     });
     passedOn.on("error", () => response.destroy());
     response.on("close", () => response.writableFinished || passedOn.destroy());
-    request.pipe(passedOn);
+    buffer(request).then((body) => passedOn.end(method === "Heartbeat" ? withoutWait(body) : body), () => response.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());

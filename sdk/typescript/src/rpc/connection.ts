@@ -1,7 +1,6 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
-import { messageOf, NotFoundError, RefusedError } from "../errors.js";
-import { ClusterService } from "../gen/heddle/v1/cluster_pb.js";
+import { messageOf, NotFoundError } from "../errors.js";
 import type { Logger } from "../values/logger.js";
 import { unlessAborted } from "./abort.js";
 import type { Engine, WrapTransport } from "./engine.js";
@@ -39,7 +38,6 @@ export class Connection {
   readonly engines: Engines;
   readonly #logger: Logger | undefined;
   #outageIsLogged = false;
-  #knownAbilities = 0;
 
   constructor(settings: ConnectionSettings, logger?: Logger, wrapTransport?: WrapTransport) {
     this.settings = settings;
@@ -104,15 +102,6 @@ export class Connection {
     } catch (error) {
       if (!(mayBeDone && error instanceof NotFoundError)) throw error;
     }
-  }
-
-  /** Throws a RefusedError if an engine of the cluster is below a level of abilities. `what` names the feature that needs it. */
-  async requireAbility(level: number, what: string, signal?: AbortSignal): Promise<void> {
-    if (level <= this.#knownAbilities) return;
-    const { members } = await this.ask(what, ClusterService.method.status, { here: true }, { signal });
-    const old = members.find((member) => member.version !== "" && (member.features.abilities ?? 0) < level);
-    if (old) throw new RefusedError(`engine ${old.id} (version ${old.version}) does not support ${what}; upgrade it`);
-    this.#knownAbilities = level;
   }
 
   /** Closes idle connections. Calls in progress continue. */

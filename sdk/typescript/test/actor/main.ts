@@ -1,6 +1,6 @@
 // The package's actor in the conformance suite. internal/test/conformance/README.md describes what it reads and prints.
 import { createInterface } from "node:readline";
-import { createClient, createWorker, encryption, ShutdownError } from "../../src/index.js";
+import { createClient, createWorker, encryption } from "../../src/index.js";
 import { parse } from "../../src/values/json.js";
 import { answer, type Command } from "./commands.js";
 import { print, resume } from "./effects.js";
@@ -12,7 +12,7 @@ const { ACTOR_KEYS, ACTOR_SLOTS = "10", ACTOR_STOP_MS = "15000" } = process.env;
 
 const client = createClient({ codecs: ACTOR_KEYS ? [encryption(ACTOR_KEYS)] : [], retryFor: "5m" });
 const worker = createWorker(client, {
-  handlers: [jobHandler, ...flowHandlers], queues: [queue], slots: Number(ACTOR_SLOTS), stopTimeout: Number(ACTOR_STOP_MS),
+  handlers: [jobHandler, ...flowHandlers], queues: [queue], slots: Number(ACTOR_SLOTS), stopTimeout: Number(ACTOR_STOP_MS), stopGrace: "1h",
 });
 const running = worker.run();
 print({ lacks: [...flowLacks, "finish-in-transaction", "administration", "tables", "embedded-engine"] });
@@ -25,7 +25,5 @@ input.on("line", async (line) => {
   else print(await answer(command, client, worker));
 });
 
-await running.catch((error: unknown) => {
-  if (!(error instanceof ShutdownError)) throw error; // That one only says that a deaf handler was given up.
-});
+await running;
 process.exit();

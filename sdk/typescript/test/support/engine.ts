@@ -24,9 +24,9 @@ export function uniqueName(prefix: string): string {
   return `${prefix}-${randomBytes(5).toString("hex")}`;
 }
 
-/** Starts an engine with these flags, and waits until it is ready. */
+/** Starts an engine with these flags, and waits until it is ready. Its sessions outlast a machine that stalls. */
 export function startEngine(flags: readonly string[] = []): Promise<RunningEngine> {
-  const child = spawn(program("engine"), ["dev", "--ephemeral", "--listen", "127.0.0.1:0", ...flags]);
+  const child = spawn(program("engine"), ["dev", "--ephemeral", "--listen", "127.0.0.1:0", "--session-ttl", "5m", ...flags]);
   const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   const stop = () => {
     process.off("exit", stop);
