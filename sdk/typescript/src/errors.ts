@@ -111,7 +111,7 @@ export interface ErrorType {
   /** Without a message, the code is the message. */
   new (message?: string, options?: { cause?: unknown }): CodedError;
   readonly code: string;
-  /** Reports whether an error, or one of its causes, has the code. Unlike `instanceof`, it works on stored errors. */
+  /** Reports whether an error, or one of its causes, has the code. `instanceof` does the same, but ignores causes. */
   is(error: unknown): boolean;
 }
 
@@ -134,6 +134,13 @@ export function errorType(code: string): ErrorType {
 
     static is(error: unknown): boolean {
       return codesOf(error).includes(code);
+    }
+
+    // The error of a step or child comes back as a text with codes. It lacks the fields of a subclass, so it is no instance of one.
+    static override [Symbol.hasInstance](error: unknown): boolean {
+      const isSubclass = Object.getPrototypeOf(this) !== CodedError;
+      if (isSubclass) return super[Symbol.hasInstance](error);
+      return error instanceof HeddleError && error.codes.includes(code);
     }
 
     constructor(message = code, options?: { cause?: unknown }) {

@@ -18,6 +18,10 @@ test("a caller gets the result, or an error with its codes", async (t) => {
   const { queue } = await startWorker(t, [Pay.handle((cents) => cents || Promise.reject(noRetry(new Declined("no money"))))]);
   assert.equal(await Pay.call(client, 2n ** 62n, { queue }), 2n ** 62n);
   await assert.rejects(Pay.call(client, 0, { queue }), (error) => error instanceof OutcomeError && Declined.is(error));
+  class Expired extends Declined {}
+  const stored = await Pay.call(client, 0, { queue }).catch((error: unknown) => error);
+  assert.deepEqual([stored instanceof Declined, stored instanceof Expired, stored instanceof errorType("other")], [true, false, false]);
+  assert.ok(new Expired() instanceof Expired);
   await assert.rejects(job("pay", { args: z.number(), result: z.string() }).call(client, 1, { queue }), /result of kind "pay"/);
   await assert.rejects(Idle.call(client, 1, { waitTimeout: 1 }), (error) => TimeoutError.is(error));
 });
