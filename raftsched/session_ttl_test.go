@@ -19,7 +19,7 @@ func TestSessionWithItsOwnTTL(t *testing.T) {
 			if i == 2 {
 				w.restart()
 			}
-			time.Sleep(ttl - 5*time.Second)
+			time.Sleep(ttl - 5*time.Second) // the sleeps only move the fake clock of synctest
 			if commands, err := slow.beat(); err != nil || commands.TTL != ttl {
 				t.Fatalf("heartbeat %d: the TTL is %v: %v", i, commands.TTL, err)
 			}

@@ -121,7 +121,7 @@ func (p preparer) addedGraph(graph *heddlev1.Graph) error {
 	return rewriteGraph(graph, true)
 }
 
-// assumeExisting returns a function that gives each path a number of its own. sdktest looks for the real nodes later.
+// assumeExisting returns a function that assigns each path a distinct number. sdktest looks up the real nodes later.
 func assumeExisting() func(path string) (dag.ID, error) {
 	const first = 1 << 29 // above any node that a graph could also name by its number
 	numbers := map[string]dag.ID{}
