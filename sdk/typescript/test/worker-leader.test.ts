@@ -8,7 +8,7 @@ import { buffer } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { HeartbeatRequestSchema } from "../src/gen/heddle/v1/worker_pb.js";
-import { createClient, job } from "../src/index.js";
+import { createClient, job, workflow } from "../src/index.js";
 import { sharedEngine } from "./support/engine.js";
 import { startWorker } from "./support/worker.js";
 
@@ -58,5 +58,30 @@ test("a worker goes on with a member that it has learned of", async (t) => {
   await once(first.calls, "Poll");
   first.kill();
   assert.equal(await Task.call(client, undefined, { queue }), "done");
+  await worker.stop();
+});
+
+test("the calls of a handler go on with that member too", async (t) => {
+  const other = await startMember(t);
+  const first = await startMember(t, { "heddle-members": other.url });
+  const Reader = job<void, unknown[]>("reader", { retry: { attempts: 1 } });
+  const reader = Reader.handle(async (_, context) => {
+    const { queue } = context.job;
+    await context.addNow("more", (group) => group.add(Task.job(undefined, { queue })));
+    const members = [];
+    for await (const member of Task.results(context, "batch")) members.push(member.value);
+    return [members, await Task.result(context, "batch/task"), await Task.call(context.client, undefined, { queue })];
+  });
+  const { queue, worker } = await startWorker(t, [Task.stub("done"), reader], {}, { engine: first.url, retryFor: "1m" });
+  await once(first.calls, "Poll");
+  first.kill();
+
+  const graph = workflow("reading");
+  const batch = graph.batch("batch");
+  batch.add(Task.job(undefined, { queue, name: "task" }));
+  graph.add(Reader.job(undefined, { queue, name: "reader" })).after(batch);
+  const run = await client.submit(graph);
+  await run.wait();
+  assert.deepEqual(await Reader.resultOf(run, "reader"), [["done"], "done", "done"]);
   await worker.stop();
 });

@@ -64,6 +64,13 @@ export class Engines {
     this.#known = this.#configuredAnd(members.split(",").filter((address) => this.#isTrusted(address)));
   }
 
+  /** Makes the engine that has answered a worker's heartbeat the current one, and returns it. The settings need not name it. */
+  adopt(address: string): Engine {
+    this.#known = this.#configuredAnd([address]);
+    this.current = this.byAddress(address);
+    return this.current;
+  }
+
   /** Returns the engine that an answer names as the leader, unless it is avoided or its address is not trusted. */
   usableLeader(address: string | null | undefined): Engine | undefined {
     const leader = address && this.#isTrusted(address) ? this.byAddress(address) : undefined;

@@ -31,9 +31,12 @@ export class Link {
     return this.#engines.count;
   }
 
-  /** Sends further calls to this engine, and fails the requests at others. No heartbeat would notice if one of those hangs. */
+  /**
+   * Sends further calls to this engine, including those of the client, which handlers use. It fails the worker's requests at other
+   * engines, because no heartbeat would notice if one of those hangs.
+   */
   follow(address: string): void {
-    this.#engine = this.#engines.byAddress(address);
+    this.#engine = this.#engines.adopt(address);
     for (const [request, engine] of this.#inFlight) {
       if (engine !== this.#engine) request.abort();
     }
