@@ -9,6 +9,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { z } from "zod";
 import { createClient, createWorker, errorType, job, noRetry, snooze, workflow } from "../src/index.js";
 import type { Codec, JobContext, WorkerMiddleware, WorkerOptions } from "../src/index.js";
+import { engineFailure, toHeddleError } from "../src/rpc/failures.js";
 import { deriveKey } from "../src/worker/keys.js";
 import { gate, quickRetries, startWorker } from "./support/worker.js";
 
@@ -78,6 +79,7 @@ test("whatever a handler throws becomes a readable error", async (t) => {
     [{ status: 503 }, /503/],
     [Object.create(null), /{}/],
     [new Error("fetch failed", { cause: new Error("ECONNREFUSED") }), /^fetch failed: ECONNREFUSED$/],
+    [toHeddleError("submit", engineFailure("unavailable", "no leader")), /^submit: no leader$/],
     [new TypeError("x is not a function"), /^TypeError: x is not a function\n.*worker.test/],
     [new Error("zero \0, half \udce9" + "é".repeat(50_000)), /^zero \uFFFD, half \uFFFDé/],
   ];

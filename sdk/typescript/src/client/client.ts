@@ -17,6 +17,7 @@ import { defaultLogger, type Logger } from "../values/logger.js";
 import { uuidV7 } from "../values/uuid.js";
 import { type Limit, limitRequest } from "./limit.js";
 import { aroundSubmit, type ClientMiddleware } from "./middleware.js";
+import { originHeader, runningJob } from "./origin.js";
 import { type RawClient, rawClient } from "./raw.js";
 import { type CallOptions, Run, type Submitted } from "./run.js";
 import { type Schedule, scheduleProto } from "./schedule.js";
@@ -250,9 +251,9 @@ export class Client {
     const outgoing = { name: work instanceof Job ? work.kind : work.name, work, headers: plain.headers };
     const run = await aroundSubmit(this.middleware, outgoing, async () => {
       checkHeaders("headers", plain.headers);
-      // With this header, work under the key of the handler's own run starts after that run, and does not join it.
-      // The key may also come from the stored defaults of the kind.
-      if (this.handler && tx === undefined) plain.headers["heddle-submitted-by"] = this.handler.runId;
+      // Work without a key needs the header too, because the stored defaults of its kind may give it one.
+      const origin = this.handler ?? runningJob.getStore();
+      if (origin) plain.headers[originHeader] = origin.runId;
       const submission = await this.codecs.encodeMessage(SubmissionSchema, plain);
       signal?.throwIfAborted();
       if (tx === undefined) return this.#send(work, submission, signal);

@@ -1,10 +1,11 @@
 import { setImmediate } from "node:timers";
-import { DeniedError, OverloadedError, UnavailableError } from "../errors.js";
+import { DeniedError, OverloadedError, RefusedError, UnavailableError } from "../errors.js";
 import { OnConflict, type Submission, type SubmitResult, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
 import { unlessAborted } from "../rpc/abort.js";
 import type { Connection, Try } from "../rpc/connection.js";
 import { engineFailure, toHeddleError } from "../rpc/failures.js";
 import { partBytes } from "../rpc/http.js";
+import { originHeader } from "./origin.js";
 import { sizeOf, submitStream } from "./submit-stream.js";
 
 const maxGroupSize = 1000;
@@ -42,8 +43,16 @@ export class Submitter {
     // An engine cannot keep a stream until another run has ended.
     const mayBeDeferred = submission.onConflict >= OnConflict.REPLACE;
     if (submission.work.case === "graph" && size > streamAboveBytes && !mayBeDeferred) {
-      return submitStream(this.#connection, submission, submission.work.value, signal);
+      return submitStream(this.#connection, submission, submission.work.value, signal).catch((error: unknown) => {
+        const mayBeSuccessor = error instanceof RefusedError && originHeader in submission.headers;
+        if (!mayBeSuccessor) throw error;
+        return this.#enqueue(submission, size, signal);
+      });
     }
+    return this.#enqueue(submission, size, signal);
+  }
+
+  #enqueue(submission: Submission, size: number, signal: AbortSignal | undefined): Promise<SubmitResult> {
     let pending: Pending;
     const result = new Promise<SubmitResult>((resolve, reject) => {
       pending = { submission, size, resolve, reject, place: this.#queue };

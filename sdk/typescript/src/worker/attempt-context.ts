@@ -16,6 +16,7 @@ import { jobKey } from "./keys.js";
 import { jobLogger } from "./logs.js";
 import { markHandled } from "./middleware.js";
 import { News } from "./outbox.js";
+import { StartedWork } from "./started-work.js";
 import { Steps } from "./steps.js";
 
 type Build = (group: Group) => unknown;
@@ -89,7 +90,7 @@ export class AttemptContext implements JobContext {
     return (name, work, options) => {
       this.#checkIsJob("step");
       this.#attempt.steps ??= new Steps(this.#attempt);
-      return markHandled(this.#attempt.steps.run(name, work, options));
+      return this.#startedWork.add(`step "${name}"`, this.#attempt.steps.run(name, work, options));
     };
   }
 
@@ -105,7 +106,7 @@ export class AttemptContext implements JobContext {
   }
 
   get addNow(): JobContext["addNow"] {
-    return (key, build) => markHandled(this.#addNow(key, build));
+    return (key, build) => this.#startedWork.add(`addNow "${key}"`, this.#addNow(key, build));
   }
 
   get lastResult(): JobContext["lastResult"] {
@@ -129,6 +130,10 @@ export class AttemptContext implements JobContext {
 
   get #news(): News {
     return (this.#attempt.news ??= new News(this.#attempt));
+  }
+
+  get #startedWork(): StartedWork {
+    return (this.#attempt.startedWork ??= new StartedWork());
   }
 
   get #leaseRef() {

@@ -18,6 +18,7 @@ import type { News } from "./outbox.js";
 import { reportOf } from "./report.js";
 import type { Runtime } from "./runtime.js";
 import type { Session } from "./session.js";
+import type { StartedWork } from "./started-work.js";
 import type { Steps } from "./steps.js";
 import { startTimer } from "./timers.js";
 
@@ -39,6 +40,7 @@ export class Attempt implements RunningAttempt {
   /** The handler has returned, or the worker has given it up. */
   hasEnded = false;
   steps: Steps | undefined;
+  startedWork: StartedWork | undefined;
   news: News | undefined;
   roundResult: RoundResult | undefined;
   readonly #session: Session;
@@ -194,6 +196,7 @@ export class Attempt implements RunningAttempt {
       return;
     }
     const value = await handler.fn(handler.kind.readArgs(this.lease.args), this.context);
+    if (this.startedWork) await this.startedWork.finish();
     this.#continuation = this.context.buildContinuation();
     if (value === undefined) return;
     this.#result = encodeResult(value, (why) => this.logProblem("warn", "job succeeded, but its result is lost", why));

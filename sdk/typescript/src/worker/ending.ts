@@ -1,4 +1,5 @@
 // The rules that turn what a handler has thrown into the end of its attempt.
+import { ConnectError } from "@connectrpc/connect";
 import { controlOf } from "../control.js";
 import { CancelledError, causesOf, codesOf, messageOf, ShutdownError, TimeoutError } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
@@ -32,7 +33,8 @@ export function hasFailed({ ending }: End): boolean {
 
 /** Returns the text of an error with those of its causes, since a text such as "fetch failed" says nothing without them. */
 export function describeError(thrown: unknown): string {
-  const text = causesOf(thrown).map(messageOf).reduce((outer, cause) => (outer.includes(cause) ? outer : `${outer}: ${cause}`));
+  const texts = causesOf(thrown).map((each) => (each instanceof ConnectError && each !== thrown ? each.rawMessage : messageOf(each)));
+  const text = texts.reduce((outer, cause) => (outer.includes(cause) ? outer : `${outer}: ${cause}`));
   // These usually are mistakes in the code, and their texts do not say where.
   const isBug = thrown instanceof TypeError || thrown instanceof ReferenceError || thrown instanceof RangeError;
   return isBug ? [`${thrown.name}: ${text}`, ...(String(thrown.stack).match(/^ +at .*/gm) ?? [])].join("\n") : text;

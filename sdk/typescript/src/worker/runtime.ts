@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { Worker as Thread } from "node:worker_threads";
 import { ConnectError } from "@connectrpc/connect";
 import type { Client } from "../client/client.js";
+import { runningJob } from "../client/origin.js";
 import { HeddleError, messageOf, ShutdownError } from "../errors.js";
 import { toHeddleError } from "../rpc/failures.js";
 import type { Attempt } from "./attempt.js";
@@ -118,7 +119,7 @@ export class Runtime {
       if (this.#mustStop) attempt.abort(new ShutdownError("worker is stopping"));
       // Each attempt gets an async scope of its own. Otherwise it would see what others have put into an AsyncLocalStorage.
       const scope = this.#asyncScope.runInAsyncScope(() => new AsyncResource("HeddleAttempt"));
-      void scope.runInAsyncScope(attempt.run, attempt, now);
+      void scope.runInAsyncScope(() => runningJob.run(attempt.context, () => attempt.run(now)));
     }
   }
 
