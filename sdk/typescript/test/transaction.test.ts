@@ -65,7 +65,10 @@ test("what is not a transaction, or cannot be submitted, is refused", async (t) 
   const client = createClient({ engine: url, retryFor: "5m" });
   const withoutBegin = await pool.connect();
   t.after(() => withoutBegin.release());
-  for (const tx of [pool, sql, withoutBegin, null, {}, () => {}]) {
+  const query = (text: string, values: string[]) => pool.query(text, values);
+  const likeTypeOrm = { query };
+  const likeKnex = Object.assign(query.bind(undefined), { queryBuilder() {} });
+  for (const tx of [pool, sql, withoutBegin, likeTypeOrm, likeKnex, null, {}, () => {}]) {
     await assert.rejects(client.submit(Echo.job(1), { tx: tx as never }), /InvalidError: tx/);
   }
   await assert.rejects(withPg((tx) => client.submit(Echo.job("x".repeat(2e6)), { tx })), InvalidError);

@@ -69,10 +69,12 @@ function executorOf(tx: Transaction): Execute {
   if (typeof members.getTransactionStatus === "function" && members.getTransactionStatus() === "I") {
     throw new InvalidError('tx: this client has no open transaction; await its query("BEGIN") first');
   }
-  for (const method of [members.unsafe, members.query]) {
-    if (typeof method === "function") return method.bind(tx);
-  }
-  if (typeof tx === "function") return tx;
+  if (typeof members.unsafe === "function") return members.unsafe.bind(tx);
+  // The pools of other libraries have a method `query` too, and those of Knex are functions.
+  const isOfPg = "connectionParameters" in members;
+  const isOfKnex = "queryBuilder" in members;
+  if (isOfPg && typeof members.query === "function") return members.query.bind(tx);
+  if (!isOfKnex && typeof tx === "function") return tx;
   throw new InvalidError("tx: pass a client of pg, a transaction of postgres, or a function (sql, parameters) that runs a statement");
 }
 
