@@ -78,3 +78,31 @@ test("what is not a transaction, or cannot be submitted, is refused", async (t) 
   node.after(circle.add(Echo.job(2)).after(node));
   await assert.rejects((await withPg((tx) => client.submit(circle, { tx }))).wait(), /refused after.*cycle/);
 });
+
+test("a change that cannot be part of a transaction refuses one", async () => {
+  const client = createClient({ engine: url, retryFor: "5m" });
+  const run = client.run(newRunId());
+  const options: object = { tx: async () => {} };
+  const changes = [
+    () => Echo.call(client, 1, options),
+    () => Note.send(run, "wait", 1, options),
+    () => Note.request(run, 1, options),
+    () => run.cancel(options),
+    () => run.retry(options),
+    () => run.dismiss(options),
+    () => run.giveUp("node", options),
+    () => run.append(() => {}, options),
+    () => run.seal(options),
+    () => run.approve("question", options),
+    () => run.reject("question", "no", options),
+    () => run.approvalLink("question", "ada", options),
+    () => client.putKind(Echo, options),
+    () => client.putSchedule({ name: "daily", cron: "0 0 * * *", work: Echo.job(1) }, options),
+    () => client.applySchedules("owner", [], options),
+    () => client.triggerSchedule("daily", options),
+    () => client.deleteSchedule("daily", options),
+    () => client.putLimit({ match: "resource", running: 1 }, options),
+    () => client.deleteLimit("resource", options),
+  ];
+  for (const change of changes) await assert.rejects(change, /InvalidError.*"tx"/, String(change));
+});

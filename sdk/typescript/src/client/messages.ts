@@ -51,7 +51,7 @@ export async function sendSignal(run: Run, path: string, signal: string, value: 
   let isTaken = false;
   await aroundMessage(middleware, { signal, headers: {} }, async () => {
     const request = { workflowId: run.id, path, signal, value: await codecs.encode(value) };
-    const answer = await connection.ask(`send ${signal}`, WorkflowService.method.signal, request, { signal: options?.signal });
+    const answer = await connection.ask(`send ${signal}`, WorkflowService.method.signal, request, options);
     checkWaitEnded(`send ${signal}`, answer, "succeeded");
     isTaken = !answer.notTaken;
   });
