@@ -1,15 +1,12 @@
 // The proxy of the conformance suite hides the members of a cluster. Here, proxies before one engine play those members.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
-import { createServer, request as httpRequest } from "node:http";
-import type { AddressInfo } from "node:net";
-import { pipeline } from "node:stream";
-import { buffer } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { HeartbeatRequestSchema } from "../src/gen/heddle/v1/worker_pb.js";
 import { createClient, job, workflow } from "../src/index.js";
 import { sharedEngine } from "./support/engine.js";
+import { startProxy } from "./support/proxy.js";
 import { startWorker } from "./support/worker.js";
 
 const Task = job("task");
@@ -24,21 +21,14 @@ function withoutWait(heartbeat: Uint8Array): Uint8Array {
 // Its `calls` emits the name of each method that is called.
 async function startMember(t: TestContext, headers: Record<string, string> = {}) {
   const calls = new EventEmitter();
-  const server = createServer((request, response) => {
-    const method = request.url!.split("/").at(-1)!;
-    calls.emit(method);
-    delete request.headers["content-length"];
-    const passedOn = httpRequest(engine + request.url, { method: "POST", headers: request.headers }, (answer) => {
-      pipeline(answer, response.writeHead(answer.statusCode!, { ...answer.headers, "heddle-members": "", ...headers }), () => {});
-    });
-    passedOn.on("error", () => response.destroy());
-    response.on("close", () => response.writableFinished || passedOn.destroy());
-    buffer(request).then((body) => passedOn.end(method === "Heartbeat" ? withoutWait(body) : body), () => response.destroy());
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close().closeAllConnections());
-  const kill = () => server.on("connection", (socket) => socket.destroy()).closeAllConnections();
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, calls, kill };
+  const proxy = await startProxy(t);
+  proxy.answerHeaders = { "heddle-members": "", ...headers };
+  proxy.treat = (request) => {
+    calls.emit(request.method);
+    if (request.method === "Heartbeat") request.body = Buffer.from(withoutWait(request.body));
+    return "pass";
+  };
+  return { ...proxy, calls };
 }
 
 test("a worker moves to the leader, and back when it cannot reach that", async (t) => {

@@ -13,7 +13,7 @@ import { Connection } from "../rpc/connection.js";
 import type { WrapTransport } from "../rpc/engine.js";
 import { type ConnectionOptions, connectionSettings } from "../rpc/settings.js";
 import { checkKeys, checkList, checkRequiredText, invalid } from "../values/check.js";
-import { defaultLogger, type Logger } from "../values/logger.js";
+import { checkLogger, defaultLogger, type Logger } from "../values/logger.js";
 import { uuidV7 } from "../values/uuid.js";
 import { type Limit, limitRequest } from "./limit.js";
 import { aroundSubmit, type ClientMiddleware } from "./middleware.js";
@@ -74,9 +74,7 @@ export function createClientWith(options: ClientOptions, wrapTransport?: WrapTra
     const { submit, message }: ClientMiddleware = Object(each);
     if (!submit && !message) throw invalid(field, each, "must have a method submit or message");
   });
-  if (Object.keys(defaultLogger).some((level) => typeof logger?.[level as keyof Logger] !== "function")) {
-    throw new InvalidError("logger: must have the methods debug, info, warn and error");
-  }
+  checkLogger("logger", logger);
   const connection = new Connection(connectionSettings(options), logger, wrapTransport);
   const senders = { submitter: new Submitter(connection), waiter: new Waiter(connection, logger) };
   return new Client({ connection, codecs: new CodecChain(options.codecs), logger, middleware, schema, ...senders });

@@ -4,12 +4,11 @@ import { OnConflict, type Submission, type SubmitResult, WorkflowService } from 
 import { unlessAborted } from "../rpc/abort.js";
 import type { Connection, Try } from "../rpc/connection.js";
 import { engineFailure, toHeddleError } from "../rpc/failures.js";
-import { partBytes } from "../rpc/http.js";
+import { maxRequestBytes } from "../rpc/http.js";
 import { originHeader } from "./origin.js";
 import { sizeOf, submitStream } from "./submit-stream.js";
 
 const maxGroupSize = 1000;
-const maxGroupBytes = partBytes - (16 << 10);
 const maxRequests = 4;
 // While a request is under way, another one starts only for this many submissions.
 const minQueueForAnotherRequest = 250;
@@ -79,7 +78,7 @@ export class Submitter {
     let bytes = 0;
     for (const pending of this.#queue) {
       bytes += pending.size;
-      if (group.length === maxGroupSize || (group.length > 0 && bytes > maxGroupBytes)) break;
+      if (group.length === maxGroupSize || (group.length > 0 && bytes > maxRequestBytes)) break;
       this.#queue.delete(pending);
       group.push(pending);
     }

@@ -134,7 +134,6 @@ export function standInHost(client: Client, open: OpenFlow, state: FlowState): F
     lease: { ...(open.job ?? create(LeaseSchema)), flow: true },
     context: silent as JobContext, // Only steps would use the rest.
     client,
-    hidesPayloads: false,
     abortReason: undefined,
     onAbort: () => ignore,
     stateOfNewFlow: () => undefined,

@@ -11,7 +11,10 @@ import { failure } from "./failures.js";
 import type { ConnectionSettings } from "./settings.js";
 
 /** The longest body that is sure to pass a proxy. It is half of what nginx lets through by default. */
-export const partBytes = 512 << 10;
+const partBytes = 512 << 10;
+
+/** How large the items of one request may be together, so that it passes a proxy in one part. */
+export const maxRequestBytes = partBytes - (16 << 10);
 
 // This is short, because another engine can be tried.
 const connectTimeoutMs = 5000;

@@ -2,12 +2,12 @@ import { create } from "@bufbuild/protobuf";
 import { InvalidError } from "../errors.js";
 import { type FlowState, FlowStateSchema, type Round } from "../gen/heddle/v1/flow_pb.js";
 import { FlowReadSchema, type LeasedRound, ReportStatus, type StoredRound, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { maxRequestBytes } from "../rpc/http.js";
 import { Retries } from "../rpc/retries.js";
 import type { Attempt } from "./attempt.js";
 import { unitePlaces } from "./call-cache.js";
 import type { FlowHost } from "./flow-host.js";
 import { flowAbilities } from "./group-sender.js";
-import { maxRequestBytes } from "./link.js";
 import { reasonText } from "./refusals.js";
 import { roundBytes } from "./report.js";
 import { sharedNow } from "./timers.js";
@@ -19,7 +19,6 @@ const maxReadsPerRequest = 100;
 export class AttemptFlowHost implements FlowHost {
   readonly lease;
   readonly context;
-  readonly hidesPayloads;
   readonly #attempt: Attempt;
   /** The engine's last time, and when it arrived. The clock of a simulated engine stands still during a round. */
   #clock: { nowUs: bigint; arrivedAt: number; simulated?: boolean };
@@ -27,7 +26,6 @@ export class AttemptFlowHost implements FlowHost {
   constructor(attempt: Attempt) {
     this.lease = attempt.lease;
     this.context = attempt.context;
-    this.hidesPayloads = attempt.grant.hidesPayloads;
     this.#attempt = attempt;
     this.#clock = attempt.grant;
   }

@@ -12,8 +12,6 @@ export interface FlowHost {
   readonly context: JobContext;
   /** The client of the worker. */
   readonly client: Client;
-  /** Errors must not quote payloads, because viewers see errors but no payloads. */
-  readonly hidesPayloads: boolean;
   /** Why the attempt has to stop: a cancel, a lost lease or the worker's stop. Until then it is undefined. */
   readonly abortReason: Error | undefined;
   /** Calls the listener when the attempt has to stop, and returns a function that removes it. It is cheaper than a signal. */

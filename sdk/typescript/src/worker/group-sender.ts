@@ -3,7 +3,8 @@ import type { FlowState } from "../gen/heddle/v1/flow_pb.js";
 import {
   type FlowRead, type LeasedRound, type ReportStatus, type StepResult, type StoredRound, type StoreStepsResponse, WorkerService,
 } from "../gen/heddle/v1/worker_pb.js";
-import { type Link, maxRequestBytes, storeTimeoutMs } from "./link.js";
+import { maxRequestBytes } from "../rpc/http.js";
+import { type Link, storeTimeoutMs } from "./link.js";
 
 const maxItemsPerRequest = 2000;
 

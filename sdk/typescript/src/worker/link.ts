@@ -3,12 +3,8 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { ShutdownError } from "../errors.js";
 import type { Engine, Engines } from "../rpc/engines.js";
 import { canRetry, toHeddleError } from "../rpc/failures.js";
-import { partBytes } from "../rpc/http.js";
 import { Retries } from "../rpc/retries.js";
 import { Wakeup } from "./timers.js";
-
-/** A request of this size passes a proxy in one part. */
-export const maxRequestBytes = partBytes - (16 << 10);
 
 /** How long one request about steps or the calls of a flow may take. */
 export const storeTimeoutMs = 15_000;

@@ -3,7 +3,7 @@ import { InvalidError } from "../errors.js";
 import type { Handler } from "../kinds/handler.js";
 import { checkBoolean, checkFields, checkInteger, checkList, checkRequiredText, type Checks, invalid } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
-import type { Logger } from "../values/logger.js";
+import { checkLogger, type Logger } from "../values/logger.js";
 import { guardedLogger } from "./logs.js";
 import type { WorkerMiddleware } from "./middleware.js";
 
@@ -88,11 +88,6 @@ export function checkHandler(field: string, value: unknown): void {
 function checkMiddleware(field: string, value: unknown): void {
   const methods = ["attempt", "step", "headers"];
   if (!methods.some((name) => hasMethod(value, name))) throw invalid(field, value, `must have one of the methods ${methods.join(", ")}`);
-}
-
-function checkLogger(field: string, value: unknown): void {
-  const methods = ["debug", "info", "warn", "error"];
-  if (!methods.every((name) => hasMethod(value, name))) throw invalid(field, value, `must have the methods ${methods.join(", ")}`);
 }
 
 function checkSignal(field: string, value: unknown): void {

@@ -2,9 +2,9 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { messageOf } from "../errors.js";
 import { type JobNews, JobNewsSchema, LogLinesSchema, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { maxRequestBytes } from "../rpc/http.js";
 import type { Attempt } from "./attempt.js";
 import { storableText } from "./ending.js";
-import { maxRequestBytes } from "./link.js";
 import type { Runtime } from "./runtime.js";
 import { Wakeup } from "./timers.js";
 

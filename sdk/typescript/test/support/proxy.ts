@@ -21,7 +21,16 @@ export type Treatment = "pass" | "lose" | "hang" | { status: number; headers?: R
 /** Starts a proxy that stops with its test. Set its `treat` to spoil requests. */
 export async function startProxy(t: TestContext, tls?: https.ServerOptions) {
   const engine = await sharedEngine();
-  const proxy = { url: "", requests: [] as SeenRequest[], treat: (_request: SeenRequest): Treatment => "pass" };
+  const proxy = {
+    url: "",
+    requests: [] as SeenRequest[],
+    /** It may also replace the body of the request. */
+    treat: (_request: SeenRequest): Treatment => "pass",
+    /** These replace the engine's own headers in each answer. */
+    answerHeaders: {} as Record<string, string>,
+    /** Drops all connections from now on. The port stays taken, so that no other test gets it. */
+    kill: (): void => server.on("connection", (socket) => socket.destroy()).closeAllConnections(),
+  };
 
   async function serve(request: http.IncomingMessage, response: http.ServerResponse) {
     const seen = { method: request.url!.split("/").at(-1)!, headers: request.headers, body: await buffer(request) };
@@ -29,16 +38,17 @@ export async function startProxy(t: TestContext, tls?: https.ServerOptions) {
     const treatment = proxy.treat(seen);
     if (treatment === "hang") return;
     if (typeof treatment === "object") return void response.writeHead(treatment.status, treatment.headers).end(treatment.body);
-    const upstream = http.request(engine.url + request.url, { method: "POST", headers: request.headers, agent: false }, (answer) => {
+    const { "content-length": _length, ...headers } = request.headers;
+    const upstream = http.request(engine.url + request.url, { method: "POST", headers, agent: false }, (answer) => {
       if (treatment === "lose") response.destroy();
-      else answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
+      else answer.pipe(response.writeHead(answer.statusCode!, { ...answer.headers, ...proxy.answerHeaders }));
     });
     upstream.on("error", () => response.destroy());
     response.on("close", () => upstream.destroy());
     upstream.end(seen.body);
   }
 
-  const server = tls ? https.createServer(tls) : http.createServer();
+  const server: http.Server = tls ? https.createServer(tls) : http.createServer();
   server.keepAliveTimeout = 0;
   server.on("request", (request, response) => serve(request, response).catch(() => response.destroy()));
   await once(server.listen(0, "127.0.0.1"), "listening");
