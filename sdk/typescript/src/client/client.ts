@@ -1,6 +1,7 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { type Codec, CodecChain } from "../codec/chain.js";
 import { HeddleError, InvalidError, messageOf, NotFoundError, withLocation } from "../errors.js";
+import { refuseInFlow } from "../flow/scope.js";
 import { KindService } from "../gen/heddle/v1/kind_pb.js";
 import { LimitService } from "../gen/heddle/v1/limit_pb.js";
 import { ScheduleService } from "../gen/heddle/v1/schedule_pb.js";
@@ -246,6 +247,7 @@ export class Client {
 
   // Passes work through the middleware and the codecs. It then goes to the engine, into the transaction, or into `collected`.
   async #throughMiddleware<R>(work: Work<R>, plain: Submission, { tx, signal }: SubmitOptions, collected?: Submission[]): Promise<Run<R>> {
+    refuseInFlow("submit");
     const outgoing = { name: work instanceof Job ? work.kind : work.name, work, headers: plain.headers };
     const run = await aroundSubmit(this.middleware, outgoing, async () => {
       checkHeaders("headers", plain.headers);

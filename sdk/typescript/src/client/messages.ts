@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { create } from "@bufbuild/protobuf";
 import { InvalidError, NoResultError, RefusedError, RejectedError } from "../errors.js";
+import { refuseInFlow } from "../flow/scope.js";
 import { MessageState, type PostRequest, PostRequestSchema, type PostResponse, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
 import type { Job } from "../kinds/job.js";
 import { checkHeaders } from "../kinds/options.js";
@@ -48,6 +49,7 @@ export function requestReply(to: Recipient, signal: string, value: Uint8Array, o
 /** Sends a plain payload to the wait at a path, and reports whether the wait takes it. */
 export async function sendSignal(run: Run, path: string, signal: string, value: Uint8Array, options?: CallOptions): Promise<boolean> {
   const { connection, codecs, middleware } = clientOf(run);
+  refuseInFlow(`send ${signal}`);
   let isTaken = false;
   await aroundMessage(middleware, { signal, headers: {} }, async () => {
     const request = { workflowId: run.id, path, signal, value: await codecs.encode(value) };
@@ -89,6 +91,7 @@ class Post {
   }
 
   async deliver(): Promise<Run> {
+    refuseInFlow(this.#operation);
     const { middleware } = this.#client;
     const { signal, headers, start } = this.#plain;
     const flow = this.#flow;

@@ -1,9 +1,11 @@
+import { InvalidError } from "../errors.js";
 import type { JobSpec } from "../gen/heddle/v1/common_pb.js";
 import type { Job } from "../kinds/job.js";
 import type { JobOptions } from "../kinds/options.js";
 import { checkKeys } from "../values/check.js";
 import { stuck } from "./exit.js";
 import type { Round } from "./round.js";
+import { runningFlow } from "./scope.js";
 import { quote } from "./text.js";
 
 const changeable = ["queue", "priority", "key", "tenant", "timeout", "heartbeatTimeout", "retry", "tags", "headers"] as const;
@@ -25,6 +27,13 @@ export class Again {
     this.#kind = job.kind;
     this.args = job.args;
     this.options = options && { ...job.spec(), args: new Uint8Array() };
+    const driver = runningFlow.getStore();
+    if (driver) driver.omissions.hasCalledAgain = true;
+  }
+
+  /** @internal Refuses to be stored as the result of a step or a job. */
+  toJSON(): never {
+    throw new InvalidError("JSON cannot hold what again returns; return that from the function of the flow");
   }
 
   /** @internal Throws if the flow cannot begin anew in this way. */

@@ -4,12 +4,14 @@ import { RejectedError, UndecidedError } from "../errors.js";
 import { JobOptionsSchema, type NodeSpec, Outcome } from "../gen/heddle/v1/common_pb.js";
 import { CallType } from "../gen/heddle/v1/flow_pb.js";
 import { buildGraph } from "../graph/graph.js";
-import type { Wait } from "../graph/waits.js";
-import type { Job } from "../kinds/job.js";
+import { approval, type Wait } from "../graph/waits.js";
+import { Job } from "../kinds/job.js";
 import type { Kind } from "../kinds/kind.js";
 import type { JobOptions } from "../kinds/options.js";
-import type { Decision } from "../kinds/question.js";
+import type { Decision, Question } from "../kinds/question.js";
+import type { UniqueOptions } from "../kinds/unique.js";
 import { invalid } from "../values/check.js";
+import type { Duration } from "../values/duration.js";
 import type { Schema } from "../values/schema.js";
 import type { Call } from "./call.js";
 import { argsAdvice, argsDifference } from "./compare.js";
@@ -20,7 +22,9 @@ import type { CallKey, Round } from "./round.js";
 import { quote } from "./text.js";
 
 /** The options of a child. Its `name` is that of the call, and may be used once. Without one, the kind's name is numbered. */
-export interface ChildOptions<R> extends JobOptions {
+export interface ChildOptions<R> extends Omit<JobOptions, keyof UniqueOptions> {
+  /** A child cannot have a unique key. If its kind has `uniqueByArgs`, set this to false. */
+  uniqueByArgs?: boolean;
   /** Takes the work back if it has succeeded, and the flow then fails or is cancelled. It makes calls as the flow does. */
   undo?(result: R): unknown;
 }
@@ -30,6 +34,12 @@ export function checkFunction(field: string, value: unknown): void {
   if (typeof value !== "function") throw invalid(field, typeof value, "must be a function");
 }
 
+/** Throws unless a method of f has got a name and a second argument. */
+export function checkNameComesFirst(method: string, name: unknown, second: unknown): void {
+  if (typeof name === "string" && second !== undefined) return;
+  throw stuck(`f.${method} needs a name, and a second argument that is not undefined; write f.${method}("a name", ...)`);
+}
+
 /** Returns the key of the call that starts a job. `ownName` is the name in the options of that call. */
 export function callKeyOf(job: Job, type: CallType, ownName: string | undefined): CallKey {
   return { name: job.options.name ?? job.name.replaceAll("/", "-"), isExact: Boolean(ownName), type, kind: job.kind };
@@ -37,6 +47,10 @@ export function callKeyOf(job: Job, type: CallType, ownName: string | undefined)
 
 /** Returns the node of a job or a wait, with the headers of the flow's trace. */
 export function nodeOf(round: Round, work: Job | Wait, name: string): NodeSpec {
+  if (work instanceof Job && work.hasUniqueOptions) {
+    const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false" : "leave out unique and its options";
+    throw stuck(`the child of kind ${quote(work.kind)} cannot have a unique key; ${cure}, or submit it in a step as a run of its own`);
+  }
   const spec = buildGraph((group) => group.add(work)).nodes[0] as NodeSpec;
   const headers = round.host.outgoingHeaders();
   const { node } = spec;
@@ -105,14 +119,15 @@ function addCallWithNode(round: Round, key: CallKey, node: NodeSpec, bytes: numb
   return call;
 }
 
-/** Asks the question of the wait that `makeWait` returns. */
-export function askQuestion(round: Round, plainName: string, makeWait: () => Wait): Future<Decision> {
+/** Puts a question to people, without waiting for their decision. */
+export function askQuestion(round: Round, plainName: string, question: Question, options?: { within?: Duration }): Future<Decision> {
   const call = round.driver.request(() => {
+    checkNameComesFirst("ask", plainName, question);
     const key = { name: plainName, type: CallType.APPROVAL, kind: "" };
     const { name, stored } = round.findCall(key);
     if (stored) return stored;
     if (round.isHalted) return round.neverStoredCall(name);
-    const wait = makeWait();
+    const wait = approval(question, options);
     return addCallWithNode(round, key, nodeOf(round, wait, name), wait.spec().question?.text.length ?? 0);
   });
   return new Future(call, readDecision);

@@ -1,24 +1,21 @@
-import { CallType } from "../gen/heddle/v1/flow_pb.js";
 import type { Waiter } from "./answers.js";
+import { CallPromise } from "./call-promise.js";
 import type { Call } from "./call.js";
-import { type Exit, exitAfterReturn, exitAfterThrow, exitOf, ExitSignal, RefusedCall, stuck, type Wakers } from "./exit.js";
-import { runInFlow } from "./rejections.js";
+import { type Exit, exitOf, ExitSignal, RefusedCall, stuck, type Wakers } from "./exit.js";
+import { exitAfterReturn, exitAfterThrow } from "./function-end.js";
+import { Omissions } from "./omissions.js";
+import { Rejections } from "./rejections.js";
 import type { Round } from "./round.js";
-import { quote } from "./text.js";
+import { runningFlow } from "./scope.js";
 
 // It is taken now, because the fake timers of a test framework may replace it.
 const { nextTick } = process;
 
 const foreignPromise = "a promise that is not one of its calls; put that work into f.step, and use f.sleep for timers";
 
-const typesOfWork = new Set([CallType.STEP, CallType.CHILD, CallType.MAP]);
-
-/** Returns a promise that is never settled. It is a new one each time, because a shared one would keep its awaiters in memory. */
-export function never<T>(): Promise<T> {
-  return new Promise(ignore);
-}
-
-function ignore(): void {}
+/** A function that makes so many calls after it was stopped is in a loop without await, and would block the worker for ever. */
+const maxIgnoredRequests = 100_000;
+const endlessLoop = "the flow has made over 100,000 calls without an await between them; await each call of the loop";
 
 /** If it is called from a microtask, it resolves once all microtasks have run, and before any timer or I/O. */
 function microtasksDone(): Promise<void> {
@@ -36,24 +33,31 @@ export class Driver {
   functionNumber = 0;
   /** Counts what the function has asked of the round. */
   requests = 0;
+  omissions: Omissions;
+  readonly rejections: Rejections;
 
   /** The function has got an answer, and is not at rest yet. Only then may it make calls. */
   #mayCall = false;
   /** The function has returned or thrown, but may have left steps behind. */
   #functionEnd?: Exit;
   #exit?: Exit;
-  /** The first step or child whose promise the function has got since its last answer. It cannot have awaited that yet. */
-  #newWork?: Call;
+  #ignoredRequests = 0;
 
-  constructor(private readonly round: Round) {}
+  constructor(private readonly round: Round) {
+    this.omissions = new Omissions(round);
+    this.rejections = new Rejections(round);
+  }
+
+  /** The code that is running now belongs to the function, and follows from its start or from an answer. */
+  get isFunctionRunning(): boolean {
+    return this.#mayCall && runningFlow.getStore() === this;
+  }
 
   /** Runs a function until it ends or has to wait. No step is running afterwards, unless it was abandoned. */
   async run(fn: () => unknown): Promise<Exit> {
     this.#reset();
     await undefined; // See microtasksDone.
-    this.#mayCall = true;
-    this.#call(fn);
-    await this.#untilAtRest();
+    await this.#runUntilAtRest(() => this.#call(fn));
     while (!this.#exit) {
       try {
         await this.#advance();
@@ -61,6 +65,7 @@ export class Driver {
         this.#end(exitOf(thrown));
       }
     }
+    if (this.#exit.type === "returned") this.rejections.logIgnoredFailures();
     return this.round.steps.drain(this.#exit);
   }
 
@@ -69,7 +74,8 @@ export class Driver {
     this.refusedCall = undefined;
     this.#functionEnd = undefined;
     this.#exit = undefined;
-    this.#newWork = undefined;
+    this.#ignoredRequests = 0;
+    this.omissions = new Omissions(this.round);
     this.round.answers.clear();
     this.round.waits.clear();
   }
@@ -78,34 +84,41 @@ export class Driver {
     const number = this.functionNumber;
     const onEnd = (exit: Exit) => {
       if (number !== this.functionNumber) return;
-      if (this.#mayCall) this.#functionEnd = this.#checkAwaited(exit);
-      else this.#endAsStuck(new Error(`the flow has waited for ${foreignPromise}`));
+      if (this.#mayCall) this.#functionEnd = exit;
+      else this.endAsStuck(new Error(`the flow has waited for ${foreignPromise}`));
     };
-    runInFlow(this.round, async () => fn()).then(
+    runningFlow.run(this, async () => fn()).then(
       (value) => onEnd(exitAfterReturn(value)),
       (thrown) => onEnd(exitAfterThrow(thrown)),
     );
   }
 
-  /** A flow may leave work behind. An undo function may not, because a refund that fails would then count as done. */
-  #checkAwaited(exit: Exit): Exit {
-    if (exit.type !== "returned" || !this.#newWork) return exit;
-    const { isUndoing, isPastReplay, host } = this.round;
-    const { name } = this.#newWork;
-    if (isUndoing) return stuck(`an undo function has not awaited its call ${quote(name)}; await it, or return its promise`).exit;
-    if (isPastReplay) host.context.log.warn("the flow has returned without awaiting a call, so no code after it will run", { call: name });
-    return exit;
-  }
-
   /** If the function was forgotten to wait for a call, it is too late to make the flow stuck, and only the log can tell. */
-  #endAsStuck(error: Error): void {
+  endAsStuck(error: Error): void {
     if (this.#exit?.type === "parked") this.round.host.context.log.error(error.message);
     this.#end({ type: "stuck", error });
   }
 
-  async #untilAtRest(): Promise<void> {
+  async #runUntilAtRest(start?: () => void): Promise<void> {
+    this.#mayCall = true;
+    this.rejections.startWatching();
+    start?.();
     await microtasksDone();
     this.#mayCall = false;
+    this.rejections.stopWatching();
+    const omission = this.#findOmission();
+    if (omission) this.#exit = stuck(omission).exit;
+  }
+
+  #findOmission(): string | undefined {
+    const end = this.#functionEnd;
+    // Such a loop has also exceeded the bound on calls, which must not fail the flow here.
+    if (this.#ignoredRequests > maxIgnoredRequests) return endlessLoop;
+    if (this.#exit || end?.type === "stuck") return undefined;
+    const unawaitedWait = this.omissions.findUnawaitedWait();
+    if (unawaitedWait) return unawaitedWait;
+    if (!end) return this.omissions.findWhileWaiting();
+    return end.type === "returned" ? this.omissions.findAfterReturn(end.value) : undefined;
   }
 
   #end(exit: Exit): void {
@@ -138,16 +151,14 @@ export class Driver {
     this.round.replies.noteAnswer(waiter);
     this.round.noteAnswerRead(waiter.call);
     waiter.settle();
-    this.#newWork = undefined;
-    this.#mayCall = true;
-    return this.#untilAtRest();
+    return this.#runUntilAtRest();
   }
 
   /** Returns the exit of a function for which the round has no more answers. */
   #exitAtRest(): Exit {
     const { answers, waits, isHalted, isUndoing } = this.round;
     if (answers.waiters.size === 0 && !this.refusedCall) {
-      const hint = "; the promises of the flow's function are over, so use start there and get here, or the option undo";
+      const hint = "; it cannot await a promise of the flow's function either, so keep a future from start, and call its get";
       throw stuck(isUndoing ? `an undo function waits for ${foreignPromise}${hint}` : `the flow waits for ${foreignPromise}`);
     }
     const children = [...answers.waiters].map(({ call }) => call).filter((call) => call.isRunning);
@@ -167,13 +178,18 @@ export class Driver {
 
   /** Does something that the function has asked for. It returns undefined if the function, or this branch, must not go on. */
   request<T>(action: () => T): T | undefined {
-    if (!this.#mayCall) return void this.#refuseStrayCall();
-    if (this.#exit) return undefined;
+    if (this.#ignoredRequests > maxIgnoredRequests) throw new Error(endlessLoop);
+    if (!this.isFunctionRunning) this.refuseOutsideFunction("made a call");
+    if (this.#exit) {
+      this.#ignoredRequests++;
+      return undefined;
+    }
     this.requests++;
     try {
       return action();
     } catch (thrown) {
       if (thrown instanceof RefusedCall) {
+        this.#ignoredRequests++;
         this.refusedCall ??= thrown;
         this.round.hasSkippedCall = true;
       } else {
@@ -183,29 +199,31 @@ export class Driver {
     }
   }
 
-  #refuseStrayCall(): void {
-    const inStep = "inside a step, which later rounds skip; make the call before or after the step";
-    const error = new Error(`the flow has made a call ${inStep}. Or it has waited for ${foreignPromise}`);
-    this.#endAsStuck(error);
+  /** Makes the flow stuck, because other code has done what only its function may. `action` names that, as in "made a call". */
+  refuseOutsideFunction(action: string): void {
+    const inStep = `${action} inside a step or a callback, which later rounds skip; do that in the function, before or after the step`;
+    const error = new Error(`the flow has ${runningFlow.getStore() === this ? `waited for ${foreignPromise}` : inStep}`);
+    this.endAsStuck(error);
     this.round.steps.abandon(error); // A step that waits for its call would never return.
   }
 
   /** Returns the promise of a call, and its waiter. `read` returns the answer, or throws the error for the function. */
   promise<T>(call: Call, read: () => T): { promise: Promise<T>; waiter: Waiter } {
-    const waiter = { call, settle: ignore };
-    const promise = new Promise<T>((resolve, reject) => {
+    const waiter = { call, settle() {} };
+    const promise = new CallPromise<T>(call, (resolve, reject) => {
       waiter.settle = () => {
+        promise.isSettled = true;
         try {
           resolve(read());
         } catch (thrown) {
           if (thrown instanceof ExitSignal) throw thrown;
-          promise.catch(ignore); // The function may look at it later, or never.
+          promise.markHandled();
           reject(thrown);
         }
       };
     });
     this.round.answers.add(waiter);
-    if (typesOfWork.has(call.data.type)) this.#newWork ??= call;
+    this.omissions.add(promise);
     return { promise, waiter };
   }
 }

@@ -5,7 +5,7 @@ import type { Signal } from "../kinds/signal.js";
 import { checkKeys, invalid } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
 import { decodeValue } from "../values/json.js";
-import { never } from "./driver.js";
+import { never } from "./call-promise.js";
 import { stuck } from "./exit.js";
 import { Future } from "./future.js";
 import { applySchema, readMessage, whyUnreadable } from "./read.js";
@@ -27,6 +27,7 @@ const maxDueMs = Date.UTC(9999, 11, 31);
 
 /** Returns the event that comes when the wait has lasted for a while. A negative number counts as 0. */
 export function durationEvent(duration: Duration, field: string): WaitEvent {
+  if (types.isDate(duration)) throw stuck(`${field} is a Date; to wait until a time, use f.sleepUntil or f.first`);
   const millis = typeof duration === "number" && duration < 0 ? 0 : toMillis(duration, field);
   return { dueUs: (beganUs) => beganUs + Math.round(millis * 1000) };
 }
@@ -63,7 +64,7 @@ export function eventOf(round: Round, key: string, event: FlowEvent): WaitEvent 
   if (types.isDate(event)) return timeEvent(event, field);
   if (typeof event === "number" || typeof event === "string") return durationEvent(event, field);
   if (event && "valueSchema" in event) return signalEvent(event);
-  throw stuck(`${field} must be a future, a signal, a duration or a Date; for a child, use start instead of run`);
+  throw stuck(`${field} must be a future, a signal, a duration or a Date; use start instead of run, and a signal instead of its receive`);
 }
 
 /** Takes the oldest message of a signal, or returns undefined once the limit is over. */

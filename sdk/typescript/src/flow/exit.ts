@@ -1,7 +1,7 @@
 // The ways in which the function of a flow, an undo function or a whole round can end.
 import { ControlError, noRetry } from "../control.js";
 import { CodedError, messageOf, OutcomeError, RejectedError, TimeoutError, UndecidedError } from "../errors.js";
-import { Job } from "../kinds/job.js";
+import { Ending } from "../gen/heddle/v1/worker_pb.js";
 import type { Call } from "./call.js";
 
 /** What wakes a parked flow. A time of 0 is none. */
@@ -22,18 +22,18 @@ export type Exit =
   // The round stores nothing more, and the next one starts at once.
   | { type: "rerun" }
   // A step has failed, and is tried again in a later round.
-  | { type: "backoff"; error: Error; tries: number }
+  | { type: "backoff"; error: ControlError; tries: number }
   // A request has failed, or the attempt was told to stop. The round stores nothing more.
   | { type: "interrupted"; error: Error }
   // The code is at fault. The round stores nothing more.
   | { type: "stuck"; error: Error };
 
-/** Is thrown inside the round to end the function. It never reaches the user's code, which could catch it. */
+/** The round throws this to end the function. It never reaches the user's code, which could catch it. */
 export class ExitSignal {
   constructor(readonly exit: Exit) {}
 }
 
-/** Is thrown at a call that a halted function may not make. It stops only the branch that has made the call. */
+/** The round throws this at a call that a halted function may not make. It stops only the branch that has made the call. */
 export class RefusedCall {
   constructor(readonly newCall?: string) {}
 }
@@ -63,7 +63,12 @@ const errorsThatEndFlows = [OutcomeError, ControlError, CodedError, RejectedErro
 /** Reports whether an error is a failure of the work, and not a mistake in the code. Promise.any wraps several of them. */
 export function endsFlow(thrown: unknown): thrown is Error {
   if (thrown instanceof AggregateError) return thrown.errors.length > 0 && thrown.errors.every(endsFlow);
-  return errorsThatEndFlows.some((type) => thrown instanceof type);
+  return errorsThatEndFlows.some((type) => thrown instanceof type) && !asksForAnotherTry(thrown);
+}
+
+/** Reports whether an error comes from snooze, throttled or retryAfter. */
+export function asksForAnotherTry(thrown: unknown): boolean {
+  return thrown instanceof ControlError && (thrown.ending === Ending.SNOOZED || thrown.ending === Ending.FAILED);
 }
 
 /** The error of a flow whose function has thrown by mistake. It has no cause, which could choose how the attempt ends. */
@@ -74,16 +79,4 @@ export class BugError extends Error {
     const frames = isError ? (String(thrown.stack).match(/\n +at .*/g) ?? []) : [];
     super(`the function has thrown ${what}; correct the code, or throw f.fail(...) to end the flow\n${frames.join("")}`.trimEnd());
   }
-}
-
-/** Returns the exit of a function that has returned. Some values show that it has not done what it was meant to. */
-export function exitAfterReturn(value: unknown): Exit {
-  if (value instanceof Error) return stuck("the function has returned an error; throw it, or return its message").exit;
-  if (value instanceof Job) return stuck("the function has returned a job, which nothing would run; use run(f, ...) instead of job").exit;
-  return { type: "returned", value };
-}
-
-/** Returns the exit of a function that has thrown. */
-export function exitAfterThrow(thrown: unknown): Exit {
-  return endsFlow(thrown) ? { type: "failed", error: thrown } : { type: "stuck", error: new BugError(thrown) };
 }

@@ -1,8 +1,9 @@
 // What follows the end of a flow's function: waiting for its children, undoing its work, and the report of the round.
 import { ControlError, controlOf } from "../control.js";
-import { messageOf, TimeoutError } from "../errors.js";
+import { messageOf, TimeoutError, withLocation } from "../errors.js";
 import { CallType } from "../gen/heddle/v1/flow_pb.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
+import { encodeValue } from "../values/json.js";
 import { encodeResult, lostResult } from "../values/result.js";
 import type { RoundResult } from "../worker/flow-host.js";
 import { Again } from "./again.js";
@@ -43,6 +44,8 @@ async function checkSuccess(round: Round, end: Exit & { type: "returned" }): Pro
   try {
     round.checkMayProceed("returns");
     if (end.value instanceof Again) await end.value.check(round);
+    // Unlike a job, a flow can return again without repeating its work, so its result need not be lost.
+    else if (!round.preview) withLocation("the result of the flow cannot be stored", () => encodeValue(end.value));
     return end;
   } catch (thrown) {
     return exitOf(thrown);
@@ -55,7 +58,7 @@ async function succeed(round: Round, value: unknown): Promise<RoundResult> {
   const write = await round.writer.takeLast();
   if (value instanceof Again) return { round: { ...write, again: value.args, againWith: value.options, tags: round.state.tags } };
   write.undos = undefined; // A flow that has succeeded owes nothing.
-  const result = encodeResult(value, (error) => round.host.context.log.error("the result of the flow cannot be encoded", { error }));
+  const result = encodeResult(value);
   const excess = await round.excessOf(result);
   return { round: write, result: excess ? lostResult(`the result has ${excess}`) : result };
 }

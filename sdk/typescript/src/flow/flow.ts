@@ -1,20 +1,20 @@
 import { noRetry } from "../control.js";
 import { InvalidError } from "../errors.js";
 import { CallType } from "../gen/heddle/v1/flow_pb.js";
-import { approval } from "../graph/waits.js";
 import type { Decision, Question } from "../kinds/question.js";
 import { checkFields, type Checks } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
 import type { Logger } from "../values/logger.js";
 import { checkSchema, type Schema } from "../values/schema.js";
 import { uuidText } from "../values/uuid.js";
+import { never } from "./call-promise.js";
 import type { Call } from "./call.js";
-import { askQuestion, checkFunction } from "./children.js";
-import { never } from "./driver.js";
+import { askQuestion, checkFunction, checkNameComesFirst } from "./children.js";
 import { durationEvent, eventOf, type FlowEvent, timeEvent } from "./events.js";
 import { Future, pathOfFlow } from "./future.js";
 import { readAnswer } from "./read.js";
 import type { Round } from "./round.js";
+import { runningFlow } from "./scope.js";
 import type { FlowStepContext } from "./step-try.js";
 import { quote } from "./text.js";
 import type { WaitEvent } from "./waits.js";
@@ -50,6 +50,7 @@ export class Flow {
   /** @internal */
   constructor(round: Round) {
     this.round = round;
+    for (const [name, method] of methods) Reflect.set(this, name, method.bind(this)); // So users can destructure f.
   }
 
   /** The id of the flow's run. */
@@ -61,7 +62,8 @@ export class Flow {
   get log(): Logger {
     const { round } = this;
     const at = (level: keyof Logger): Logger["info"] => {
-      return (message, fields) => round.isPastReplay && round.host.context.log[level](message, fields);
+      // The logger is not part of the flow: it may use a client, and its rejections are its own.
+      return (message, fields) => round.isPastReplay && runningFlow.run(undefined, () => round.host.context.log[level](message, fields));
     };
     this.#log ??= { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
     return this.#log;
@@ -75,7 +77,7 @@ export class Flow {
    */
   step<T>(name: string, work: (context: FlowStepContext) => T, options?: FlowStepOptions<Stored<Awaited<T>>>): Promise<Stored<Awaited<T>>>;
   step(name: string, work: (context: FlowStepContext) => unknown, options?: FlowStepOptions<unknown>): Promise<unknown> {
-    return this.#call(() => {
+    return this.#call("step", name, work, () => {
       checkFunction(`the work of the step ${quote(name)}`, work);
       if (options) checkFields(`the options of the step ${quote(name)}`, options, stepChecks);
       const { result, timeout, undo } = options ?? {};
@@ -91,12 +93,12 @@ export class Flow {
 
   /** Waits for a while, counted from when the flow first gets here. */
   sleep(name: string, duration: Duration): Promise<void> {
-    return this.#call(() => this.#sleep(name, durationEvent(duration, `the duration of the sleep ${quote(name)}`)));
+    return this.#call("sleep", name, duration, () => this.#sleep(name, durationEvent(duration, `the duration of the sleep ${quote(name)}`)));
   }
 
   /** Waits until a time, by the engine's clock. */
   sleepUntil(name: string, time: Date): Promise<void> {
-    return this.#call(() => this.#sleep(name, timeEvent(time, `the time of the sleep ${quote(name)}`)));
+    return this.#call("sleepUntil", name, time, () => this.#sleep(name, timeEvent(time, `the time of the sleep ${quote(name)}`)));
   }
 
   #sleep(name: string, event: WaitEvent): Promise<void> {
@@ -108,7 +110,7 @@ export class Flow {
    * It cancels nothing, and it leaves a message in the mailbox: call `receive` next.
    */
   first<K extends string>(name: string, events: Record<K, FlowEvent>): Promise<K> {
-    return this.#call(() => {
+    return this.#call("first", name, events, () => {
       if (Array.isArray(events)) throw new InvalidError(`the events of ${quote(name)} are a list; name them, as in { late: "1h" }`);
       const keys = Object.keys(events) as K[];
       const list = keys.map((key) => eventOf(this.round, key, events[key]));
@@ -124,9 +126,9 @@ export class Flow {
     return this.startAsking(name, question, options).get();
   }
 
-  /** Is {@link ask}, but does not wait. */
+  /** Puts a question to people as {@link ask} does, but does not wait. */
   startAsking(name: string, question: Question, options?: { within?: Duration }): Future<Decision> {
-    return askQuestion(this.round, name, () => approval(question, options));
+    return askQuestion(this.round, name, question, options);
   }
 
   /** Answers the message that was received last. Only the first answer counts. It is sent before the next step or wait. */
@@ -134,12 +136,12 @@ export class Flow {
     this.round.driver.request(() => this.round.replies.reply({ value }));
   }
 
-  /** Is {@link reply} with an error or a text. The sender gets a RejectedError, and later rounds have to reject the message too. */
+  /** Answers the last message with an error or a text. The sender gets a RejectedError. Later rounds have to reject it too. */
   reject(reason: unknown): void {
     this.round.driver.request(() => this.round.replies.reply({ rejection: reason }));
   }
 
-  /** Sets what `run.published` reads. The value is encoded whenever the flow stores something, so an object is passed only once. */
+  /** Sets what `run.published` reads. The value is encoded whenever the flow stores something, so pass an object just once. */
   publish(state: unknown): void {
     this.round.driver.request(() => (this.round.writer.published = state));
   }
@@ -178,10 +180,18 @@ export class Flow {
     return pathOfFlow(this.round);
   }
 
-  #call<T>(make: () => Promise<T>): Promise<T> {
-    return this.round.driver.request(make) ?? never();
+  #call<T>(method: string, name: string, second: unknown, make: () => Promise<T>): Promise<T> {
+    const promise = this.round.driver.request(() => {
+      checkNameComesFirst(method, name, second);
+      return make();
+    });
+    return promise ?? never();
   }
 }
+
+const methods = Object.entries(Object.getOwnPropertyDescriptors(Flow.prototype))
+  .filter(([name, { value }]) => typeof value === "function" && name !== "constructor")
+  .map(([name, { value }]) => [name, value as Function] as const);
 
 /** Returns the round behind the first argument of a method such as `run`. */
 export function roundOf(f: Flow): Round {

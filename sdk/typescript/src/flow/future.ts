@@ -1,7 +1,7 @@
 import { InvalidError } from "../errors.js";
 import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { never } from "./call-promise.js";
 import type { Call } from "./call.js";
-import { never } from "./driver.js";
 import { RefusedCall } from "./exit.js";
 import type { Round } from "./round.js";
 

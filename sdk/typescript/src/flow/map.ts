@@ -7,11 +7,12 @@ import type { Job } from "../kinds/job.js";
 import type { Kind } from "../kinds/kind.js";
 import type { Schema } from "../values/schema.js";
 import { maxBytes, maxCalls } from "./bounds.js";
+import { never } from "./call-promise.js";
 import type { Call } from "./call.js";
 import { callKeyOf, checkFunction, type ChildOptions, nodeOf, whyTooLarge } from "./children.js";
 import { argsAdvice, argsDifference, fingerprint } from "./compare.js";
-import { never } from "./driver.js";
 import { stuck, tooLarge } from "./exit.js";
+import { describeWrongResult } from "./function-end.js";
 import { Future } from "./future.js";
 import { CallError, readResult } from "./read.js";
 import type { CallKey, Round } from "./round.js";
@@ -28,6 +29,7 @@ export function mapChildren<A, R>(round: Round, kind: Kind<A, R>, list: Iterable
   const start = (): Promise<R[]> => {
     if (undo !== undefined) checkFunction("undo", undo);
     if (typeof list === "string") throw stuck("map would run a job for each character of a string; pass a list, or use run");
+    if (!list?.[Symbol.iterator]) throw stuck("map needs a list of arguments; if that comes from a call, await it first");
     const jobs = [...list].map((args) => kind.job(args, options));
     if (!jobs[0]) return Promise.resolve([]);
     const key = callKeyOf(jobs[0], CallType.MAP, options.name);
@@ -129,12 +131,16 @@ function inOrderOf(jobs: Job[], members: CallMember[], schema: Schema<unknown> |
   return ordered.length === members.length ? ordered : members;
 }
 
-/** Undoes each job that has succeeded, the last one first. */
-async function undoMembers<R>(call: Call, schema: Schema<R> | undefined, undo: (result: R) => unknown): Promise<void> {
+/** Undoes each job that has succeeded, the last one first. It stops at a value that shows a mistake, and returns that. */
+async function undoMembers<R>(call: Call, schema: Schema<R> | undefined, undo: (result: R) => unknown): Promise<unknown> {
   const readSuccesses = () =>
     allMembers(call)
       .filter((member) => member.outcome === Outcome.SUCCEEDED)
       .map((member) => readResult(call, schema, member.result));
   const results = await new Future(call, readSuccesses).get();
-  for (const result of results.reverse()) await undo(result);
+  for (const result of results.reverse()) {
+    const value = await undo(result);
+    if (describeWrongResult(value)) return value;
+  }
+  return undefined;
 }

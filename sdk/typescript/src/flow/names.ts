@@ -49,7 +49,7 @@ export class Names {
   }
 
   /**
-   * Is `next` for an undo function. The n-th call of a name gets the name of the n-th one that undo functions have stored,
+   * Names a call of an undo function. The n-th call of a name gets the name of the n-th one that undo functions have stored,
    * whatever its number. The numbers continue those of the flow's function, so a release can change them.
    */
   nextInUndo(name: string): string {

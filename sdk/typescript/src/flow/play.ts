@@ -2,8 +2,8 @@ import { noRetry } from "../control.js";
 import { type Call, CallType, type FlowState } from "../gen/heddle/v1/flow_pb.js";
 import type { FlowHandler } from "../kinds/handler.js";
 import type { FlowHost, RoundResult } from "../worker/flow-host.js";
+import { never } from "./call-promise.js";
 import { callTypeNames } from "./call.js";
-import { never } from "./driver.js";
 import { finish } from "./finish.js";
 import { Flow } from "./flow.js";
 import type { RoundPreview } from "./preview-round.js";
@@ -49,13 +49,13 @@ export async function playRound(handler: FlowHandler, host: FlowHost, preview?: 
 function whyNotPlayable(state: FlowState): string | undefined {
   if (!state.keepsNotes || !state.together) return "the engines are too old for flows in TypeScript; upgrade all engines of the cluster";
   for (const call of state.calls) {
-    const sort = unknownSort(call);
+    const sort = describeUnknownCall(call);
     if (sort) return `the stored call ${quote(call.name)} is ${sort}, which the TypeScript SDK lacks; let a Go worker finish such flows`;
   }
   return undefined;
 }
 
-function unknownSort({ type, kind, notes }: Call): string | undefined {
+function describeUnknownCall({ type, kind, notes }: Call): string | undefined {
   if (notes?.staysOpen) return "a Take";
   if (kind === "flow:sdklock.acquire") return "a lock";
   return type in callTypeNames ? undefined : (callsOfGo[type] ?? "of a newer type");

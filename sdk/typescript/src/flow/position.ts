@@ -9,7 +9,7 @@ export class Position {
   highestReached = -1;
   lastReached = -1;
   #lastStored = -1;
-  /** Is #lastStored without the open waits. */
+  /** The place of the last stored call that is not an open wait. */
   #lastSettled = -1;
   /** The children for which the flow has waited since its last call, by place. Each lies ahead until its answer is read. */
   readonly #awaited = new Map<number, Call>();

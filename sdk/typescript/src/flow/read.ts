@@ -1,6 +1,6 @@
 // How the function reads what is stored. A value that no longer fits makes the flow stuck. Throwing instead would let the
 // function take a call for failed, although its work is done.
-import { HeddleError, InvalidError, messageOf, OutcomeError } from "../errors.js";
+import { HeddleError, InvalidError, messageOf, NoResultError, OutcomeError } from "../errors.js";
 import { Outcome } from "../gen/heddle/v1/common_pb.js";
 import { type CallMember, CallType, type FieldGaps } from "../gen/heddle/v1/flow_pb.js";
 import { decodeValue } from "../values/json.js";
@@ -16,7 +16,7 @@ import { quote } from "./text.js";
 
 const renameAdvice = "keep the old field in the schema until such flows have ended";
 
-/** Is `validate`, but its error only names the field. A validator's message may quote the value, which viewers must not see. */
+/** Works like `validate`, but its error only names the field. A validator's message may quote the value, which viewers must not see. */
 export function applySchema<T>(schema: Schema<T> | undefined, value: unknown): T {
   if (!schema) return value as T;
   const verdict = schema["~standard"].validate(value);
@@ -75,9 +75,10 @@ export function readResult<T>(call: Call, schema: Schema<T> | undefined, stored:
     return applySchema(schema, value);
   } catch (error) {
     const sort = call.data.type === CallType.STEP ? "step" : "job";
+    const cure = error instanceof NoResultError ? "return small, plain data from now on, and" : "change the schema, or";
     throw stuck(
       `the answer of the call ${quote(call.name)} cannot be read: ${whyUnreadable(error)}; ` +
-        `change the schema, or dismiss the ${sort} with a result that fits, if no later call depends on it`,
+        `${cure} dismiss the ${sort} with a result that fits, if no later call depends on it`,
     );
   }
 }

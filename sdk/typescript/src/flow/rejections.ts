@@ -1,38 +1,68 @@
 // In `const p = branch(); await other; await p`, p may be rejected before it has a handler. Node would end the process
-// for that, and so would every worker that got the flow next. So the process does not hear of such promises of flows.
-import { AsyncLocalStorage } from "node:async_hooks";
-import type { EventEmitter } from "node:events";
+// for that, and so would every worker that got the flow next. So each promise that a flow's function makes gets a handler.
+// A listener for unhandledRejection would not do: the application's own listeners would still be called, and many of them exit.
+import { promiseHooks } from "node:v8";
 import { messageOf } from "../errors.js";
+import { CallPromise } from "./call-promise.js";
 import { endsFlow } from "./exit.js";
 import type { Round } from "./round.js";
+import { runningFlow } from "./scope.js";
 
-const currentRound = new AsyncLocalStorage<Round>();
-const hiddenPromises = new WeakSet<object>();
-let isFiltering = false;
+// The hook slows down all promises of the process, so it is only installed while a function is running.
+let watchers = 0;
+let removeHook: Function | undefined;
 
-/** Calls a function of a flow, so that the promises which it makes are known to be the flow's. Steps run outside it. */
-export function runInFlow<T>(round: Round, fn: () => T): T {
-  if (!isFiltering) filterEvents(process);
-  isFiltering = true;
-  return currentRound.run(round, fn);
+function onNewPromise(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
+  const driver = runningFlow.getStore();
+  if (driver?.isFunctionRunning) driver.rejections.add(promise, parent);
 }
 
-// A listener would not do. The application's own listeners would still be called, and many of them exit.
-function filterEvents(emitter: EventEmitter): void {
-  const emit = emitter.emit.bind(emitter);
-  emitter.emit = (event: string | symbol, ...args: unknown[]) => {
-    if (event === "unhandledRejection" && hideRejection(args[0], args[1] as object)) return true;
-    if (event === "rejectionHandled" && hiddenPromises.has(args[0] as object)) return true;
-    return emit(event, ...args);
-  };
-}
+/** Handles the rejections of a round's promises, and logs those that the function does not look at. */
+export class Rejections {
+  readonly #withoutHandler: Promise<unknown>[] = [];
+  /** V8 also names an async function's own promise as a parent if that awaits a plain value. So only the log relies on this. */
+  readonly #parents = new Set<Promise<unknown>>();
+  readonly #failures = new Map<Promise<unknown>, Error>();
 
-function hideRejection(reason: unknown, promise: object): boolean {
-  const round = currentRound.getStore();
-  if (!round) return false;
-  hiddenPromises.add(promise);
-  if (!endsFlow(reason)) {
-    round.host.context.log.warn("a branch of the flow has thrown, and nothing awaits it yet", { error: messageOf(reason) });
+  constructor(private readonly round: Round) {}
+
+  /** Begins to collect the promises that the function makes. */
+  startWatching(): void {
+    watchers++;
+    if (watchers === 1) removeHook = promiseHooks.onInit(onNewPromise);
   }
-  return true;
+
+  add(promise: Promise<unknown>, parent: Promise<unknown> | undefined): void {
+    if (!(promise instanceof CallPromise)) this.#withoutHandler.push(promise);
+    if (parent && !(parent instanceof CallPromise)) this.#parents.add(parent);
+  }
+
+  /** Gives those promises their handlers. That is early enough, since Node looks for rejections only after all ticks and microtasks. */
+  stopWatching(): void {
+    watchers--;
+    if (watchers === 0) removeHook?.();
+    for (const promise of this.#withoutHandler.splice(0)) {
+      try {
+        // The then of a subclass may begin work, such as a query.
+        Promise.prototype.then.call(promise, undefined, (reason) => this.#noteRejection(promise, reason));
+      } catch {
+        // It is of a subclass whose constructor takes other arguments, and which has to look after its own rejections.
+      }
+    }
+  }
+
+  #noteRejection(promise: Promise<unknown>, reason: unknown): void {
+    if (this.#parents.has(promise)) return;
+    if (endsFlow(reason)) this.#failures.set(promise, reason);
+    else this.round.host.context.log.warn("a branch of the flow has thrown, and nothing awaits it yet", { error: messageOf(reason) });
+  }
+
+  /** Comes when the function has returned. Logs the failures of branches that it has never awaited. */
+  logIgnoredFailures(): void {
+    for (const [promise, { message }] of this.#failures) {
+      if (this.#parents.has(promise)) continue;
+      this.round.host.context.log.warn("the flow has returned without awaiting a branch that has failed", { error: message });
+    }
+    this.#failures.clear();
+  }
 }

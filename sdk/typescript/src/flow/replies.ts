@@ -17,7 +17,7 @@ const advice = "keep the old check for such messages, with f.since after the rec
 export class Replies {
   /** The call that has received the last message, which the next reply is for. */
   #lastReceive?: Call;
-  /** Is #lastReceive if an earlier round has rejected its message, and this one has not done so yet. */
+  /** The last receive, if an earlier round has rejected its message, and this one has not done so yet. */
   #owedRejection?: Call;
   /** If the message before the last has got no reply: what other branches were waiting for when the last one came. */
   #otherBranches?: Set<Waiter>;

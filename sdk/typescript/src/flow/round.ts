@@ -182,7 +182,7 @@ export class Round {
     return call;
   }
 
-  /** Is addCall, but throws if the flow may make no new call here. */
+  /** Adds a new call, or throws if the flow may not make one here. */
   addCallIfAllowed(name: string, key: CallKey): Call {
     this.checkSize();
     if (this.isHalted) throw new RefusedCall(name);

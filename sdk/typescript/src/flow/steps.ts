@@ -77,7 +77,7 @@ export class Steps {
     return { call, promise };
   }
 
-  /** Stores what has gathered, because the steps may depend on it, and starts them. */
+  /** Stores the pending changes, because the steps may depend on them, and starts the steps. */
   async startQueued(): Promise<void> {
     const { round } = this;
     const steps = this.#queued.splice(0);
@@ -126,7 +126,7 @@ export class Steps {
     for (const step of this.#finished.splice(0)) {
       const exitOfStep = this.#record(step);
       if (!exitOfStep) answered.push(step.waiter);
-      if (!exit || exitOfStep?.type === "interrupted") exit = exitOfStep;
+      else if (!exit || exitOfStep.type === "interrupted" || needsLongerDelay(exitOfStep, exit)) exit = exitOfStep;
     }
     if (answered.length > 0) await writer.write(() => answered.forEach(({ call }) => this.#unstored.delete(call)));
     if (exit) throw new ExitSignal(exit);
@@ -161,7 +161,8 @@ export class Steps {
     while (this.isBusy) {
       const step = this.#finished.shift();
       try {
-        await (step ? this.#storeAlone(step) : this.untilOneFinishes());
+        const exitOfStep = await (step ? this.#storeAlone(step) : this.untilOneFinishes());
+        if (exitOfStep && needsLongerDelay(exitOfStep, exit)) exit = exitOfStep;
       } catch (thrown) {
         exit = exitOf(thrown);
       }
@@ -169,11 +170,12 @@ export class Steps {
     return exit;
   }
 
-  async #storeAlone(step: FinishedStep): Promise<void> {
+  async #storeAlone(step: FinishedStep): Promise<Exit | undefined> {
     const exit = this.#record(step);
     if (exit?.type === "interrupted") throw new ExitSignal(exit);
     await this.round.writer.writeOnly(step.waiter.call);
     this.#unstored.delete(step.waiter.call);
+    return exit;
   }
 
   /** Tells the running steps to stop, and no longer waits for them. */
@@ -182,6 +184,17 @@ export class Steps {
     this.#running.clear();
     this.#wake?.();
   }
+}
+
+/**
+ * The failed steps of a round share one delay, and a step that runs too early wastes a try. A snooze has none to waste, so it
+ * gives way. Only the engine knows the delays of the retry policy, so one that a step has asked for counts as longer.
+ */
+function needsLongerDelay(exit: Exit, other: Exit): boolean {
+  if (exit.type !== "backoff" || other.type !== "backoff") return false;
+  if (exit.error.ending !== other.error.ending) return other.error.ending === Ending.SNOOZED;
+  if (exit.error.delayMs === other.error.delayMs) return exit.tries > other.tries;
+  return (exit.error.delayMs ?? 0) > (other.error.delayMs ?? 0);
 }
 
 /** Records an error in a call. It ends the call if the error is final, and otherwise returns the exit that leads to the next try. */

@@ -127,12 +127,12 @@ export class Waits {
       if (!earlier || earlier.answerRead) continue;
       throw stuck(
         `the receive ${quote(earlier.name)} is still open, and would take the message that ${quote(name)} waits for; ` +
-          "if it has lost a Promise.race, use f.first or the option within instead",
+          "await it first or, if it has lost a Promise.race, use f.first or the option within instead",
       );
     }
   }
 
-  #readWinner(call: Call, keys: string[], isNew: boolean): number {
+  #readWinner(call: Call, keys: string[], wasOpen: boolean): number {
     const { winner, message, kind, type } = call.data;
     const index = call.guessed ? 0 : keys.indexOf(winner);
     if (index < 0) {
@@ -140,7 +140,7 @@ export class Waits {
       throw stuck(`the call ${quote(call.name)} has ended by ${winner.replace(":", " ")}, which it no longer waits for; ${advice}`);
     }
     if (message !== 0n || (call.guessed && type === CallType.RECEIVE)) {
-      this.round.host.afterMessage(kind, call.notes.messageHeaders, isNew);
+      this.round.host.afterMessage(kind, call.notes.messageHeaders, wasOpen);
       this.round.replies.noteMessageRead(call);
     }
     return index;
@@ -168,7 +168,7 @@ export class Waits {
       let happenedUs = index === timer ? call.data.dueUs : undefined;
       if ("call" in event && (event.call.hasEnded || event.call.isNeverStored)) happenedUs = event.call.data.endedUs;
       if ("signal" in event) {
-        const box = this.#readableMail(event);
+        const box = this.#rejectUnreadableMail(event);
         if (box?.hasMore && box.messages.length === 0) return undefined; // A message that the round has not read may be the winner.
         happenedUs = box?.messages[0]?.sentUs;
       }
@@ -181,7 +181,7 @@ export class Waits {
   }
 
   /** Rejects the messages at the head of a mailbox that the function cannot read. One of them would hold up the flow for ever. */
-  #readableMail(event: SignalEvent): Mailbox | undefined {
+  #rejectUnreadableMail(event: SignalEvent): Mailbox | undefined {
     const box = this.#mailboxes.get(event.signal);
     while (box?.messages[0]) {
       const { number, value } = box.messages[0];

@@ -22,7 +22,7 @@ import type { Round } from "./round.js";
 
 /** A write is closed once it has about this many bytes. */
 const maxWriteBytes = 512 << 10;
-/** A node counts so much beside its payload that 2,000 of them fill a write. */
+/** What a node counts as, apart from its payload. 2,000 nodes fill a write. */
 const bytesPerNode = maxWriteBytes / 2000;
 
 const emptyWrite: Write = { ...create(RoundSchema), undos: undefined, awaited: undefined };
@@ -33,7 +33,7 @@ export class Writer {
   published: unknown;
   /** The answer to the last write says that the flow is paused. */
   isPaused = false;
-  /** How often the flow has written. The engine refuses a write that counts otherwise. */
+  /** How often the flow has written. The engine refuses a write with another count. */
   writes: number;
 
   readonly #calls = new Set<Call>();
@@ -42,7 +42,7 @@ export class Writer {
   readonly #abandoned: number[] = [];
   #bytes = 0;
   #publishedSum: Uint8Array;
-  /** The requests that have come up while the function was running, and could not wait for them. */
+  /** The requests that are sent once the function is at rest. Its calls are synchronous, and cannot wait for the engine. */
   readonly #backlog: (() => Promise<void>)[] = [];
 
   constructor(private readonly round: Round) {
@@ -78,7 +78,7 @@ export class Writer {
     this.#bytes += reply.value.length + reply.error.length;
   }
 
-  /** Closes the write if it has become large with so many more bytes. */
+  /** Counts more bytes, and queues the pending changes as a write of their own if they have become large. */
   closeIfLarge(addedBytes = 0): void {
     this.#bytes += addedBytes;
     if (this.#bytes >= maxWriteBytes) this.#close();
@@ -89,7 +89,7 @@ export class Writer {
     if (!isEmpty(write)) this.#backlog.push(() => this.#sendAndGoOn(write));
   }
 
-  /** Has the nodes of open calls cancelled, after what has gathered so far is stored. */
+  /** Cancels the nodes of open calls, once the pending changes are stored. */
   cancel(calls: Call[]): void {
     const uncancelled = calls.filter((call) => !call.data.cancelRequested);
     if (uncancelled.length === 0) return;
@@ -112,7 +112,7 @@ export class Writer {
     for (const send of this.#backlog.splice(0)) await send();
   }
 
-  /** Stores what has gathered, if anything has. It throws if the round must not go on. */
+  /** Stores the pending changes, if there are any. It throws if the round must not go on. */
   async write(onStored?: () => void): Promise<void> {
     if (this.hasBacklog) await this.sendBacklog();
     const write = this.#takeChanges();
@@ -120,7 +120,7 @@ export class Writer {
     if (!isEmpty(write)) await this.#sendAndGoOn(write, onStored);
   }
 
-  /** Stores only one call, which is stored already. What else has gathered may come from faulty code. */
+  /** Updates one stored call. It leaves out the other pending changes, which may come from faulty code. */
   async writeOnly(call: Call): Promise<void> {
     this.#calls.delete(call);
     await this.#send({ ...emptyWrite, calls: [call.toStore()] });

@@ -4,7 +4,7 @@ import { InvalidError, withLocation } from "../errors.js";
 import type { Graph } from "../gen/heddle/v1/common_pb.js";
 import { Job } from "../kinds/job.js";
 import { jobChecks, type JobOptions } from "../kinds/options.js";
-import { hasKeyRules, uniqueChecks, type UniqueOptions } from "../kinds/unique.js";
+import { uniqueChecks, type UniqueOptions } from "../kinds/unique.js";
 import { checkBoolean, checkFields, checkInteger, checkKeys, checkName, type Checks, choose, invalid } from "../values/check.js";
 import { type Duration, durationProto, timeProto, toMillis } from "../values/duration.js";
 import { type Outcome, outcomeBits } from "../values/outcome.js";
@@ -76,8 +76,9 @@ export class Nodes implements Group {
   add(work: Job | Wait): GraphNode {
     if (work instanceof Wait) return this.#push(new GraphNode(work.name, work));
     if (!(work instanceof Job)) throw new InvalidError("add: pass a job, as in Kind.job(args), or a wait");
-    if (work.options.unique || work.options.uniqueByArgs || (hasKeyRules(work.options) && work.options.uniqueByArgs !== false)) {
-      throw new InvalidError(`job of kind "${work.kind}": a node of a graph cannot have a unique key; give one to the workflow`);
+    if (work.hasUniqueOptions) {
+      const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false, and give a key to the workflow" : "give one to the workflow";
+      throw new InvalidError(`job of kind "${work.kind}": a node of a graph cannot have a unique key; ${cure}`);
     }
     return this.#push(new GraphNode(work.options.name ?? "", work));
   }

@@ -4,6 +4,7 @@ import { timeProto } from "../values/duration.js";
 import { decodeValue } from "../values/json.js";
 import { argsKey } from "./args-key.js";
 import { type JobOptions, optionsProto } from "./options.js";
+import { hasKeyRules } from "./unique.js";
 
 // What a job needs to know of its kind.
 interface KindOfJob<R> {
@@ -41,6 +42,12 @@ export class Job<R = unknown> {
   /** The key by which `client.find` finds its run: the one that `uniqueByArgs` makes, or else `unique`. */
   get uniqueKey(): string | undefined {
     return this.options.uniqueByArgs ? argsKey(this.kind, decodeValue(this.args)) : this.options.unique;
+  }
+
+  /** @internal It has options that only apply to a job which is submitted on its own. */
+  get hasUniqueOptions(): boolean {
+    const { unique, uniqueByArgs } = this.options;
+    return Boolean(unique || uniqueByArgs) || (hasKeyRules(this.options) && uniqueByArgs !== false);
   }
 
   /** @internal Returns a new message for the job, with plain arguments. */

@@ -7,9 +7,9 @@ import { checkJobDuration, type Duration, durationProto, optionalDuration, toMil
 export interface Retry {
   /** The total number of attempts, 1 to 1,000. */
   attempts?: number;
-  /** How the delays grow. With `delays`, it is "list". */
+  /** How the delays grow. Default "polynomial", or "list" with `delays`. */
   backoff?: "exponential" | "fixed" | "polynomial" | "list";
-  /** The first delay of "exponential", and every delay of "fixed". Default one second. */
+  /** The first delay of "exponential", and every delay of "fixed". It needs one of those as `backoff`. Default one second. */
   initial?: Duration;
   /** What "exponential" multiplies each delay by. Default 2. */
   factor?: number;
@@ -47,7 +47,7 @@ export function mergeRetry(base: Retry | undefined, over: Retry): Retry {
   if (over.delays && !over.backoff) merged.backoff = "list";
   for (const [field, users] of backoffsByField) {
     if (users.includes(merged.backoff)) continue;
-    if (over[field] !== undefined) throw invalid(`retry.${field}`, over[field], `needs the backoff ${users.join(" or ")}`);
+    if (over[field] !== undefined) throw invalid(`retry.${field}`, over[field], `needs the backoff ${users.join(" or ")}; set retry.backoff`);
     delete merged[field];
   }
   if (merged.backoff === "list" && !merged.delays?.length) throw invalid("retry.delays", merged.delays, "must list at least one delay");

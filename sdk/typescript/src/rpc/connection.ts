@@ -1,6 +1,7 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { InvalidError, messageOf, NotFoundError } from "../errors.js";
+import { refuseInFlow } from "../flow/scope.js";
 import type { Logger } from "../values/logger.js";
 import { unlessAborted } from "./abort.js";
 import type { Engine, WrapTransport } from "./engine.js";
@@ -47,6 +48,7 @@ export class Connection {
 
   /** Tries a call at one engine after the other. The time for that counts from the first failure. `operation` names it in errors. */
   async call<T>(operation: string, tryOnce: Try<T>, settings: CallSettings = {}): Promise<T> {
+    refuseInFlow(operation);
     // The settings are often the caller's options. A call that ignored their transaction would take effect despite a rollback.
     if ("tx" in settings && settings.tx !== undefined) throw new InvalidError(`${operation}: takes no "tx"; call it after the commit`);
     const { signal, onceOnly, timeoutMs = defaultTimeoutMs, retryForMs = this.settings.retryForMs } = settings;

@@ -66,7 +66,7 @@ export class TestEngine {
     return new Date(this.#nowMillis);
   }
 
-  /** Is short for `client.submit`. Nothing runs yet. */
+  /** Short for `client.submit`. Nothing runs yet. */
   submit<R = void>(work: Work<R>, options?: SubmitOptions): Promise<Run<R>> {
     return this.client.submit(work, options);
   }
@@ -87,7 +87,7 @@ export class TestEngine {
     return (this.#argsByKind.get(kind.wireName) ?? []).map((args) => kind.readArgs(args));
   }
 
-  /** Plays a release: a new worker takes over, in which these handlers replace those of the same kinds. Stuck flows become due. */
+  /** Simulates a release: a new worker takes over, in which these handlers replace those of the same kinds. Stuck flows become due. */
   async release(handlers: readonly Handler[]): Promise<void> {
     withLocation("release", () => checkHandlers("handlers", handlers));
     if (this.#handlerHeaders.getStore()) throw new RefusedError("release: a handler cannot replace its worker; call this from the test");
@@ -95,12 +95,12 @@ export class TestEngine {
     await this.#activity.track(this.#replaceWorker());
   }
 
-  /** Tells what the present handlers would do to the open flows. It changes nothing. */
+  /** Tells what the current handlers would do to the open flows. It changes nothing. */
   preview(): Promise<PreviewReport> {
     return previewFlows(this.client, this.#handlers.values());
   }
 
-  /** Plays the death of a worker. Await it in a handler or a step: the attempt is lost at that point, and this throws. */
+  /** Simulates the death of a worker. Await it in a handler or a step: the attempt is lost at that point, and this throws. */
   async crash(): Promise<never> {
     await this.#control("crash", {});
     throw new LeaseLostError("the test has played a crash");
@@ -115,7 +115,7 @@ export class TestEngine {
     await this.#sim.stop();
   }
 
-  /** Is `close`, for `await using`. */
+  /** Closes the engine at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

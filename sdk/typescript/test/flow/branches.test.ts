@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
-import { signal } from "../../src/index.js";
+import { setImmediate } from "node:timers/promises";
+import { retryAfter, signal, snooze } from "../../src/index.js";
 import { gate } from "../support/worker.js";
+import { playAlone } from "./alone.js";
 import { stage } from "./stage.js";
 
 const Left = signal<string>("left");
@@ -26,7 +28,7 @@ test("a race that only a reply follows keeps its winner", async (t) => {
   const End = signal("end");
   const run = await start(async (f) => {
     await Left.receive(f);
-    const [message, end] = [Right.receive(f), End.receive(f)];
+    const [message, end] = [Right.receive(f), End.receive(f).then(() => {})];
     const step = f.step("post", ({ client }) => Right.post(client.run(f.runId), "the message").then(() => "the step"));
     const winner = await Promise.race([message, step]);
     f.reply(winner);
@@ -83,13 +85,46 @@ test("branches may throw long before they are awaited", async (t) => {
   assert.deepEqual(await run.result(), ["OutcomeError", "SyntaxError"]);
 });
 
-test("a rejection outside flows still ends the process", () => {
-  const program = `import { runInFlow } from "${new URL("../../src/flow/rejections.js", import.meta.url)}";
-    runInFlow({}, () => {});
-    Promise.reject(new Error("of the application"));`;
-  const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
+// Runs a flow with a branch that fails early, in a process of its own. `beside` runs at the same time as the flow's function.
+function runInProcess(beside: string, ...flags: string[]) {
+  const program = `import { playAlone } from "${new URL("alone.js", import.meta.url)}";
+    const { emit } = process;
+    const round = playAlone(async (f) => {
+      const branch = (async () => { await null; throw new Error("of the flow"); })();
+      await f.step("later", () => new Promise((resolve) => setImmediate(resolve)));
+      await branch.catch(() => {});
+    });
+    ${beside}
+    console.log((await round).error || "done", emit === process.emit);`;
+  return spawnSync(process.execPath, [...flags, "--input-type=module", "-e", program], { encoding: "utf8" });
+}
+
+test("the process hears of all rejections but those of flows", () => {
+  assert.equal(runInProcess("", "--unhandled-rejections=strict").stdout, "done true\n");
+
+  const rejectOften = `for (let i = 0; i < 20; i++) { Promise.reject(new Error("of the application")); await null; }`;
+  const { status, stderr } = runInProcess(rejectOften);
   assert.equal(status, 1);
   assert.match(stderr, /^Error: of the application/m);
+
+  const listen = `process.on("unhandledRejection", (error) => console.log(error.message));`;
+  const rejectInStep = `await playAlone((f) => f.step("a", () => void Promise.reject(new Error("of a step"))));`;
+  assert.equal(runInProcess(listen + rejectOften + rejectInStep).stdout, `${"of the application\n".repeat(20)}of a step\ndone true\n`);
+});
+
+test("steps that fail side by side wait for the one that would waste a try", async () => {
+  const cases: [Error, Error][] = [
+    [retryAfter("busy", "1h"), new Error("down")],
+    [retryAfter("busy", "1h"), retryAfter("busy", "1s")],
+    [new Error("down"), snooze("1s")],
+  ];
+  for (const [patient, hasty] of cases) {
+    for (const pause of [async () => {}, setImmediate]) {
+      const { error } = await playAlone((f) =>
+        Promise.all([f.step("hasty", () => Promise.reject(hasty)), f.step("patient", () => pause().then(() => Promise.reject(patient)))]));
+      assert.match(error, /^"patient"/);
+    }
+  }
 });
 
 test("a reply that could reach the sender of another branch makes the flow stuck", async (t) => {

@@ -23,7 +23,7 @@ const mistakes: [string, (f: Flow) => unknown, RegExp][] = [
   ["a Map as arguments", (f) => Other.run(f, new Map()).catch(() => {}), /JSON cannot hold a Map/],
   ["a Set as state", (f) => f.publish(new Set()), /published state cannot be stored: JSON cannot hold a Set/],
   ["a misspelled option", (f) => f.step("a", () => 1, { timeOut: 5 } as object), /"timeOut" is unknown/],
-  ["a sleep without a name", (f) => f.sleep("3d", undefined as never), /the duration of the sleep "3d" undefined/],
+  ["a sleep without a name", (f) => f.sleep("3d", undefined as never), /f.sleep needs a name/],
   ["a repeated name", (f) => [1, 2].map((n) => Other.start(f, n, { name: "x" })), /used the name "x" twice/],
   ["a reply without a message", (f) => f.reply(1), /replied before it has received/],
   ["again of another kind", () => flow("other").again(), /only begin anew as its own kind/],
@@ -70,6 +70,9 @@ test("an undo function that does not await its work is stuck until a release", a
     (f) => void Echo.map(f, ["refund"]),
     (f) => void f.step("refund", () => echoed.push("refund")),
     () => Echo.job("refund"),
+    () => [Echo.job("refund")],
+    (f) => Echo.start(f, "refund"),
+    (f) => () => Echo.run(f, "refund"),
   ];
   const codeWith = (undo: (f: Flow) => unknown) => async (f: Flow) => {
     await f.step("charge", () => 1, { undo: () => undo(f) });
@@ -77,11 +80,17 @@ test("an undo function that does not await its work is stuck until a release", a
   };
   for (const undo of undos) {
     const run = await start(codeWith(undo));
-    assert.match(await untilStuck(run), /has not awaited its call|has returned a job/);
+    assert.match(await untilStuck(run), /has not awaited its call|has returned (a job|a future|another function)/);
     deploy(codeWith((f) => Echo.run(f, "refund")));
     assert.equal(await run.wait(), "failed");
     assert.deepEqual(echoed.splice(0), ["refund"]);
   }
+});
+
+test("the undo function of a map is stuck if it only returns a job", async (t) => {
+  const { start, untilStuck, Echo } = await stage(t);
+  const run = await start((f) => Echo.map(f, ["a", "no"], { undo: (id) => Echo.job(`release ${id}`) }));
+  assert.match(await untilStuck(run), /has returned a job/);
 });
 
 test("the log tells of a call that nothing awaits, but not of the loser of a race", async (t) => {

@@ -1,0 +1,40 @@
+import type { Call } from "./call.js";
+import { quote } from "./text.js";
+
+/** The promise of a call. It behaves like a plain promise, but notices when something begins to wait for it. */
+export class CallPromise<T> extends Promise<T> {
+  /** It was awaited, returned, passed to Promise.all or its like, or given a handler. */
+  isAwaited = false;
+  isSettled = false;
+  readonly #call: Call;
+
+  constructor(call: Call, executor: (resolve: (value: T) => void, reject: (reason: unknown) => void) => void) {
+    super(executor);
+    this.#call = call;
+  }
+
+  get call(): Call {
+    return this.#call;
+  }
+
+  /** By the language's specification, both await and then read this. Overriding then instead would slow down every await. */
+  override get ["constructor"](): PromiseConstructor {
+    if (!(#call in this)) return Promise; // An async hook sees the promise before its fields are set.
+    this.isAwaited = true;
+    const { round, name } = this.#call;
+    if (!this.isSettled && !round.driver.isFunctionRunning) round.driver.refuseOutsideFunction(`awaited its call ${quote(name)}`);
+    return Promise;
+  }
+
+  /** Keeps Node from reporting its rejection. The function may look at that later, or never. */
+  markHandled(): void {
+    const { isAwaited } = this;
+    this.catch(() => {});
+    this.isAwaited = isAwaited;
+  }
+}
+
+/** Returns a promise that is never settled. It is a new one each time, because a shared one would keep its awaiters in memory. */
+export function never<T>(): Promise<T> {
+  return new Promise(() => {});
+}

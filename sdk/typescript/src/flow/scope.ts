@@ -1,0 +1,17 @@
+// Tells the function of a flow from its steps and from all other code, wherever that function does not pass its f.
+import { AsyncLocalStorage } from "node:async_hooks";
+import { InvalidError } from "../errors.js";
+import type { Driver } from "./driver.js";
+
+/** Has the driver while the function of a flow or an undo function runs. Steps run outside it. */
+export const runningFlow = new AsyncLocalStorage<Driver | undefined>();
+
+/** Comes before each request of a client. In the function of a flow, it makes the flow stuck and throws. */
+export function refuseInFlow(operation: string): void {
+  const driver = runningFlow.getStore();
+  if (!driver?.isFunctionRunning) return;
+  const cure = "move that into f.step, or start a child with run(f, ...)";
+  const error = new InvalidError(`the flow has used a client (${operation}), and would do so again in every round; ${cure}`);
+  driver.endAsStuck(error);
+  throw error;
+}
