@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/heddle-io/heddle/internal/group"
 )
 
 // nobody is the user as whom the kernel shows those that a container has no
@@ -108,26 +110,61 @@ var relays = map[string]bool{
 	"cloudflared": true, "ngrok": true, "frpc": true, "tailscaled": true, "systemd-socket-": true,
 }
 
+// holderSearch is the search for the program that has a socket open.
+type holderSearch struct {
+	socket  socket
+	verdict chan error // gets one value, and has room for it
+}
+
+// Size implements group.Item. Searches are not limited by their size.
+func (holderSearch) Size() int { return 0 }
+
+// holderSearches lets the connections that arrive together share one pass over all open files. With a pass for each, a
+// thousand connections would read millions of links, and their callers would give up and connect again before that ends.
+var holderSearches group.Queue[holderSearch]
+
 // holder says why the program that has a socket open is not trusted; nil: it is.
 func holder(s socket) error {
+	search := holderSearch{socket: s, verdict: make(chan error, 1)}
+	if holderSearches.Add(search) {
+		go runHolderSearches()
+	}
+	return <-search.verdict
+}
+
+// runHolderSearches returns when no search is waiting.
+func runHolderSearches() {
+	holderSearches.Drain(func(waiting []holderSearch) int { return len(waiting) }, findHolders)
+}
+
+// findHolders gives each search its verdict.
+func findHolders(searches []holderSearch) {
 	pids, err := processes()
 	if err != nil {
-		return refusal(errUnseen, "it cannot list the processes (%v)", err)
+		for _, search := range searches {
+			search.verdict <- refusal(errUnseen, "it cannot list the processes (%v)", err)
+		}
+		return
 	}
-	link := fmt.Sprintf("socket:[%d]", s.inode)
+	wanted := map[string][]holderSearch{} // by the link that /proc shows for their socket
+	for _, search := range searches {
+		link := fmt.Sprintf("socket:[%d]", search.socket.inode)
+		wanted[link] = append(wanted[link], search)
+	}
 	closed := map[string]process{}
 	for _, pid := range pids {
-		switch has, err := holds(pid, link); {
-		case has:
-			if name := look(pid).name; relays[name] {
-				return refusal(errRelayed, "the connection belongs to %s (process %s)", name, pid)
-			}
-			return nil
-		case errors.Is(err, fs.ErrPermission):
+		if err := searchProcess(pid, wanted); errors.Is(err, fs.ErrPermission) {
 			closed[pid] = look(pid)
 		}
+		if len(wanted) == 0 {
+			return
+		}
 	}
-	return among(closed, s.uid)
+	for _, unfound := range wanted {
+		for _, search := range unfound {
+			search.verdict <- among(closed, search.socket.uid)
+		}
+	}
 }
 
 // among is holder for a socket of uid that is open in none of the processes that the
@@ -184,24 +221,37 @@ func processes() ([]string, error) {
 	return all, nil
 }
 
-// holds reports whether a process has a socket open.
-func holds(pid, link string) (bool, error) {
+// searchProcess ends the searches for the sockets that a process has open, and removes them from wanted.
+func searchProcess(pid string, wanted map[string][]holderSearch) error {
 	dir := filepath.Join("/proc", pid, "fd")
 	d, err := os.Open(dir)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer d.Close()
 	files, err := d.Readdirnames(-1)
 	if err != nil {
-		return false, err
+		return err
 	}
 	for _, f := range files {
-		if to, err := os.Readlink(filepath.Join(dir, f)); err == nil && to == link {
-			return true, nil
+		link, _ := os.Readlink(filepath.Join(dir, f)) // it is empty for a file that was closed meanwhile
+		for _, search := range wanted[link] {
+			search.verdict <- refuseRelay(pid)
+		}
+		delete(wanted, link)
+		if len(wanted) == 0 {
+			break
 		}
 	}
-	return false, nil
+	return nil
+}
+
+// refuseRelay returns a refusal if a process passes on the calls of others.
+func refuseRelay(pid string) error {
+	if name := look(pid).name; relays[name] {
+		return refusal(errRelayed, "the connection belongs to %s (process %s)", name, pid)
+	}
+	return nil
 }
 
 // process is what everybody may know of one.

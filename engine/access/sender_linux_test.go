@@ -224,6 +224,42 @@ func TestUnseen(t *testing.T) {
 	}
 }
 
+// Connections that arrive during a pass over the open files wait for the next one. Each gets the verdict on its own socket.
+func TestConnectionsShareASearch(t *testing.T) {
+	own := socket{inode: connect(t, "127.0.0.1:0", unix.AF_INET, os.Geteuid()).inode(t)}
+	other := socket{inode: connect(t, "127.0.0.1:0", unix.AF_INET, os.Geteuid()).inode(t)}
+	unseen := socket{uid: 1<<32 - 2}
+
+	slow := holderSearch{socket: own, verdict: make(chan error)} // its pass lasts until the verdict is read
+	if holderSearches.Add(slow) {
+		go runHolderSearches()
+	}
+	for holderSearches.Len() > 0 {
+		runtime.Gosched()
+	}
+	sockets := []socket{own, unseen, own, other, unseen}
+	errs := make(chan error, len(sockets))
+	for _, s := range sockets {
+		go func() {
+			err := holder(s)
+			if (s == unseen) != (err != nil) {
+				t.Errorf("the socket %+v: %v", s, err)
+			}
+			errs <- err
+		}()
+	}
+	for holderSearches.Len()+len(errs) < len(sockets) {
+		runtime.Gosched()
+	}
+	if len(errs) > 0 {
+		t.Errorf("%d connections have searched by themselves", len(errs))
+	}
+	<-slow.verdict
+	for range sockets {
+		<-errs
+	}
+}
+
 // An engine that is not root judges by who there is.
 func TestAmong(t *testing.T) {
 	init, sshd := process{"systemd", "0", 0}, process{"sshd", "1", 500}
