@@ -228,3 +228,21 @@ func TestRevisionOfTheProtocolDuringAnUpgrade(t *testing.T) {
 		t.Errorf("%v, %v", opened, polled)
 	}
 }
+
+func TestTheNextLeaderKeepsTheTTLOfASession(t *testing.T) {
+	t.Parallel()
+	r := newRing(t, nil, "a", "b", "c")
+	r.start("a", "b", "c")
+	r.voters("a", "b", "c")
+	next := r.follower()
+	w := newJSONWorker(t, r.engines[next])
+	r.transfer(next)
+	var answer map[string]any
+	eventually(t, "the next leader answers a heartbeat", func() bool {
+		answer = w.call("WorkerService/Heartbeat", `{%s}`, w.session)
+		return answer["code"] == nil
+	})
+	if answer["ttl"] != "3600s" || answer["reopen"] != nil {
+		t.Errorf("got %v, want the same session with a ttl of an hour", answer)
+	}
+}

@@ -2,12 +2,15 @@ package engine
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -113,6 +116,25 @@ func testRunsOfSeveralTeams(t *testing.T, url string) {
 			t.Errorf("%s lists a job of another team", h.name)
 		}
 	}
+}
+
+// WaitMany tells a restricted caller nothing about the run of another team, even if that has a result and the request also names its own.
+func testWaitManyWithForeignRuns(t *testing.T, url string) {
+	web, admin := holder{t, url, "shop-web"}, holder{t, url, "admin"}
+	entryOf := func(run string) string {
+		id := uuid.MustParse(run)
+		return fmt.Sprintf(`{"workflowId": %q}`, base64.StdEncoding.EncodeToString(id[:]))
+	}
+	finishedRunOf := func(h holder) string {
+		kind := enginetest.NewID()
+		run := h.submits(isCreated, `"job": {"kind": %q, "queue": "shop"}`, kind)
+		session, lease := admin.lease(kind)
+		admin.gets("DONE", "WorkerService/Report", `{"session": %q, "reports": [{%s, "ending": "ENDING_SUCCEEDED", "result": "Nw=="}]}`, session, lease)
+		return entryOf(run)
+	}
+	own, foreign, missing := finishedRunOf(web), finishedRunOf(admin), entryOf(enginetest.NewID())
+	web.gets(`{"ends":[{"place":1},{"place":3}]}`, "WorkflowService/WaitMany", `{"runs": [%s, %s, %s, %s]}`, own, foreign, own, missing)
+	web.gets(isDenied, "WorkflowService/WaitMany", `{"runs": [%s, %s]}`, foreign, foreign)
 }
 
 // lease opens a session, and takes a job of the queue shop. It returns the session, and the fields that name the lease.
