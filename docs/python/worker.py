@@ -13,6 +13,7 @@ import logging
 import os
 import signal
 import socket
+import ssl
 import threading
 import time
 import urllib.parse
@@ -93,7 +94,7 @@ Handler = Callable[[Job, Any], object]
 
 
 class Worker:
-    """Runs jobs, each in a thread of its own. HEDDLE_ENGINE and HEDDLE_TOKEN say where it gets them."""
+    """Runs jobs, each in a thread of its own. HEDDLE_ENGINE, HEDDLE_TOKEN and HEDDLE_TLS_CA say where it gets them."""
 
     def __init__(
         self,
@@ -127,6 +128,9 @@ class Worker:
             request["ttl"] = _duration(self.ttl)
         while not self.stopping:
             if opened := engines.call("OpenSession", request, timeout=5):
+                granted = _seconds(opened["ttl"])
+                if self.ttl and granted < int(self.ttl):
+                    log.warning("the session has a ttl of %g seconds instead of %g; upgrade all engines of the cluster", granted, self.ttl)
                 _Session(self, engines, opened).serve()
 
     def stop(self) -> None:
@@ -141,29 +145,39 @@ class _Engines:
         self.urls = [urllib.parse.urlsplit(url.strip()) for url in urls.split(",")]
         if not all(url.scheme in ("http", "https") and url.hostname for url in self.urls):
             raise ValueError(f"HEDDLE_ENGINE is {urls!r}; write URLs such as http://127.0.0.1:7400, with commas between them")
+        self.tls = _tls_context() if any(url.scheme == "https" for url in self.urls) else None
         self.current = 0
+        self.has_answered = False
         self.headers = {"Content-Type": "application/json"}
         if token.strip():
             self.headers["Authorization"] = "Bearer " + token.strip()
+
+    def connect(self, url: urllib.parse.SplitResult, timeout: float) -> http.client.HTTPConnection:
+        if url.scheme == "https":
+            return http.client.HTTPSConnection(url.netloc, timeout=timeout, context=self.tls)
+        return http.client.HTTPConnection(url.netloc, timeout=timeout)
 
     def call(self, method: str, request: Message, timeout: float) -> Message | None:
         """Returns the response. If the call is worth another try, it pauses and returns None."""
         index = self.current
         url = self.urls[index]
-        connect = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
         pause = 0.3
         try:
-            with contextlib.closing(connect(url.netloc, timeout=timeout)) as connection:
+            with contextlib.closing(self.connect(url, timeout)) as connection:
+                connection.connect()
                 # An engine may refuse a large request before it has read all of it. Its response says so.
-                with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                     connection.request(
                         "POST", f"{url.path.rstrip('/')}/heddle.v1.WorkerService/{method}", json.dumps(request), self.headers
                     )
                 response = connection.getresponse()
                 body = response.read().decode(errors="replace")
+            self.has_answered = True
             if response.status == 200:
                 return dict(json.loads(body))
             problem = f"{response.status} {body[:500]}"
+            if "unknown field" in body:
+                problem += "; upgrade all engines of the cluster"
             retry_after = response.getheader("Retry-After", "")
             session_is_gone = response.status == 404 and method != "OpenSession"  # the next heartbeat says so
             if session_is_gone and method == "Poll":  # no fault, because a stop ends the last poll like this
@@ -173,6 +187,10 @@ class _Engines:
                 pause = int(retry_after)
             elif response.status < 500 and response.status not in (408, 499) and not session_is_gone:
                 raise Refused(f"{method} at {url.netloc}: {problem}", response.status)
+        except ssl.SSLCertVerificationError as error:
+            problem = f"{error.verify_message}; check the host name, and HEDDLE_TLS_CA"
+            if not self.has_answered and index == len(self.urls) - 1:  # no address has worked, so the settings are probably wrong
+                raise ValueError(f"the certificate of {url.netloc}: {problem}") from None
         except (OSError, http.client.HTTPException, json.JSONDecodeError) as error:
             problem = repr(error)
         log.warning("%s at %s has failed: %s", method, url.netloc, problem)
@@ -326,8 +344,22 @@ class _Session:
                 case {"statuses": ["REPORT_STATUS_DONE" | "REPORT_STATUS_STALE"]}:
                     return
                 case {"statuses": ["REPORT_STATUS_INVALID"], "reasons": [{"text": reason}]}:
-                    outcome = _after_refusal(outcome["ending"], reason)
+                    outcome = _after_refusal(outcome, reason)
             time.sleep(0.2)
+
+
+def _tls_context() -> ssl.SSLContext:
+    """Trusts the authorities in the file HEDDLE_TLS_CA, or else those of the system."""
+    path = os.environ.get("HEDDLE_TLS_CA")
+    if not path:
+        return ssl.create_default_context()
+    # Since Python 3.13, the default context refuses many private authorities that Go and Node accept.
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        context.load_verify_locations(path)
+    except OSError as error:
+        raise ValueError(f"HEDDLE_TLS_CA is {path!r}: {error}; name a PEM file with the certificate of your CA") from None
+    return context
 
 
 def _run_handler(handler: Handler, job: Job) -> Message:
@@ -384,8 +416,11 @@ def _failure(job: Job, error: BaseException) -> Message:
     return outcome
 
 
-def _after_refusal(ending: str, reason: str) -> Message:
+def _after_refusal(outcome: Message, reason: str) -> Message:
     """Returns an outcome in place of one that the engine has refused."""
+    ending = outcome["ending"]
+    if outcome.pop("errorCodes", None):
+        return {**outcome, "error": f"{outcome['error']} (its code is lost: {reason})"}
     if ending == "ENDING_SUCCEEDED":
         return _success_without_result(reason)
     return {"ending": "ENDING_FAILED" if ending == "ENDING_SNOOZED" else ending, "error": f"the report was refused: {reason}"}

@@ -19,7 +19,7 @@ import (
 func python(ctx context.Context, program, engine string) *exec.Cmd {
 	command := exec.CommandContext(ctx, "python3", "-B", "-c", program)
 	command.Dir = filepath.Join(checkout, "docs/python")
-	command.Env = append(os.Environ(), "HEDDLE_ENGINE="+engine, "HEDDLE_TOKEN=")
+	command.Env = append(os.Environ(), "HEDDLE_ENGINE="+engine, "HEDDLE_TOKEN=", "HEDDLE_TLS_CA=")
 	return command
 }
 

@@ -29,7 +29,7 @@ func newDatabase(t *testing.T) string {
 	return pgtest.Filled(t, func(dsn string) error { return schema.Migrate(t.Context(), dsn, "heddle") })
 }
 
-func startEngine(t *testing.T, sessionTTL time.Duration) engines {
+func startEngine(t *testing.T, sessionTTL time.Duration, changes ...func(*engine.Config)) engines {
 	t.Helper()
 	config := engine.DefaultConfig()
 	config.Postgres = newDatabase(t)
@@ -37,6 +37,9 @@ func startEngine(t *testing.T, sessionTTL time.Duration) engines {
 	config.Ephemeral = true
 	config.SessionTTL = sessionTTL
 	config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
+	for _, change := range changes {
+		change(&config)
+	}
 	e, err := engine.New(config)
 	if err == nil {
 		err = e.Start(t.Context())
@@ -50,6 +53,9 @@ func startEngine(t *testing.T, sessionTTL time.Duration) engines {
 			t.Error(err)
 		}
 	})
+	if config.TLSCert != "" {
+		return engines{urls: []string{"https://" + e.Addr()}}
+	}
 	return engines{urls: []string{"http://" + e.Addr()}}
 }
 
