@@ -47,6 +47,8 @@ type testCase struct {
 
 	group string
 	text  string // the whole case as JSON
+	// countsSlowStop lets a play go on to its checks, however long the stop of the actor has taken.
+	countsSlowStop bool
 }
 
 // setup is what a case needs of its stage.
@@ -56,6 +58,9 @@ type setup struct {
 	KeyFile       string
 	// Engine is "cluster" for three engines, or "impatient" for one whose sessions expire. Elsewhere they last for an hour.
 	Engine string
+	// TimeoutMs is what the actor is told about the timeout of each job. The engine keeps the job's own, so that it
+	// does not end the attempt by itself if the machine stalls.
+	TimeoutMs int
 }
 
 // move is one thing that the suite does or waits for.

@@ -115,7 +115,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, engine string) {
 	res, err := p.exchange(c)
 	if err == nil {
 		p.observeResponse(c, res)
-		res, err = withShortTTL(c, res)
+		res, err = p.withShortLimits(c, res)
 	}
 	if err != nil {
 		panic(http.ErrAbortHandler)
@@ -182,14 +182,23 @@ func (p *proxy) observeResponse(c *call, res *response) {
 	}
 }
 
-// withShortTTL replaces the TTL in a response, and removes the leader's address.
-func withShortTTL(c *call, res *response) (*response, error) {
+// withShortLimits replaces the TTL and the timeouts in a response, and removes the leader's address.
+func (p *proxy) withShortLimits(c *call, res *response) (*response, error) {
 	switch message := res.message.(type) {
 	case *heddlev1.OpenSessionResponse:
 		message.Ttl = durationpb.New(shortTTL)
 		message.Leader = ""
 	case *heddlev1.HeartbeatResponse:
 		message.Ttl = durationpb.New(shortTTL)
+	case *heddlev1.PollResponse:
+		timeout := time.Duration(p.stage.setup.TimeoutMs) * time.Millisecond
+		if timeout == 0 {
+			return res, nil
+		}
+		for _, lease := range message.GetLeases() {
+			lease.Options = cmp.Or(lease.Options, &heddlev1.JobOptions{})
+			lease.Options.Timeout = durationpb.New(timeout)
+		}
 	default:
 		return res, nil
 	}

@@ -87,7 +87,7 @@
 
 - name: a step that was lost may have run
   setup: {engine: impatient}
-  options: {attempts: 10} # a machine that stalls loses further sessions
+  options: {attempts: 100} # more sessions than can expire during a play, however often the machine stalls
   oneLanguage: true
   flow: [{try: [{step: a, body: [{effect: a}, {fail: no money, final: true}]}]}]
   hold: [a]

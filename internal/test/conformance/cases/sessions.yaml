@@ -123,7 +123,7 @@
 - name: the worker is killed
   setup: {engine: impatient}
   job: *work
-  options: {attempts: 10}
+  options: {attempts: 100} # more sessions than can expire during a play, however often the machine stalls
   hold: [a]
   moves: [{began: a}, {do: kill}, {do: start}]
   want: {result: a}
@@ -162,8 +162,9 @@
   want: *uncounted
 
 - name: a timeout interrupts the handler
+  setup: {timeoutMs: 100}
   job: *work
-  options: {timeout: 100, attempts: 1}
+  options: {timeout: 3600000, attempts: 1}
   hold: [a]
   moves: [{interrupted: timeout}]
   want: {outcome: failed, codes: [heddle.timeout]}
