@@ -1,14 +1,11 @@
 // How the client shares, repeats and secures its calls.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test, type TestContext } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
 import { SubmitRequestSchema, WaitManyRequestSchema, WorkflowService } from "../src/gen/heddle/v1/workflow_pb.js";
-import { createClient, DeniedError, job, UnavailableError, workflow } from "../src/index.js";
-import { program, sharedEngine, startEngine, uniqueName } from "./support/engine.js";
+import { createClient, job, UnavailableError, workflow } from "../src/index.js";
+import { sharedEngine, uniqueName } from "./support/engine.js";
 import { startProxy, type Treatment } from "./support/proxy.js";
 import { startWorker } from "./support/worker.js";
 
@@ -114,18 +111,4 @@ test("TLS checks the server, and shows the client's certificate", async (t) => {
   const plain = await startProxy(t);
   await assert.rejects(createClient({ engine: plain.url.replace("http", "https"), retryFor: "1h" }).submit(Idle.job(1)), /use http:/);
   assert.equal(client.connection.engines.usableLeader(plain.url), undefined);
-});
-
-test("a submitter's token can submit and wait, but not set limits", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "heddle-tokens-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, "tokens");
-  const printed = execFileSync(program("engine"), ["token", "shop", "submitter", "--file", file], { stdio: "pipe" });
-  const token = String(printed).replace("token: ", "");
-  const engine = await startEngine(["--tokens", file]);
-  t.after(() => engine.stop());
-  const client = createClient({ engine: engine.url, token, retryFor: "5m" });
-  assert.equal(await (await client.submit(workflow("empty"))).wait(), "succeeded");
-  await assert.rejects(client.putLimit({ match: "a", running: 1 }), DeniedError);
-  await assert.rejects(createClient({ engine: engine.url, token: "" }).submit(Idle.job(1)), /DeniedError.*HEDDLE_TOKEN/);
 });

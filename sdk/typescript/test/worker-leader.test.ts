@@ -75,3 +75,17 @@ test("the calls of a handler go on with that member too", async (t) => {
   assert.deepEqual(await Reader.resultOf(run, "reader"), [["done"], "done", "done"]);
   await worker.stop();
 });
+
+// With several engines, polls also fail because one is down, or because the worker goes back to the one that answers its heartbeats.
+test("a worker ends if its polls are refused, even if others fail in between", async (t) => {
+  const proxy = await startProxy(t);
+  const refusal = { status: 403, body: '{"code":"permission_denied","message":"not your queue"}' };
+  let polls = 0;
+  proxy.treat = ({ method }) => {
+    if (method !== "Poll") return "pass";
+    return ++polls % 2 === 0 ? { status: 502 } : refusal;
+  };
+  proxy.answerHeaders = { "heddle-members": "" };
+  const { running } = await startWorker(t, [Task.stub()], { slots: 1 }, { engine: proxy.url });
+  await assert.rejects(running, /DeniedError.*not your queue/);
+});

@@ -150,7 +150,8 @@ export class Session {
     if (!this.#polls.has(poll)) return;
     const { link } = this.runtime;
     this.closePolls();
-    this.#refusals = isRefusal(error) ? this.#refusals + 1 : 0;
+    // Only an answer resets the count. After a refusal, the next poll goes to another engine, and the link may give it up there.
+    if (isRefusal(error)) this.#refusals++;
     if (isRefusedEverywhere(this.#refusals, link.engineCount)) return this.runtime.fail(toHeddleError("poll", error));
     this.#isPausing = true;
     await link.pause(this.#retries, error);

@@ -1,4 +1,4 @@
-// Real engines for tests, each with a Postgres of its own.
+// Real engines for tests.
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
@@ -24,9 +24,19 @@ export function uniqueName(prefix: string): string {
   return `${prefix}-${randomBytes(5).toString("hex")}`;
 }
 
-/** Starts an engine with these flags, and waits until it is ready. Its sessions outlast a machine that stalls. */
+/** Starts an engine with its own Postgres, and waits until it is ready. Its sessions outlast a machine that stalls. */
 export function startEngine(flags: readonly string[] = []): Promise<RunningEngine> {
-  const child = spawn(program("engine"), ["dev", "--ephemeral", "--listen", "127.0.0.1:0", "--session-ttl", "5m", ...flags]);
+  return runEngine(["dev", "--ephemeral", ...flags]);
+}
+
+/** Starts "engine serve", which has more flags, such as those for TLS. It gets a schema in the database of the shared engine. */
+export async function serveEngine(flags: readonly string[]): Promise<RunningEngine> {
+  const { databaseUrl } = await sharedEngine();
+  return runEngine(["serve", "--postgres", databaseUrl, "--schema", uniqueName("own").replace("-", "_"), ...flags], databaseUrl);
+}
+
+function runEngine(args: string[], givenDatabaseUrl?: string): Promise<RunningEngine> {
+  const child = spawn(program("engine"), [...args, "--listen", "127.0.0.1:0", "--session-ttl", "5m"]);
   const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   const stop = () => {
     process.off("exit", stop);
@@ -41,7 +51,7 @@ export function startEngine(flags: readonly string[] = []): Promise<RunningEngin
     child.stdout.on("data", (chunk) => {
       greeting += chunk;
       const url = /(https?:\/\/127\.0\.0\.1:\d+)\D/.exec(greeting)?.[1];
-      const databaseUrl = /(postgres:\/\/[^\s'"]+)[\s'"]/.exec(greeting)?.[1];
+      const databaseUrl = givenDatabaseUrl ?? /(postgres:\/\/[^\s'"]+)[\s'"]/.exec(greeting)?.[1];
       if (url && databaseUrl) resolve({ url, databaseUrl, stop });
     });
     child.once("error", reject);
