@@ -141,3 +141,20 @@ test("middleware sees each submission and message once, the first one outermost"
   assert.equal(await Add.requestOrStart(wrapped, Sum.job(1, { queue, unique: queue }), 2), 3);
   assert.deepEqual(seen, ["a via", "b via", "a add", "b add", "a flow:sum", "b flow:sum"]);
 });
+
+test("the status of a flow says what became of its work", async (t) => {
+  const Order = flow<string>("order");
+  const order = Order.handle(async (f, mark) => {
+    if (mark === "undone") f.undo(() => f.step("refund", () => {}));
+    if (mark === "undo failed") f.undo(() => f.step("refund", () => Promise.reject(noRetry("the bank is down"))));
+    throw f.fail("sold out");
+  });
+  const started = await startWorker(t, [order]);
+  for (const mark of ["undone", "undo failed", undefined]) {
+    const run = await started.client.submit(Order.job(mark ?? "", { queue: started.queue }));
+    await run.wait();
+    const status = await run.status();
+    assert.equal(status.mark, mark);
+    assert.equal(status.markReason !== undefined, mark === "undo failed");
+  }
+});

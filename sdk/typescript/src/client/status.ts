@@ -1,5 +1,5 @@
 import { timestampDate } from "@bufbuild/protobuf/wkt";
-import type { Counts as CountsProto } from "../gen/heddle/v1/common_pb.js";
+import { type Counts as CountsProto, Mark } from "../gen/heddle/v1/common_pb.js";
 import type { Workflow } from "../gen/heddle/v1/workflow_pb.js";
 import { type State, stateOf } from "../values/outcome.js";
 
@@ -24,9 +24,20 @@ export interface RunStatus {
   error: string | undefined;
   /** The error of a flow whose rounds keep failing. */
   stuck: string | undefined;
+  /** What became of the work of a flow that has ended without success. It is undefined if there was nothing to undo. */
+  mark: "undone" | "undo failed" | "undo skipped" | "unsure" | undefined;
+  /** Why the flow has a mark other than "undone". */
+  markReason: string | undefined;
   /** For a flow that has begun anew, the id of the run in which it goes on. */
   liveRun: string | undefined;
 }
+
+const markNames: Partial<Record<Mark, RunStatus["mark"]>> = {
+  [Mark.UNDONE]: "undone",
+  [Mark.UNDO_FAILED]: "undo failed",
+  [Mark.UNDO_SKIPPED]: "undo skipped",
+  [Mark.UNSURE]: "unsure",
+};
 
 const countNames = ["total", "blocked", "scheduled", "available", "running", "retryable", "succeeded", "failed", "cancelled", "skipped"];
 
@@ -45,6 +56,8 @@ export function statusOf(run: Workflow): RunStatus {
     unique: run.unique || undefined,
     error: run.error || undefined,
     stuck: run.stuck?.error,
+    mark: markNames[run.mark],
+    markReason: run.markReason || undefined,
     liveRun: run.liveRun || undefined,
   };
 }
