@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test, type TestContext } from "node:test";
+import { buildSync } from "esbuild";
 import pg from "pg";
 import { createClient } from "../src/index.js";
 import { program, sharedEngine } from "./support/engine.js";
@@ -105,6 +106,28 @@ describe("the packed package", () => {
         console.log(process.getActiveResourcesInfo().filter((type) => /TCP|Timeout/.test(type)));
       }));`);
     assert.equal(await shell("node idle.cjs"), "[]\n");
+  });
+
+  for (const [format, file] of [["cjs", "bundle.cjs"], ["esm", "bundle.mjs"]] as const) {
+    test(`has a client that works in a bundle of the format ${format}, and a worker that says how to leave it out`, async () => {
+      const contents = `
+        import { createClient, createWorker, job, workflow } from "@heddle-io/sdk";
+        const client = createClient({ retryFor: "5m" });
+        client.submit(workflow("empty"))
+          .then(() => createWorker(client, { handlers: [job("bundled").stub()] }).run())
+          .catch((error) => console.log(error.message));`;
+      const outfile = join(project, file);
+      buildSync({ stdin: { contents, resolveDir: project }, bundle: true, platform: "node", format, outfile, logLevel: "error" });
+      assert.match(await shell(`node ${file}`), /keep @heddle-io\/sdk out of the bundle/);
+    });
+  }
+
+  // With "module": "commonjs", TypeScript 5 ignores the exports.
+  test("names the types of each entry point for compilers that ignore exports", () => {
+    const { exports, types, typesVersions } = JSON.parse(readFileSync("package.json", "utf8"));
+    for (const [entry, file] of Object.entries<string>(exports).filter(([, path]) => path.endsWith(".js"))) {
+      assert.equal(entry === "." ? types : typesVersions["*"][entry.slice(2)][0], file.replace(/js$/, "d.ts"));
+    }
   });
 
   test("has entry points that load, and whose types are complete", async () => {
