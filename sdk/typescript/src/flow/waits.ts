@@ -23,6 +23,8 @@ interface OpenWait {
   events: WaitEvent[];
   /** The winner is stored by its key, so that it is found again if a release reorders the events. */
   keys: string[];
+  /** The time at which a sleep ends, or 0 for other waits. It saves racing thousands of sleeps for each answer. */
+  notBeforeUs: number;
 }
 
 /** The event that ends a wait, by its index. */
@@ -110,8 +112,9 @@ export class Waits {
     if (!wasOpen) {
       round.answers.offer(waiter);
     } else if (!round.isHalted) {
-      const wait = { waiter, events, keys };
+      const wait = { waiter, events, keys, notBeforeUs: 0 };
       updateEvents(wait);
+      if (key.type === CallType.SLEEP) wait.notBeforeUs = Math.max(Number(call.data.dueUs), Number(call.data.atUs));
       this.#open.set(call, wait);
       this.#wantsMail ||= events.some((event) => "signal" in event);
     }
@@ -149,9 +152,11 @@ export class Waits {
   /** Ends the open wait whose event came first, if that was before a time, and returns its waiter. */
   endOldest(beforeUs: number): Waiter | undefined {
     let oldest: { wait: OpenWait; win: Win } | undefined;
-    for (const [call, wait] of this.#open) {
-      const win = call.guessed ? undefined : this.#raceEvents(wait);
-      if (win && win.atUs < (oldest?.win.atUs ?? beforeUs)) oldest = { wait, win };
+    for (const wait of this.#open.values()) {
+      const timeToBeatUs = oldest?.win.atUs ?? beforeUs;
+      if (wait.notBeforeUs >= timeToBeatUs || wait.waiter.call.guessed) continue;
+      const win = this.#raceEvents(wait);
+      if (win && win.atUs < timeToBeatUs) oldest = { wait, win };
     }
     if (oldest) this.#end(oldest.wait, oldest.win);
     return oldest?.wait.waiter;
