@@ -57,7 +57,7 @@ export class Driver {
   async run(fn: () => unknown): Promise<Exit> {
     this.#reset();
     await undefined; // See microtasksDone.
-    await this.#runUntilAtRest(() => this.#call(fn));
+    await this.#runUntilAtRest(() => runningFlow.run(this, () => this.#call(fn)));
     while (!this.#exit) {
       try {
         await this.#advance();
@@ -65,7 +65,7 @@ export class Driver {
         this.#end(exitOf(thrown));
       }
     }
-    if (this.#exit.type === "returned") this.rejections.logIgnoredFailures();
+    if (this.#exit.type === "returned" && !this.round.isUndoing) this.rejections.logIgnoredFailures();
     return this.round.steps.drain(this.#exit);
   }
 
@@ -87,7 +87,7 @@ export class Driver {
       if (this.#mayCall) this.#functionEnd = exit;
       else this.endAsStuck(new Error(`the flow has waited for ${foreignPromise}`));
     };
-    runningFlow.run(this, async () => fn()).then(
+    new Promise((resolve) => resolve(fn())).then(
       (value) => onEnd(exitAfterReturn(value)),
       (thrown) => onEnd(exitAfterThrow(thrown)),
     );

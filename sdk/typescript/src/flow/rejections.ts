@@ -63,6 +63,5 @@ export class Rejections {
       if (this.#parents.has(promise)) continue;
       this.round.host.context.log.warn("the flow has returned without awaiting a branch that has failed", { error: message });
     }
-    this.#failures.clear();
   }
 }

@@ -122,6 +122,25 @@ test("a failed branch is logged unless the function awaits it in the end", async
   }
 });
 
+test("a failure that reaches the function is not logged as that of a branch", async () => {
+  const branch = async (f: Flow) => f.step("charge", () => f.fail("declined"));
+  const codes: Use[] = [
+    () => JSON.parse("{"),
+    branch,
+    (f) => Promise.all([branch(f), branch(f)]),
+    (f) => Promise.allSettled([branch(f)]).then(String),
+    (f) => Promise.any([branch(f), branch(f)]),
+    (f) => Promise.race([branch(f), branch(f)]).finally(String),
+  ];
+  for (const code of codes) {
+    const { log } = await playAlone((f) => {
+      f.undo(() => {});
+      return code(f);
+    });
+    assert.equal(log, "", String(code));
+  }
+});
+
 test("an endless loop without await does not block the worker", async () => {
   for (const name of ["sleep", "receive", "step"]) {
     const use = (waits[name] ?? work[name])!;
