@@ -23,7 +23,6 @@ func checkPrintedRound(w *jsonWorker) {
 	_, lease := w.startFlow("printed", "{}")
 	w.playExample(`"maxBody"`, page, "ReadCalls", lease)
 	w.playExample(`\[\{"status":"REPORT_STATUS_DONE"\}`, page, "StoreCalls", lease)
-	w.playExample(`"outdated":true,"status":"REPORT_STATUS_DONE"`, page, "StoreCalls", lease) // a repeat is not refused
 	w.playExample("DONE", page, "Report", lease)
 	w.report("DONE", w.take("ship", 1)[0], endsWell+`, "resultJson": "7"`)
 	w.playExample(`"price".*"NDI=".*"ship".*"Nw=="`, page, "ReadCalls", w.take("flow:printed", 1)[0])

@@ -98,6 +98,8 @@ func TestWorkersThatSpeakJSON(t *testing.T) {
 		"printed round":  checkPrintedRound,
 		"any call":       checkWaitForAnyCall,
 		"step delay":     checkDelayOfFailedStep,
+		"repeated calls": checkRepeatedWritesOfRound,
+		"repeated steps": checkRepeatedWritesOfJob,
 		"read order":     checkReadOrder,
 	} {
 		t.Run(name, func(t *testing.T) { check(newJSONWorker(t, e)) })

@@ -3,6 +3,7 @@ package steps
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -97,7 +98,27 @@ func (s *Steps) checkStep(ctx context.Context, session uint64, step *model.Step)
 			return lease, 0, err
 		}
 	}
-	return lease, used.renewedMaxAttempts, used.checkRoomFor(len(step.Result))
+	if used.checkRoomFor(len(step.Result)) != nil {
+		err = s.recheckRoomFor(ctx, step, lease)
+	}
+	return lease, used.renewedMaxAttempts, err
+}
+
+// recheckRoomFor asks the database whether a job that seems to be full has room for a step. A worker sends a step
+// again if it gets no response. Such a step needs no room, but the cache counts it each time.
+func (s *Steps) recheckRoomFor(ctx context.Context, step *model.Step, lease fsm.Lease) error {
+	used, err := s.readUsage(ctx, step.Job, step.Lease)
+	if err != nil {
+		return err
+	}
+	found, err := s.handlerQueries.FindSteps(ctx, findParams([]*item{{Step: *step, lease: lease}}))
+	if err != nil {
+		return fmt.Errorf("read the steps of job %s: %w", step.Job, err)
+	}
+	if len(found) > 0 && found[0].Result != nil {
+		return nil
+	}
+	return used.checkRoomFor(len(step.Result))
 }
 
 // refusal returns the response to a step that was not accepted because of err.

@@ -124,6 +124,10 @@ func (p *roundPlanner) keepRunning(node *dag.Node) {
 	if p.stored.MustStop { // the round is outdated, so the row stays as it is
 		p.flowRow.update = nil
 	}
+	if p.repeatsLastWrite(p.item.Round) {
+		p.stored.MustStop = false
+		p.stored.Nodes = p.nodesOfRepeat(p.item.Round)
+	}
 	if node.Cancelled { // after a cancel with force, the round must not go on to its undo functions
 		p.stored.MustStop = true
 	}
