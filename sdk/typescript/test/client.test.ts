@@ -60,6 +60,7 @@ test("stored defaults reach a caller that does not know them", async () => {
   const stored = (await client.raw.jobs.get({ id: run.id })).job;
   assert.deepEqual([stored?.queue, stored?.maxAttempts], [name, 1]);
   assert.equal((await client.submit(Charge.job({ at: new Date(0) }))).id, run.id);
+  assert.equal((await client.submit(Charge.job({ at: new Date(0) }, { uniqueByArgs: false }))).submitted, "created");
 });
 
 test("a job that submits its own kind and arguments gets a successor, and does not join itself", async (t) => {

@@ -112,9 +112,21 @@
 
 - name: undo survives faults
   flow: [{step: a, undoWith: *undoA}, {fail: not paid}]
-  atEveryWrite: *faults
-  # A worker that has got no answer to the write of a step cannot know whether it was stored, so the flow may be unsure.
+  atEveryWrite: [drop-response, repeat]
+  want: {outcome: failed, mark: undone, error: not paid, effects: [a, undo a], calls: [a, undo, undo a]}
+
+- name: undo survives crashes
+  flow: [{step: a, undoWith: *undoA}, {fail: not paid}]
+  atEveryWrite: [kill-before, kill-after]
+  # If the worker dies after the step is stored, the engine cannot know whether it had begun another one.
   want: {outcome: failed, mark: ~undone|unsure, error: not paid, effects: [a, undo a], calls: [a, undo, undo a]}
+
+- name: a step whose write was outdated may have run
+  oneLanguage: true
+  flow: [{try: [{step: a}]}]
+  resume: {a: [[{value: paid}], *final]}
+  faults: [{at: StoreCalls, do: respond, with: {rounds: [{status: REPORT_STATUS_DONE, outdated: true}]}}]
+  want: {result: {mayHaveRun: true}, effects: [a, a]}
 
 - name: undo does not run after a success
   flow: [{step: a, undoWith: *undoA}, {run: *b}]

@@ -17,9 +17,8 @@ export function submissionOf(work: Work, codecs: CodecChain, id = ""): Submissio
   if (work instanceof Job) {
     const { uniqueKey, options } = work;
     const unique = uniqueKey && options.uniqueByArgs ? codecs.uniqueKey(uniqueKey) : uniqueKey;
-    // A job that turns off the uniqueByArgs of its kind also drops the options that belong to it.
-    const rules = !unique && options.uniqueByArgs === false ? {} : options;
-    return create(SubmissionSchema, { id, work: { case: work.isFlow ? "flow" : "job", value: work.spec() }, ...keyFields(unique, rules) });
+    const key = !unique && options.uniqueByArgs === false ? unsharedKey(id) : keyFields(unique, options);
+    return create(SubmissionSchema, { id, work: { case: work.isFlow ? "flow" : "job", value: work.spec() }, ...key });
   }
   if (!(work instanceof Workflow)) throw new InvalidError("work: pass a job, as in Kind.job(args), or a workflow");
   const { name, options } = work;
@@ -33,6 +32,12 @@ export function submissionOf(work: Work, codecs: CodecChain, id = ""): Submissio
     tags: options.tags?.slice(),
     ...keyFields(options.unique, options),
   });
+}
+
+// A job that turns off uniqueByArgs must not get a key from the stored defaults either, and only another key prevents that.
+// So it gets its own id as its key, until it ends. The work of a schedule has no id.
+function unsharedKey(id: string) {
+  return id ? { unique: id, uniqueFor: { seconds: 0n } } : undefined;
 }
 
 function keyFields(unique: string | undefined, options: UniqueOptions) {

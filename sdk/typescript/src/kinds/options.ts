@@ -42,7 +42,10 @@ export interface JobOptions extends UniqueOptions {
   tags?: readonly string[];
   /** Text that is passed to the handler. Codecs do not encode it. */
   headers?: Readonly<Record<string, string>>;
-  /** Makes the unique key from the kind and the values of the arguments, as Go's `UniqueByValues` does. */
+  /**
+   * Makes the unique key from the kind and the values of the arguments, as Go's `UniqueByValues` does. A field that is empty, 0
+   * or false counts as left out, so `{ apples: 0 }` joins `{ pears: 0 }`. If those are different jobs, set `unique` instead.
+   */
   uniqueByArgs?: boolean;
 }
 

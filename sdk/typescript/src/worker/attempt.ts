@@ -206,6 +206,7 @@ export class Attempt implements RunningAttempt {
     const report = reportOf(this, this.parked ? parked : succeeded);
     if (this.#result) report.result = this.#result;
     if (this.roundResult) report.round = this.roundResult.round;
+    if (this.roundResult?.cutOff) report.cutOff = true;
     // oxlint-disable-next-line unicorn/no-thenable -- The field holds a message, which await does not call.
     if (this.#continuation) report.then = this.#continuation;
     return report;
