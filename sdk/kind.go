@@ -86,7 +86,7 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 	if j.err != nil {
 		j.err = fmt.Errorf("arguments of kind %q: %w", k.name, j.err)
 	}
-	if d := k.defaults; d != nil && !d.uniqueOptions().suitKind() {
+	if d := k.defaults; d != nil && !d.uniqueOptions().canBeDefaults() {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}
 	return j

@@ -38,6 +38,7 @@ const kindsFeature = "stored defaults of kinds"
 // Call it at each start of the program that declares the kind. It needs the role operator, without a scope.
 //
 // A default Name is not stored. RunAt is refused, and so is UniqueByArgs: use UniqueByValues, whose keys other languages can make too.
+// Those keys ignore fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own Unique.
 func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 	if kind == nil || kind.Name() == "" {
 		return invalid(errors.New("kind: empty; create it with NewKind or NewFlowKind, and give it a name"))
@@ -48,10 +49,7 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 	}
 	defaults := &heddlev1.KindDefaults{
 		Kind: name, Queue: o.Queue, Priority: int32(o.Priority), Key: o.Key, Tenant: o.Tenant, Uses: o.Uses, Options: o.proto(),
-		UniqueByArgs: o.UniqueByValues, UniqueFor: duration(o.UniqueFor), FreeOnFailure: o.FreeOnFailure,
-	}
-	if o.OnConflict != ConflictJoin {
-		defaults.OnConflict = heddlev1.OnConflict(o.OnConflict + 1) // on the wire, 0 means unspecified
+		UniqueByArgs: o.UniqueByValues, UniqueFor: duration(o.UniqueFor), OnConflict: o.OnConflict.proto(), FreeOnFailure: o.FreeOnFailure,
 	}
 	_, err := callFeature(ctx, c, kindsFeature, "put kind "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.KindServicePutResponse], error) {
 		return rpc.API(e).Kinds.Put(ctx, connect.NewRequest(&heddlev1.KindServicePutRequest{Defaults: defaults}))
@@ -62,8 +60,8 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 // checkStorable returns an error if an engine could not apply these defaults as the SDK does.
 func (o *JobOptions) checkStorable() error {
 	switch {
-	case !o.uniqueOptions().suitKind():
-		return errKeyOfKind
+	case !o.uniqueOptions().canBeDefaults():
+		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key; set UniqueByValues instead, or give each job its Unique")
 	case o.UniqueByArgs && !o.UniqueByValues:
 		return errors.New("UniqueByArgs is set, but only Go can make its keys, so jobs from elsewhere could run a second time; set UniqueByValues instead")
 	case !o.RunAt.IsZero():

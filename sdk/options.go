@@ -87,7 +87,8 @@ type JobOptions struct {
 	// job with a key, such a job is refused in a graph and as the child of a flow.
 	UniqueByArgs bool
 	// UniqueByValues is like UniqueByArgs, but makes the key that other languages get with uniqueByArgs. A field that is
-	// empty, 0 or false counts as left out, also in a map, and the zone of a time does not count. If both are set, this one applies.
+	// empty, 0 or false counts as left out, also in a map, and the zone of a time does not count. So {"apples": 0} joins
+	// {"pears": 0}; if those are different jobs, set Unique instead. If UniqueByArgs is set too, UniqueByValues applies.
 	UniqueByValues bool
 }
 

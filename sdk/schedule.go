@@ -131,6 +131,9 @@ func (s *Schedule) encode(ctx context.Context, codecs payload.Chain) (*heddlev1.
 		return nil, fmt.Errorf("schedule %q: %w", s.Name, err)
 	}
 	msg.Work.Id = ""
+	if msg.Work.GetUnique() != "" { // earlier releases always set this, and their schedules must not count as changed
+		msg.Work.OnConflict = max(msg.Work.GetOnConflict(), heddlev1.OnConflict_ON_CONFLICT_JOIN)
+	}
 	return msg, nil
 }
 

@@ -37,6 +37,14 @@ const (
 	ConflictRunAgain
 )
 
+// proto returns c as it is sent. ConflictJoin is the zero value, so it is left unset, and a stored default can apply.
+func (c Conflict) proto() heddlev1.OnConflict {
+	if c == ConflictJoin {
+		return heddlev1.OnConflict_ON_CONFLICT_UNSPECIFIED
+	}
+	return heddlev1.OnConflict(c + 1)
+}
+
 // Forever, as UniqueFor, holds a unique key until somebody deletes its run.
 const Forever = 100 * 365 * 24 * time.Hour
 
@@ -63,8 +71,8 @@ var (
 	errKeyOfKind     = errors.New("unique: Unique is set, or its options without UniqueByArgs, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or give each job its Unique")
 )
 
-// suitKind reports whether the options can be the defaults of a kind.
-func (o uniqueOptions) suitKind() bool {
+// canBeDefaults reports whether the options can be the defaults of a kind.
+func (o uniqueOptions) canBeDefaults() bool {
 	return o.key == "" && (o.byArgs != "" || o == uniqueOptions{})
 }
 
@@ -107,7 +115,7 @@ func (o uniqueOptions) addTo(s *heddlev1.Submission) error {
 	}
 	s.Unique = o.key
 	s.UniqueFor = duration(o.period)
-	s.OnConflict = heddlev1.OnConflict(o.conflict + 1) // on the wire, 0 means unspecified
+	s.OnConflict = o.conflict.proto()
 	s.FreeOnFailure = o.freeOnFailure
 	return checkText("unique", o.key)
 }
@@ -117,11 +125,8 @@ func mayBeDeferred(s *heddlev1.Submission) bool {
 	return s.GetOnConflict() >= heddlev1.OnConflict_ON_CONFLICT_REPLACE
 }
 
-// noteOrigin lets the engine know which run has sent a submission with a key, if ctx is that of a handler.
+// noteOrigin lets the engine know which run has sent a submission, if ctx is that of a handler.
 func noteOrigin(ctx context.Context, s *heddlev1.Submission) {
-	if s.GetUnique() == "" {
-		return
-	}
 	if a := attempt.From(ctx); a != nil {
 		header.PutOrigin(s, a.WorkflowID())
 	}

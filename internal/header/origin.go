@@ -2,13 +2,19 @@ package header
 
 import heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 
-// Origin, on a submission with a unique key, has the id of the run whose job has sent it. The SDK writes
+// Origin, on a submission, has the id of the run whose job has sent it. The SDK writes
 // it, and the engine takes it out. It is not a field, because engines refuse fields that they do not know.
 const Origin = "heddle-submitted-by"
 
-// PutOrigin notes the run from which a submission comes, if it has a unique key.
+// NeedsOrigin reports whether a submission may be a successor. A job or flow without a unique key may get one from the
+// stored defaults of its kind.
+func NeedsOrigin(s *heddlev1.Submission) bool {
+	return s.GetUnique() != "" || s.GetJob() != nil || s.GetFlow() != nil
+}
+
+// PutOrigin notes the run from which a submission comes, if it may be a successor.
 func PutOrigin(s *heddlev1.Submission, run string) {
-	if s.GetUnique() == "" {
+	if !NeedsOrigin(s) {
 		return
 	}
 	if s.Headers == nil {

@@ -48,3 +48,28 @@ func TestStoredDefaults(t *testing.T) {
 		t.Errorf("the jobs have run in %v", queues)
 	}
 }
+
+func TestSuccessorUnderAStoredKey(t *testing.T) {
+	e := sdktest.New(t)
+	client := e.Client()
+	if err := client.PutKind(t.Context(), heddle.NewKind[string, heddle.None]("poll", heddle.JobOptions{UniqueByValues: true})); err != nil {
+		t.Fatal(err)
+	}
+	poll := heddle.NewKind[string, heddle.None]("poll")
+	runs := 0
+	poll.Do(e, func(ctx context.Context, feed string) (err error) {
+		runs++
+		switch runs {
+		case 1:
+			e.SubmitFrom(ctx, poll.Job(feed))
+		case 2:
+			_, err = client.Submit(ctx, poll.Job(feed))
+		}
+		return err
+	})
+	e.Submit(poll.Job("news"))
+	e.Drain()
+	if runs != 3 {
+		t.Errorf("the job has run %d times, want 3", runs)
+	}
+}

@@ -77,6 +77,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/round"
@@ -207,6 +208,7 @@ func (e *Engine) submit(s *heddlev1.Submission) (*Run, error) {
 	if s.GetUnique() != "" {
 		return e.once(s)
 	}
+	header.TakeOrigin(s) // the jobs must not get that header
 	r, err := e.begin(s)
 	if err == nil {
 		r.start()

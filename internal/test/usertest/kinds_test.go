@@ -252,7 +252,7 @@ func TestPutKindChecksAndListsDefaults(t *testing.T) {
 	first := must(p.c.Kinds(p.ctx))
 	p.ok(put(all))
 	for want, o := range map[string]heddle.JobOptions{
-		"set UniqueByValues": {UniqueByArgs: true}, "use Delay": {RunAt: time.Now()}, "cannot share one key": {Unique: "k"}, "must be 1 to 4": {Priority: 5},
+		"set UniqueByValues": {UniqueByArgs: true}, "use Delay": {RunAt: time.Now()}, "one key; set UniqueByValues": {Unique: "k"}, "must be 1 to 4": {Priority: 5},
 	} {
 		if err := put(o); !errors.Is(err, heddle.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %s", o, err, want)
@@ -329,4 +329,58 @@ func TestAKeyFromValuesAsAStoredDefault(t *testing.T) {
 		t.Errorf("the detached child is %s, want %s", got, job.ID())
 	}
 	p.wantSubmitAnswer(`{"job": {"kind": "debit"}}`, "waits")
+}
+
+func TestWorkUnderAStoredKeyDoesNotJoinItsOwnRun(t *testing.T) {
+	p, conn := openWithSQL(t)
+	p.putDebitAndRental(heddle.JobOptions{UniqueByValues: true})
+	ways := map[string]func(ctx context.Context, next heddle.Job) error{
+		"submit": func(ctx context.Context, next heddle.Job) error { return onlyError(p.c.Submit(ctx, next)) },
+		"transaction": func(ctx context.Context, next heddle.Job) error {
+			err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return onlyError(sdkpgx.Submit(ctx, tx, next)) })
+			for inInbox := true; inInbox && err == nil; { // the import has to happen while this run holds the key
+				err = conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM heddle.submissions)").Scan(&inInbox)
+			}
+			return err
+		},
+	}
+	successors := make(chan string, 10)
+	handle := func(ctx context.Context, way string, job func(string, ...heddle.JobOptions) heddle.Job) error {
+		if heddle.JobInfo(ctx).Priority == 1 {
+			successors <- way
+			return nil
+		}
+		return ways[way](ctx, job(way, heddle.JobOptions{Priority: 1}))
+	}
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		bareDebit.Do(w, func(ctx context.Context, way string) error { return handle(ctx, way, bareDebit.Job) })
+		bareRental.Do(w, func(f *heddle.Flow, way string) error {
+			if way == "detach" {
+				return onlyError(bareRental.Detach(f, way))
+			}
+			return onlyError(heddle.RunStep(f, "submit", func(ctx context.Context) (int, error) { return 0, handle(ctx, way, bareRental.Job) }))
+		})
+	})
+	for way := range ways {
+		for _, job := range []heddle.Job{bareDebit.Job(way), bareRental.Job(way)} {
+			p.ends(p.submit(job), heddle.Succeeded)
+			select {
+			case <-successors:
+			case <-p.ctx.Done():
+				t.Fatalf("%s: the successor of %s has not run", way, job.Kind())
+			}
+		}
+	}
+	p.ends(p.submit(bareRental.Job("detach")), heddle.Failed)
+}
+
+func TestStoredOnConflictAppliesToAKeyFromGo(t *testing.T) {
+	p := open(t)
+	p.putDebitAndRental(heddle.JobOptions{UniqueByValues: true, OnConflict: heddle.ConflictRunAgain})
+	for _, o := range []heddle.JobOptions{{Unique: "own"}, {UniqueByValues: true}} {
+		p.submit(bareDebit.Job("", o))
+		if got := p.submit(bareDebit.Job("", o)).Submitted(); got != "waits" {
+			t.Errorf("%+v: the second job was %s, want it to wait", o, got)
+		}
+	}
 }

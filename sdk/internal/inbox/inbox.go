@@ -126,7 +126,7 @@ func encode(ctx context.Context, c *heddle.Client, w heddle.Work) (encodedWork, 
 	return encodedWork{id: id, idTime: time.Unix(parsed.Time().UnixTime()), body: body}, nil
 }
 
-// addOrigin notes in an encoded submission with a unique key which run has sent it, if ctx is that of a handler.
+// addOrigin notes in an encoded submission which run has sent it, if ctx is that of a handler.
 // The engine needs that to recognize a successor.
 func addOrigin(ctx context.Context, body []byte) ([]byte, error) {
 	a := attempt.From(ctx)
@@ -134,7 +134,7 @@ func addOrigin(ctx context.Context, body []byte) ([]byte, error) {
 		return body, nil
 	}
 	var s heddlev1.Submission
-	if err := proto.Unmarshal(body, &s); err != nil || s.GetUnique() == "" {
+	if err := proto.Unmarshal(body, &s); err != nil || !header.NeedsOrigin(&s) {
 		return body, err
 	}
 	header.PutOrigin(&s, a.WorkflowID())
