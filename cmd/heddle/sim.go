@@ -16,7 +16,7 @@ import (
 func (p *program) sim() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim",
-		Short: "run a simulated engine, for tests in other languages than Go",
+		Short: "run a simulated engine, for tests in languages other than Go",
 		Long: `Runs an engine in memory, with a clock that only moves when a test says so. It needs no Postgres. It listens on a
 free port of 127.0.0.1, prints its address, and ends when its standard input is closed.
 

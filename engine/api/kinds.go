@@ -13,7 +13,7 @@ import (
 // Kinds keeps the stored defaults of kinds. Only the leader can change them.
 type Kinds interface {
 	List(ctx context.Context) ([]*heddlev1.StoredKind, error)
-	// Put and Delete return once all engines in reach know of the change.
+	// Put and Delete return once all engines that the leader can reach know of the change.
 	Put(ctx context.Context, defaults *heddlev1.KindDefaults) (changed bool, err error)
 	Delete(ctx context.Context, kind string) (deleted bool, err error)
 	// Reload brings this engine's copy up to date.

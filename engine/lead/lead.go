@@ -95,7 +95,7 @@ type Config struct {
 	AuditRetention time.Duration
 	// Leadership knows where the leader is.
 	Leadership api.Leadership
-	// ReloadKindsOfOthers returns once the other engines in reach have read the stored defaults of kinds.
+	// ReloadKindsOfOthers returns once the other engines that can be reached have read the stored defaults of kinds.
 	ReloadKindsOfOthers func(ctx context.Context)
 	// SendHint sends a hint to the leader at an address.
 	SendHint func(ctx context.Context, leader string, hint api.Hint) error

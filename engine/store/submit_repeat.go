@@ -106,8 +106,8 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 	return nil
 }
 
-// fitsRoute reports whether a lone job may have got a route when it was first submitted. The default queue of its kind
-// may have been another one then.
+// fitsRoute reports whether storedRoute can be the route of an earlier submission of the same lone job. The default queue
+// of its kind may have changed since then.
 func (s *Store) fitsRoute(ctx context.Context, p *create.Plan, storedRoute int32) (bool, error) {
 	if isSame := storedRoute == p.Jobs[0].Route; isSame || !p.QueueFromKind {
 		return isSame, nil

@@ -26,7 +26,7 @@ const (
 const pathOfSingleJob = "/"
 
 // Results sends the result of the job at a path. If the path names a batch, it sends the results of
-// the batch's direct members that had ended when the call began, in the order of their numbers, beginning behind after.
+// the batch's direct members that had ended when the call began, in the order of their numbers. It skips the numbers up to after.
 // The empty path names the workflow, or a lone job. The path "/" names the job of a run that was
 // submitted as a single job, whatever was added since.
 //

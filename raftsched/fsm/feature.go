@@ -30,7 +30,7 @@ const (
 	// AbilitiesNow is the level of this build. 1: cron expressions with L, W, #, + and ranges that wrap; unique
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
 	// 5: mailboxes that belong to a chain, and operations by where flows stand. 6: jobs that are left out.
-	// 7: the owners of runs. 8: runs that follow each other, and flows that work together.
+	// 7: the owners of runs. 8: runs that follow each other, and flows that work together. 9: stored defaults of kinds.
 	AbilitiesNow   = AbilitiesLanguages
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3

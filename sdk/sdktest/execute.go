@@ -134,7 +134,7 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause 
 	r.storeAttemptEnd(id, end, answer)
 }
 
-// storeAttemptEnd is ended for an end that is classified already.
+// storeAttemptEnd stores how an attempt has ended, and ends the job or queues its next attempt.
 func (r *Run) storeAttemptEnd(id dag.ID, end attempt.End, answer attempt.Output) {
 	j := r.jobs[id]
 	switch {

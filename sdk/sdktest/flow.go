@@ -143,7 +143,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, c
 	r.storeRoundEnd(id, end, round, answer, a.RoundResult)
 }
 
-// storeRoundEnd is roundEnded for an end that is classified already. left is nil if the function has not run.
+// storeRoundEnd stores the last write of a round, and parks, requeues or ends the flow. left is nil if the function has not run.
 func (r *Run) storeRoundEnd(id dag.ID, end attempt.End, round *heddlev1.Round, answer attempt.Output, left *attempt.RoundResult) {
 	r.e.t.Helper()
 	j := r.jobs[id]

@@ -43,7 +43,7 @@ type remoteAttempt struct {
 	cancelCommand uint64         // the number of the command that cancels it, or 0
 }
 
-// drive lets work run the engine's loop. Calls take turns, so attempts run one after the other, in the same order each time.
+// drive calls work, which may run jobs. Such calls take turns, so attempts run one after the other, in the same order each time.
 // A call of the test also returns the mistakes that were found since the last one.
 func (s *simServer) drive(ctx context.Context, work func() error) error {
 	caller := s.callingAttempt(ctx)
@@ -124,7 +124,7 @@ func (s *simServer) endAttempt(a *remoteAttempt, report *heddlev1.AttemptReport,
 	}
 }
 
-// storeReport passes a report on as the end of a handler in this process.
+// storeReport stores a worker's report in the same way as the end of a handler in a Go test.
 func (a *remoteAttempt) storeReport(m *heddlev1.AttemptReport, cause error) {
 	r, j := a.r, a.r.jobs[a.id]
 	output := attempt.Output{Result: m.GetResult(), Then: m.GetThen(), Err: cause}
@@ -134,7 +134,7 @@ func (a *remoteAttempt) storeReport(m *heddlev1.AttemptReport, cause error) {
 		end.Codes = end.Codes.With(errcode.Timeout)
 	case end.Ending == heddlev1.Ending_ENDING_FAILED && m.GetAfter() != nil:
 		end.Delay = max(end.Delay, time.Microsecond) // 0 would stand for the policy's delay
-	case m.GetStepTries() > 0:
+	case m.GetStepTries() > 0 && m.GetAfter() == nil:
 		end.Delay = retry.Delay(j.spec.GetOptions().GetRetry(), int(m.GetStepTries()), a.Jitter())
 	}
 	switch {

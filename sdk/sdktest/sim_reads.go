@@ -31,7 +31,7 @@ func (s *simServer) routeReads() {
 	route(s, heddlev1connect.ProgressServicePublishedProcedure, s.nextPublished)
 }
 
-// wait drains unless the node has ended. If that is not enough, waiting would not help either, so it says why.
+// wait runs the due jobs, unless the node has ended already. If it is still open then, wait returns the reason instead of blocking.
 func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddlev1.WaitResponse, error) {
 	r, id, err := s.findNode(req)
 	if r != nil && (err != nil || r.sim.Node(id).State != dag.Ended) {

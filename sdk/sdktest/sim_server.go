@@ -106,7 +106,7 @@ func (s *simServer) prepare(message proto.Message) error {
 	return nil
 }
 
-// waitUntil leaves the lock to others until a condition holds. It reports false if ctx or the timeout ends first.
+// waitUntil releases the lock until a condition holds. It reports false if ctx or the timeout ends first.
 func (s *simServer) waitUntil(ctx context.Context, timeout time.Duration, holds func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -12,7 +12,7 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// routeSettings serves what programs put when they start: the defaults of kinds, limits and schedules.
+// routeSettings serves what programs store when they start: the defaults of kinds, limits and schedules.
 func (s *simServer) routeSettings() {
 	routePlain(s, heddlev1connect.KindServicePutProcedure, s.e.servePutKind)
 	routePlain(s, heddlev1connect.KindServiceListProcedure, s.e.serveListKinds)

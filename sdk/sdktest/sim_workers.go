@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// announcedSessionTTL is so long that a worker may stand at a breakpoint. Sessions never expire here.
+	// announcedSessionTTL is so long that a worker can pause at a breakpoint. Sessions never expire here.
 	announcedSessionTTL = time.Hour
 	simEpoch            = 1
 	defaultPollWait     = 30 * time.Second
@@ -119,7 +119,7 @@ func (s *simServer) poll(ctx context.Context, req *heddlev1.PollRequest) (*heddl
 	return res, nil
 }
 
-// heartbeat offers leases again that have not arrived, and passes on cancels.
+// heartbeat takes back the leases that never reached the worker, and passes on cancels.
 func (s *simServer) heartbeat(ctx context.Context, req *heddlev1.HeartbeatRequest) (*heddlev1.HeartbeatResponse, error) {
 	const maxWait = 2 * time.Second // a lost lease shows only in the next heartbeat
 	res := &heddlev1.HeartbeatResponse{Epoch: simEpoch, Ttl: durationpb.New(announcedSessionTTL), Commands: req.GetCommandsSeen()}

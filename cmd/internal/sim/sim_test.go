@@ -128,9 +128,24 @@ func TestRoundsAreChecked(t *testing.T) {
 	w.want(w.call("ReadCalls", `"lease": {%s}`, lease), "readOrder", "simulated")
 }
 
+func TestSnoozeWinsOverTheDelayOfTheRetryPolicy(t *testing.T) {
+	w, end := start(t, `"flow": {"kind": "trip", "options": {"retry": {"delays": ["1s"]}}}`)
+	const round = `{"calls": [{"name": "pay", "type": "CALL_TYPE_STEP", "tries": 1}]}`
+	w.want(w.call("Report", `"reports": [{%s, "ending": "ENDING_SNOOZED", "after": "7200s", "stepTries": 1, "round": %s}]`, w.poll(), round), "DONE")
+	<-end
+	w.post("/sim/release", `{}`) // without a handler, a round that is due is an error
+	w.want(w.post("/sim/advance", `{"millis": 7199000}`), "nowMillis")
+	w.want(w.post("/sim/advance", `{"millis": 1000}`), "no handler")
+}
+
 func TestWrongControlCallsAreRefused(t *testing.T) {
 	w, _ := start(t, `"job": {"kind": "greet"}`)
 	for _, body := range []string{``, `{"seconds": 1}`, `{"millis": -1}`, `{"millis": 1e30}`} {
 		w.want(w.post("/sim/advance", body), "invalid_argument")
 	}
+}
+
+func TestJobsDoNotGetTheHeaderThatNamesTheirSubmitter(t *testing.T) {
+	w, _ := start(t, `"job": {"kind": "greet"}, "headers": {"trace": "1", "heddle-submitted-by": "`+runID+`"}`)
+	w.want(w.call("Poll", `"poll": 1, "maxJobs": 1, "kinds": %s, "wait": "60s"`, kinds), `"headers":{"trace":"1"}`)
 }
