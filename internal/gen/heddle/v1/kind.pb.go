@@ -37,6 +37,7 @@ type KindDefaults struct {
 	Uses     []string    `protobuf:"bytes,6,rep,name=uses,proto3" json:"uses,omitempty"`
 	Options  *JobOptions `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
 	// As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
+	// The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
 	UniqueByArgs bool `protobuf:"varint,8,opt,name=unique_by_args,json=uniqueByArgs,proto3" json:"unique_by_args,omitempty"`
 	// As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own.
 	UniqueFor     *durationpb.Duration `protobuf:"bytes,9,opt,name=unique_for,json=uniqueFor,proto3" json:"unique_for,omitempty"`

@@ -2333,7 +2333,8 @@ type StoredRound struct {
 	// Why, if it is not done.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Nothing was stored, because the flow has had other writes than the round knows of.
-	// The round has to start again.
+	// The round has to start again. This is also set after a cancel with force. It is not set if the
+	// round repeats the last write, and that has a step or a new child.
 	Outdated bool `protobuf:"varint,3,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	// The numbers of the nodes that the calls have got, by their places.
 	Nodes         map[int32]int32 `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`

@@ -189,6 +189,7 @@ type Submission struct {
 	Tags []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
 	// The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
 	// same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
+	// A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
 	UniqueByArgs  bool `protobuf:"varint,70,opt,name=unique_by_args,json=uniqueByArgs,proto3" json:"unique_by_args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2799,7 +2800,7 @@ type ListResultsRequest struct {
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	FromNode   int32  `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	Path       string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	// Continue behind the last answer: its next.
+	// To get the following page, pass the next of the previous answer.
 	After         int32 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1231,6 +1231,7 @@ export interface Submission {
   /**
    * The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
    * same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
+   * A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
    */
   uniqueByArgs?: boolean;
 }
@@ -1591,7 +1592,7 @@ export interface ListResultsRequest {
   workflowId?: string;
   fromNode?: number;
   path?: string;
-  /** Continue behind the last answer: its next. */
+  /** To get the following page, pass the next of the previous answer. */
   after?: number;
 }
 
@@ -3097,7 +3098,8 @@ export interface StoredRound {
   reason?: string;
   /**
    * Nothing was stored, because the flow has had other writes than the round knows of.
-   * The round has to start again.
+   * The round has to start again. This is also set after a cancel with force. It is not set if the
+   * round repeats the last write, and that has a step or a new child.
    */
   outdated?: boolean;
   /** The numbers of the nodes that the calls have got, by their places. */
@@ -3489,7 +3491,10 @@ export interface KindDefaults {
   tenant?: string;
   uses?: string[];
   options?: JobOptions;
-  /** As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it. */
+  /**
+   * As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
+   * The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
+   */
   uniqueByArgs?: boolean;
   /** As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own. */
   uniqueFor?: Duration;

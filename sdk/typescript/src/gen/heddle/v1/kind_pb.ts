@@ -66,6 +66,7 @@ export type KindDefaults = Message<"heddle.v1.KindDefaults"> & {
 
   /**
    * As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
+   * The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
    *
    * @generated from field: bool unique_by_args = 8;
    */

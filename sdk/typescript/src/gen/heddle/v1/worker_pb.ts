@@ -1194,7 +1194,8 @@ export type StoredRound = Message<"heddle.v1.StoredRound"> & {
 
   /**
    * Nothing was stored, because the flow has had other writes than the round knows of.
-   * The round has to start again.
+   * The round has to start again. This is also set after a cancel with force. It is not set if the
+   * round repeats the last write, and that has a step or a new child.
    *
    * @generated from field: bool outdated = 3;
    */

@@ -132,6 +132,7 @@ export type Submission = Message<"heddle.v1.Submission"> & {
   /**
    * The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
    * same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
+   * A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
    *
    * @generated from field: bool unique_by_args = 70;
    */
@@ -1441,7 +1442,7 @@ export type ListResultsRequest = Message<"heddle.v1.ListResultsRequest"> & {
   path: string;
 
   /**
-   * Continue behind the last answer: its next.
+   * To get the following page, pass the next of the previous answer.
    *
    * @generated from field: int32 after = 4;
    */
