@@ -63,7 +63,7 @@ func mergeRetry(defaults, own *heddlev1.RetryPolicy) *heddlev1.RetryPolicy {
 	}
 	merged := &heddlev1.RetryPolicy{
 		Attempts: cmp.Or(own.GetAttempts(), defaults.GetAttempts()),
-		Backoff:  cmp.Or(backoffOf(own), backoffOf(defaults)),
+		Backoff:  cmp.Or(own.GetBackoff(), defaults.GetBackoff()),
 		Max:      cmp.Or(own.GetMax(), defaults.GetMax()),
 		Jitter:   cmp.Or(own.Jitter, defaults.Jitter),
 		Initial:  own.GetInitial(),
@@ -82,12 +82,4 @@ func mergeRetry(defaults, own *heddlev1.RetryPolicy) *heddlev1.RetryPolicy {
 		}
 	}
 	return merged
-}
-
-// backoffOf returns the backoff that a policy asks for. A list of delays implies it.
-func backoffOf(policy *heddlev1.RetryPolicy) heddlev1.Backoff {
-	if len(policy.GetDelays()) > 0 {
-		return cmp.Or(policy.GetBackoff(), heddlev1.Backoff_BACKOFF_LIST)
-	}
-	return policy.GetBackoff()
 }

@@ -33,9 +33,9 @@ func TestApply(t *testing.T) {
 			`{"uses": ["b", "c"], "options": {"tags": ["b"], "headers": {"b": "2"}}}`,
 			`{"uses": ["a", "b", "c"], "options": {"tags": ["a", "b"], "headers": {"a": "1", "b": "2"}}}`,
 		},
-		"the kind's delays": {retry(`"delays": ["1s"]`), retry(`"attempts": 2`), retry(`"attempts": 2, "backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
-		"the job's delays":  {retry(`"backoff": "BACKOFF_FIXED", "initial": "2s"`), retry(`"delays": ["1s"]`), retry(`"backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
-		"another backoff":   {retry(`"attempts": 2, "delays": ["1s"]`), retry(`"backoff": "BACKOFF_FIXED"`), retry(`"attempts": 2, "backoff": "BACKOFF_FIXED"`)},
+		"the kind's delays": {retry(`"backoff": "BACKOFF_LIST", "delays": ["1s"]`), retry(`"attempts": 2`), retry(`"attempts": 2, "backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
+		"the job's delays":  {retry(`"backoff": "BACKOFF_FIXED", "initial": "2s"`), retry(`"backoff": "BACKOFF_LIST", "delays": ["1s"]`), retry(`"backoff": "BACKOFF_LIST", "delays": ["1s"]`)},
+		"another backoff":   {retry(`"attempts": 2, "backoff": "BACKOFF_LIST", "delays": ["1s"]`), retry(`"backoff": "BACKOFF_FIXED"`), retry(`"attempts": 2, "backoff": "BACKOFF_FIXED"`)},
 	} {
 		defaults := parse(t, &heddlev1.KindDefaults{}, c.defaults)
 		want := parse(t, &heddlev1.JobSpec{}, c.want)

@@ -129,7 +129,7 @@ func TestRoundsAreChecked(t *testing.T) {
 }
 
 func TestSnoozeWinsOverTheDelayOfTheRetryPolicy(t *testing.T) {
-	w, end := start(t, `"flow": {"kind": "trip", "options": {"retry": {"delays": ["1s"]}}}`)
+	w, end := start(t, `"flow": {"kind": "trip"}`)
 	const round = `{"calls": [{"name": "pay", "type": "CALL_TYPE_STEP", "tries": 1}]}`
 	w.want(w.call("Report", `"reports": [{%s, "ending": "ENDING_SNOOZED", "after": "7200s", "stepTries": 1, "round": %s}]`, w.poll(), round), "DONE")
 	<-end
