@@ -42,7 +42,7 @@ func checkRepeatedWritesOfRound(w *jsonWorker) {
 	w.callTwice("map[]", "CancelCalls", `{%s, "lease": {%s}, "nodes": [2]}`, w.session, lease)
 
 	w.call("WorkflowService/Cancel", `{"workflowId": %q, "force": true}`, id)
-	wantOutdated(1, child)
+	w.expect("outdated|STALE", "StoreCalls", write, w.session, lease, 1, child)
 }
 
 func checkRepeatedWritesOfJob(w *jsonWorker) {
@@ -55,8 +55,8 @@ func checkRepeatedWritesOfJob(w *jsonWorker) {
 	}
 	w.callTwice("no room", "StoreSteps", write, w.session, lease, 16, result)
 
-	w.callTwice("map[]", "Tell", `{"news": [{"lease": {%s}, "attempt": 1, "chunks": [{"first": 1, "entries": [{"text": "once"}]}]}]}`, lease)
 	for range 2 {
+		w.expect(`^\{("followed":\[[^]]*\])?\}$`, "Tell", `{"news": [{"lease": {%s}, "attempt": 1, "chunks": [{"first": 1, "entries": [{"text": "once"}]}]}]}`, lease)
 		w.gets(`"firstNode":2`, "WorkflowService/Append", `{"workflowId": %q, "key": "k", "lease": {%s, %s}, "graph": {"nodes": [{"job": {"kind": "added"}}]}}`, id, lease, w.session)
 	}
 	w.report("DONE", lease, endsWell)
