@@ -21,7 +21,7 @@ func (w *jsonWorker) callTwice(want, method, format string, args ...any) {
 func checkRepeatedWritesOfRound(w *jsonWorker) {
 	const (
 		write = `{%s, "rounds": [{"lease": {%s}, "round": {"writes": %d, %s}}]}`
-		step  = `"calls": [{"name": "pay", "type": "CALL_TYPE_STEP", "outcome": 1, "endedUs": 5, "notes": {"readOrder": 1}}]`
+		step  = `"calls": [{"name": "pay", "type": "CALL_TYPE_STEP", "outcome": 1, "atUs": 4, "endedUs": 5, "notes": {"readOrder": 1}}]`
 		child = `"calls": [{"place": 1, "name": "c", "type": "CALL_TYPE_CHILD", "kind": "c", "atUs": 5}],
 			"nodes": [{"place": 1, "graph": {"nodes": [{"name": "c", "job": {"kind": "c"}}]}}]`
 	)

@@ -25,7 +25,7 @@ func (p *roundPlanner) repeatsLastWrite(round *model.Round) bool {
 		}
 		isStep := call.GetType() == heddlev1.CallType_CALL_TYPE_STEP && !call.GetUsed()
 		isNewChild := call.GetType() == heddlev1.CallType_CALL_TYPE_CHILD && call.GetNode() == 0
-		hasOwnTimes = hasOwnTimes || isStep || isNewChild
+		hasOwnTimes = hasOwnTimes || (call.GetAtUs() != 0 && (isStep || isNewChild))
 	}
 	return hasOwnTimes
 }
