@@ -85,7 +85,8 @@ export class Flow {
       let call: Call | undefined;
       // It is registered first, since a cancel may stop the function at the step.
       if (undo) this.round.undos.register(() => call?.hasSucceeded && new Future(call, read).get().then(undo));
-      const step = this.round.steps.add({ name, work, timeoutMs: timeout === undefined ? undefined : toMillis(timeout) }, read);
+      const timeoutMs = timeout === undefined ? undefined : toMillis(timeout);
+      const step = this.round.steps.add({ name, work, timeoutMs }, read, undo !== undefined);
       call = step.call;
       return step.promise;
     });

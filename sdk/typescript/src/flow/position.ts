@@ -67,6 +67,11 @@ export class Position {
     return this.#unreached().some((call) => call.notes.late && call.isWork);
   }
 
+  /** The function has yet to come to a stored step or child, whether that is late or not. */
+  get hasAnyWorkToCome(): boolean {
+    return this.#unreached().some((call) => call.isWork && !call.data.undo);
+  }
+
   /** The name of the first call that lies ahead. */
   get nextAhead(): string {
     return [...this.#unreached(), ...this.#awaited.values()].find((call) => call.canLieAhead)?.name ?? "";

@@ -17,7 +17,7 @@ const codecSnoozeMs = 10_000;
 interface OpenStep {
   spec: StepSpec;
   waiter: Waiter;
-  /** The number of the request that has added its call, or undefined if an earlier round has stored that. */
+  /** The number of the request that has added its call, or undefined if that is stored already, or must be before the step runs. */
   addedBy?: number;
   /** How often undo functions had used its name by then. */
   usesInUndo: number;
@@ -59,10 +59,11 @@ export class Steps {
   }
 
   /** Makes the call of a step. */
-  add<T>(spec: StepSpec, read: (call: Call) => T): { call: Call; promise: Promise<T> } {
+  add<T>(spec: StepSpec, read: (call: Call) => T, hasUndoOption: boolean): { call: Call; promise: Promise<T> } {
     const { round } = this;
     const key = { name: spec.name, type: CallType.STEP, kind: "" };
     const { name, stored } = round.findCall(key);
+    if (hasUndoOption && !stored && round.isHalted) round.undos.noteOptionOfSkippedCall();
     const call = stored ?? round.addCallIfAllowed(name, key);
     const hasValidAnswer = call.hasSucceeded || (call.isUnsuccessful && !call.isResetByRetry);
     if (!hasValidAnswer && round.isHalted) throw new RefusedCall();
@@ -71,7 +72,9 @@ export class Steps {
       round.answers.offer(waiter);
     } else {
       round.answers.forgetNumber(call);
-      const addedBy = stored ? undefined : round.driver.requests;
+      // The undo option of a late step only counts once that step is stored, so the flow must not owe it any earlier.
+      const mustBeStoredFirst = hasUndoOption && call.notes.late;
+      const addedBy = stored || mustBeStoredFirst ? undefined : round.driver.requests;
       this.#queued.push({ spec, waiter, addedBy, usesInUndo: round.names.usesInUndo(spec.name) });
     }
     return { call, promise };

@@ -42,6 +42,14 @@ export class Undos {
     if (this.count > this.#owed.count) this.round.markFailuresUsed();
   }
 
+  /**
+   * Comes when the last registration was the option of a call that a halted function may not add. That option has nothing to undo.
+   * If stored work is still to come, it must not count, or it would hide that the undo function of that work is missing.
+   */
+  noteOptionOfSkippedCall(): void {
+    if (this.round.position.hasAnyWorkToCome) this.#registered.pop();
+  }
+
   /** Returns what the flow owes with this round's undo functions, for a write. It returns undefined if that is stored already. */
   takeChange(): OwedUndos | undefined {
     if (this.count === this.#countAtLastWrite) return undefined;

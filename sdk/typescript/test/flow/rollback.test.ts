@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Flow, signal } from "../../src/index.js";
+import { stage } from "./stage.js";
+
+const Shipped = signal("shipped");
+
+for (const call of ["step", "run", "map"] as const) {
+  test(`the undo option of a new ${call} does not take the place of a refund that is owed`, async (t) => {
+    const { Echo, echoed, start, deploy, untilStored, untilStuck } = await stage(t);
+    const payWith = (name: string) => async (f: Flow) => {
+      const undo = () => Echo.run(f, `refund ${name}`);
+      if (call === "step") await f.step(name, () => echoed.push(name), { undo });
+      if (call === "run") await Echo.run(f, name, { name, undo });
+      if (call === "map") await Echo.map(f, [name], { name, undo });
+      await Shipped.receive(f);
+    };
+    const run = await start(payWith("bank"));
+    await untilStored(run, "shipped");
+
+    deploy(payWith("card"));
+    await run.cancel();
+    assert.match(await untilStuck(run), /owes 1 undo function, but its code has registered 0/);
+
+    deploy(payWith("bank"));
+    assert.equal(await run.wait(), "cancelled");
+    assert.deepEqual(echoed, ["bank", "refund bank"]);
+  });
+}
