@@ -6,6 +6,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { pino } from "pino";
 import { z } from "zod";
 import { createClient, createWorker, errorType, job, noRetry, snooze, workflow } from "../src/index.js";
 import type { Codec, JobContext, WorkerMiddleware, WorkerOptions } from "../src/index.js";
@@ -70,6 +71,16 @@ test("a handler does not see what another has put into an AsyncLocalStorage", as
   const { client, queue } = await startWorker(t, [handler], { slots: 4 });
   await Promise.all(Array.from({ length: 12 }, (_, n) => Task.call(client, n, { queue })));
   assert.deepEqual([...seen], [undefined]);
+});
+
+test("pino gets the fields of a line, as the logger of the worker or of its client", async (t) => {
+  const lines: Record<string, unknown>[] = [];
+  const logger = pino({}, { write: (line) => void lines.push(JSON.parse(line)) }).child({ service: "shop" });
+  const handlers = [Task.handle((_, { log }) => log.info("100%s done", { row: 7 }))];
+  for (const { client, queue } of [await startWorker(t, handlers, { logger }), await startWorker(t, handlers, {}, { logger })]) {
+    await Task.call(client, null, { queue });
+  }
+  assert.deepEqual(lines.filter(({ row }) => row === 7).map(({ msg }) => msg), ["100%s done", "100%s done"]);
 });
 
 test("whatever a handler throws becomes a readable error", async (t) => {

@@ -14,7 +14,7 @@ import { Connection } from "../rpc/connection.js";
 import type { WrapTransport } from "../rpc/engine.js";
 import { type ConnectionOptions, connectionSettings } from "../rpc/settings.js";
 import { checkKeys, checkList, checkRequiredText, invalid } from "../values/check.js";
-import { checkLogger, defaultLogger, type Logger } from "../values/logger.js";
+import { adaptPino, checkLogger, defaultLogger, type Logger } from "../values/logger.js";
 import { uuidV7 } from "../values/uuid.js";
 import { type Limit, limitRequest } from "./limit.js";
 import { aroundSubmit, type ClientMiddleware } from "./middleware.js";
@@ -69,13 +69,14 @@ export function createClient(options: ClientOptions = {}): Client {
 /** Is {@link createClient} for the test engine, which has to see the calls. */
 export function createClientWith(options: ClientOptions, wrapTransport?: WrapTransport): Client {
   checkKeys("createClient", options, ["engine", "token", "tls", "retryFor", "codecs", "middleware", "logger", "schema"]);
-  const { logger = defaultLogger, middleware = [], schema = "heddle" } = options;
+  const { logger: givenLogger = defaultLogger, middleware = [], schema = "heddle" } = options;
   checkRequiredText("schema", schema, 63);
   checkList("middleware", middleware, 100, (field, each) => {
     const { submit, message }: ClientMiddleware = Object(each);
     if (!submit && !message) throw invalid(field, each, "must have a method submit or message");
   });
-  checkLogger("logger", logger);
+  checkLogger("logger", givenLogger);
+  const logger = adaptPino(givenLogger);
   const connection = new Connection(connectionSettings(options), logger, wrapTransport);
   const senders = { submitter: new Submitter(connection), waiter: new Waiter(connection, logger) };
   return new Client({ connection, codecs: new CodecChain(options.codecs), logger, middleware, schema, ...senders });

@@ -1,6 +1,6 @@
 import { invalid } from "./check.js";
 
-/** Where the package writes its log. `console` is one. */
+/** Where the package writes its log. `console` is one, and so is a logger of pino. */
 export interface Logger {
   debug(message: string, fields?: Record<string, unknown>): void;
   info(message: string, fields?: Record<string, unknown>): void;
@@ -20,4 +20,17 @@ export function checkLogger(field: string, value: unknown): void {
   const levels = Object.keys(defaultLogger);
   const lacksOne = levels.some((level) => typeof Object(value)[level] !== "function");
   if (lacksOne) throw invalid(field, value, `must have the methods ${levels.join(", ")}`);
+}
+
+/** Returns a logger whose methods all call `write`. */
+export function loggerOf(write: (level: keyof Logger, message: string, fields?: Record<string, unknown>) => void): Logger {
+  const methodFor = (level: keyof Logger) => write.bind(undefined, level);
+  return { debug: methodFor("debug"), info: methodFor("info"), warn: methodFor("warn"), error: methodFor("error") };
+}
+
+/** Wraps a logger of pino, which takes the fields first and would drop those after the message. It returns any other as it is. */
+export function adaptPino(logger: Logger): Logger {
+  if (!(Symbol.for("pino.serializers") in logger)) return logger;
+  const pino = logger as unknown as Record<keyof Logger, (fields: object, message: string) => void>;
+  return loggerOf((level, message, fields = {}) => pino[level](fields, message));
 }

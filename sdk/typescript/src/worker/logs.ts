@@ -1,17 +1,12 @@
 import { performance } from "node:perf_hooks";
 import { inspect } from "node:util";
 import { messageOf } from "../errors.js";
-import type { Logger } from "../values/logger.js";
+import { type Logger, loggerOf } from "../values/logger.js";
 
 type Fields = Record<string, unknown>;
 
 // The engine numbers levels as Go's log/slog does.
 const levelNumbers = { debug: -4, info: 0, warn: 4, error: 8 };
-
-function loggerOf(write: (level: keyof Logger, message: string, fields?: Fields) => void): Logger {
-  const writerFor = (level: keyof Logger) => write.bind(undefined, level);
-  return { debug: writerFor("debug"), info: writerFor("info"), warn: writerFor("warn"), error: writerFor("error") };
-}
 
 /** Returns a logger that never throws, so that a broken log cannot keep a job from being reported. */
 export function guardedLogger(logger: Logger): Logger {

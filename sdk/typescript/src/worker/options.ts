@@ -3,7 +3,7 @@ import { InvalidError } from "../errors.js";
 import type { Handler } from "../kinds/handler.js";
 import { checkBoolean, checkFields, checkInteger, checkList, checkRequiredText, type Checks, invalid } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
-import { checkLogger, type Logger } from "../values/logger.js";
+import { adaptPino, checkLogger, type Logger } from "../values/logger.js";
 import { guardedLogger } from "./logs.js";
 import type { WorkerMiddleware } from "./middleware.js";
 
@@ -71,7 +71,7 @@ export function workerSettings(options: WorkerOptions, clientLogger: Logger) {
     stopGraceMs: toMillis(options.stopGrace ?? "3s"),
     signals: options.signals ?? ["SIGTERM", "SIGINT"],
     middleware: options.middleware ?? [],
-    logger: guardedLogger(options.logger ?? clientLogger),
+    logger: guardedLogger(adaptPino(options.logger ?? clientLogger)),
     jobLogs: options.jobLogs ?? true,
   };
 }
