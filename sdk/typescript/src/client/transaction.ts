@@ -8,7 +8,7 @@ type Execute = (sql: string, parameters: string[]) => PromiseLike<unknown>;
 
 /**
  * An open transaction in the engines' database: a client of `pg` after BEGIN, or what `sql.begin` of `postgres` passes.
- * For any other library, pass a function that runs a statement with the parameter `$1` in your transaction.
+ * For any other library, even one with a method `query`, pass a function that runs a statement with `$1` in your transaction.
  */
 export type Transaction = { query: Execute } | { unsafe: Execute } | Execute;
 

@@ -28,7 +28,7 @@ export class Again {
     this.args = job.args;
     this.options = options && { ...job.spec(), args: new Uint8Array() };
     const driver = runningFlow.getStore();
-    if (driver) driver.omissions.hasCalledAgain = true;
+    if (driver) driver.omissions.callsOfAgain++;
   }
 
   /** @internal Refuses to be stored as the result of a step or a job. */

@@ -22,7 +22,9 @@ export class CallPromise<T> extends Promise<T> {
     if (!(#call in this)) return Promise; // An async hook sees the promise before its fields are set.
     this.isAwaited = true;
     const { round, name } = this.#call;
-    if (!this.isSettled && !round.driver.isFunctionRunning) round.driver.refuseOutsideFunction(`awaited its call ${quote(name)}`);
+    if (!this.isSettled && !round.driver.isFunctionRunning) {
+      round.driver.refuseOutsideFunction(`awaited its call ${quote(name)}`, this.#call);
+    }
     return Promise;
   }
 

@@ -77,7 +77,7 @@ export function startChild<A, R>(round: Round, kind: Kind<A, R>, args: A, { undo
     const job = kind.job(args, options);
     const child = findOrAddChild(round, job, callKeyOf(job, CallType.CHILD, options.name), kind.schemas.args);
     if (undo) round.undos.register(() => child.hasSucceeded && future.get().then(undo));
-    if (undo && child.isNeverStored) round.undos.noteOptionOfSkippedCall();
+    if (undo && child.isNeverStored) round.undos.dropUndoOfSkippedCall();
     return child;
   });
   const future: Future<R> = new Future(call, (ended) => readAnswer(ended, kind.schemas.result));

@@ -200,11 +200,12 @@ export class Driver {
   }
 
   /** Makes the flow stuck, because other code has done what only its function may. `action` names that, as in "made a call". */
-  refuseOutsideFunction(action: string): void {
+  refuseOutsideFunction(action: string, awaited?: Call): void {
     const inStep = `${action} inside a step or a callback, which later rounds skip; do that in the function, before or after the step`;
     const error = new Error(`the flow has ${runningFlow.getStore() === this ? `waited for ${foreignPromise}` : inStep}`);
     this.endAsStuck(error);
-    this.round.steps.abandon(error); // A step that waits for its call would never return.
+    // A step that waits for a call might never return. The step that it waits for can finish, and then need not run again.
+    this.round.steps.abandon(error, awaited);
   }
 
   /** Returns the promise of a call, and its waiter. `read` returns the answer, or throws the error for the function. */

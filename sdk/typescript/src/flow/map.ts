@@ -38,7 +38,7 @@ export function mapChildren<A, R>(round: Round, kind: Kind<A, R>, list: Iterable
     }
     const call = findOrFillBatch(round, key, jobs);
     if (undo) round.undos.register(() => undoMembers(call, kind.schemas.result, undo));
-    if (undo && call.isNeverStored) round.undos.noteOptionOfSkippedCall();
+    if (undo && call.isNeverStored) round.undos.dropUndoOfSkippedCall();
     return new Future(call, () => readResults(call, key, kind, jobs)).get();
   };
   return round.driver.request(start) ?? never<R[]>();

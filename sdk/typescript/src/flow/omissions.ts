@@ -6,8 +6,8 @@ import { quote } from "./text.js";
 
 /** Notices a missing await or return in one run of the flow's function, or of an undo function. */
 export class Omissions {
-  /** The function has called the `again` of a kind. */
-  hasCalledAgain = false;
+  /** How often the function has called the `again` of a kind. */
+  callsOfAgain = 0;
 
   /** The promises that the function has got since it was last at rest. */
   readonly #recent: CallPromise<unknown>[] = [];
@@ -31,20 +31,20 @@ export class Omissions {
     return `the flow has not awaited its call ${quote(call.name)}, and would go on without waiting; await it at once, or ${alternative}`;
   }
 
-  /** Says what is wrong with a function that is waiting. After `again`, a finally block or another branch may still have work to do. */
+  /** Says what is wrong with a function that is waiting. After one `again`, a finally block or another branch may still have to wait. */
   findWhileWaiting(): string | undefined {
     const recent = this.#recent.splice(0);
     for (const promise of recent) {
       if (!promise.isAwaited) this.#keptWork.push(promise);
     }
-    const loopsOn = this.hasCalledAgain && !this.round.answers.hasBranches && recent.some(({ call }) => call.isWait);
+    const loopsOn = this.callsOfAgain > 1 && !this.round.answers.hasBranches && recent.some(({ call }) => call.isWait);
     return loopsOn ? this.#describeLostAgain() : undefined;
   }
 
   /** Says what is wrong with a function that has returned this value. */
   findAfterReturn(value: unknown): string | undefined {
     const { isUndoing, isPastReplay, host } = this.round;
-    if (this.hasCalledAgain && (isUndoing || !(value instanceof Again))) return this.#describeLostAgain();
+    if (this.callsOfAgain > 0 && (isUndoing || !(value instanceof Again))) return this.#describeLostAgain();
     const name = (this.#keptWork.find(({ isAwaited }) => !isAwaited) ?? this.#recent.find(({ call }) => call.isWork))?.call.name;
     if (name === undefined) return undefined;
     // A flow may leave work behind. An undo function may not, because a refund that fails would then count as done.

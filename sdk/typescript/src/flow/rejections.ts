@@ -57,7 +57,7 @@ export class Rejections {
     else this.round.host.context.log.warn("a branch of the flow has thrown, and nothing awaits it yet", { error: messageOf(reason) });
   }
 
-  /** Comes when the function has returned. Logs the failures of branches that it has never awaited. */
+  /** Called when the function has returned. Logs the failures of branches that it has never awaited. */
   logIgnoredFailures(): void {
     for (const [promise, { message }] of this.#failures) {
       if (this.#parents.has(promise)) continue;

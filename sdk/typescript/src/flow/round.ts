@@ -242,7 +242,7 @@ export class Round {
     return size > this.state.maxBody ? `${size} bytes, but at most ${this.state.maxBody} are allowed` : undefined;
   }
 
-  /** Comes before the flow does anything that no earlier round has done. */
+  /** Called before the flow does anything that no earlier round has done. */
   beginNewAction(): void {
     this.markFailuresUsed();
     this.#hasDoneNewAction = true;

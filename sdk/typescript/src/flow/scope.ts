@@ -6,7 +6,7 @@ import type { Driver } from "./driver.js";
 /** Has the driver while the function of a flow or an undo function runs. Steps run outside it. */
 export const runningFlow = new AsyncLocalStorage<Driver | undefined>();
 
-/** Comes before each request of a client. In the function of a flow, it makes the flow stuck and throws. */
+/** Called before each request of a client. In the function of a flow, it makes the flow stuck and throws. */
 export function refuseInFlow(operation: string): void {
   const driver = runningFlow.getStore();
   if (!driver?.isFunctionRunning) return;

@@ -50,7 +50,7 @@ export class StepTry {
   #giveUp?: (error: Error) => void;
 
   constructor(
-    private readonly call: Call,
+    readonly call: Call,
     private readonly spec: StepSpec,
     private readonly usesInUndo: number,
   ) {}

@@ -17,8 +17,10 @@ const codecSnoozeMs = 10_000;
 interface OpenStep {
   spec: StepSpec;
   waiter: Waiter;
-  /** The number of the request that has added its call, or undefined if that is stored already, or must be before the step runs. */
+  /** The number of the request that has added its call, or undefined if an earlier round has stored that. */
   addedBy?: number;
+  /** Its undo option only counts once the step is stored, so the flow must not owe that any earlier. See dropUndoOfSkippedCall. */
+  mustBeStoredFirst: boolean;
   /** How often undo functions had used its name by then. */
   usesInUndo: number;
 }
@@ -63,7 +65,8 @@ export class Steps {
     const { round } = this;
     const key = { name: spec.name, type: CallType.STEP, kind: "" };
     const { name, stored } = round.findCall(key);
-    if (hasUndoOption && !stored && round.isHalted) round.undos.noteOptionOfSkippedCall();
+    if (hasUndoOption && !stored && round.isHalted) round.undos.dropUndoOfSkippedCall();
+    const mustBeStoredFirst = hasUndoOption && !stored && round.position.hasAnyWorkToCome;
     const call = stored ?? round.addCallIfAllowed(name, key);
     const hasValidAnswer = call.hasSucceeded || (call.isUnsuccessful && !call.isResetByRetry);
     if (!hasValidAnswer && round.isHalted) throw new RefusedCall();
@@ -72,10 +75,8 @@ export class Steps {
       round.answers.offer(waiter);
     } else {
       round.answers.forgetNumber(call);
-      // The undo option of a late step only counts once that step is stored, so the flow must not owe it any earlier.
-      const mustBeStoredFirst = hasUndoOption && call.notes.late;
-      const addedBy = stored || mustBeStoredFirst ? undefined : round.driver.requests;
-      this.#queued.push({ spec, waiter, addedBy, usesInUndo: round.names.usesInUndo(spec.name) });
+      const addedBy = stored ? undefined : round.driver.requests;
+      this.#queued.push({ spec, waiter, addedBy, mustBeStoredFirst, usesInUndo: round.names.usesInUndo(spec.name) });
     }
     return { call, promise };
   }
@@ -100,9 +101,9 @@ export class Steps {
    * A new step that is the last and only thing which the function waits for is stored with its answer, which saves a commit.
    * Not in a strict flow: if its worker died, the step would leave no trace, and a release that renames it would run it again.
    */
-  #maySkipFirstWrite({ addedBy }: OpenStep): boolean {
+  #maySkipFirstWrite({ addedBy, mustBeStoredFirst }: OpenStep): boolean {
     const { answers, driver, isStrict, isUndoing } = this.round;
-    return addedBy === driver.requests && !answers.hasBranches && (isUndoing || !isStrict);
+    return !mustBeStoredFirst && addedBy === driver.requests && !answers.hasBranches && (isUndoing || !isStrict);
   }
 
   #start({ spec, waiter, usesInUndo }: OpenStep): void {
@@ -181,10 +182,13 @@ export class Steps {
     return exit;
   }
 
-  /** Tells the running steps to stop, and no longer waits for them. */
-  abandon(reason: Error): void {
-    for (const stepTry of this.#running) stepTry.abandon(reason);
-    this.#running.clear();
+  /** Tells the running steps to stop, apart from the spared one, and no longer waits for them. */
+  abandon(reason: Error, spared?: Call): void {
+    for (const stepTry of this.#running) {
+      if (stepTry.call === spared) continue;
+      stepTry.abandon(reason);
+      this.#running.delete(stepTry);
+    }
     this.#wake?.();
   }
 }

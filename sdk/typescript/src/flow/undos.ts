@@ -43,10 +43,10 @@ export class Undos {
   }
 
   /**
-   * Comes when the last registration was the option of a call that a halted function may not add. That option has nothing to undo.
+   * Called when the last registration was the option of a call that a halted function may not add. That option has nothing to undo.
    * If stored work is still to come, it must not count, or it would hide that the undo function of that work is missing.
    */
-  noteOptionOfSkippedCall(): void {
+  dropUndoOfSkippedCall(): void {
     if (this.round.position.hasAnyWorkToCome) this.#registered.pop();
   }
 

@@ -166,7 +166,7 @@ test("a step can neither make a call nor wait for one", { timeout: 120_000 }, as
 test("other mistakes name their cure", async () => {
   const methodsWithName = ["step", "sleep", "sleepUntil", "first", "ask", "startAsking"] as const;
   const mistakes: [RegExp, ...Use[]][] = [
-    [/write return before it/, () => void Main.again(), (f) => Main.again() && Go.receive(f)],
+    [/write return before it/, () => void Main.again(), (f) => Main.again() && Main.again() && Go.receive(f)],
     [/return it instead/, () => Promise.reject(Main.again())],
     [/return that from the function of the flow/, (f) => f.step("a", () => Main.again()), inUndo(() => Main.again())],
     [/wait with f.sleep/, ...[snooze(1), retryAfter("busy", 1), throttled("api")].map((error) => () => Promise.reject(error))],
@@ -185,6 +185,11 @@ test("other mistakes name their cure", async () => {
   }
 });
 
+test("a finally block may wait after again", async () => {
+  const { parked } = await playAlone((f) => Promise.resolve(Main.again()).finally(() => f.sleep("rest", "1h")));
+  assert.ok(parked);
+});
+
 test("a finally block may run a step after again", async () => {
   const { round } = await playAlone((f) => Promise.resolve(Main.again()).finally(() => f.step("tidy", () => {})));
   assert.ok(round?.again);
@@ -197,7 +202,7 @@ test("a client sends nothing from the function of a flow", async (t) => {
   const requests: (() => Promise<unknown>)[] = [
     () => client.submit(Child.job(1)),
     () => client.submitMany([Child.job(1)]),
-    () => client.submit(Child.job(1), { tx: { query: () => assert.fail("written") } }),
+    () => client.submit(Child.job(1), { tx: () => assert.fail("written") }),
     () => Child.call(client, 1),
     () => Go.post(run, undefined),
     () => Go.requestTo(client, "key", undefined),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { z } from "zod";
 import { playRound } from "../../src/flow/play.js";
@@ -8,6 +8,8 @@ import { standInHost } from "../../src/flow/preview.js";
 import { CallType, FlowStateSchema } from "../../src/gen/heddle/v1/flow_pb.js";
 import { OpenFlowSchema } from "../../src/gen/heddle/v1/flow_view_pb.js";
 import { createClient, flow, type Flow, job, signal } from "../../src/index.js";
+import { uniqueName } from "../support/engine.js";
+import { gate } from "../support/worker.js";
 import { stage } from "./stage.js";
 
 const Go = signal("go");
@@ -16,7 +18,8 @@ const Other = job<unknown>("other");
 const mistakes: [string, (f: Flow) => unknown, RegExp][] = [
   ["a plain error", () => Promise.reject(new Error("oops")), /has thrown Error: oops; correct the code, or throw f.fail/],
   ["a timer", () => setTimeout(1), /waits for a promise that is not one of its calls/],
-  ["a timer in a race", (f) => Promise.race([setTimeout(1), f.step("slow", () => setTimeout(5))]), /not one of its calls/],
+  // The step is a new one in each round. A stored answer would win the race, and heal the flow before the release does.
+  ["a timer in a race", (f) => Promise.race([setTimeout(1), f.step(uniqueName("slow"), () => setTimeout(5))]), /not one of its calls/],
   ["a call inside a step", (f) => f.step("outer", () => f.step("inner", () => 1)), /a call inside a step/],
   ["a receive that has lost a race", (f) => Promise.race([Go.receive(f), f.sleep("limit", 0)]).then(() => Go.receive(f)), /use f.first/],
   ["a promise in first", (f) => f.first("which", { child: Other.run(f, 1) as never }), /use start instead of run/],
@@ -154,4 +157,20 @@ test("a history with a call that only Go knows is left alone, even after a cance
       assert.deepEqual(rest, {});
     }
   }
+});
+
+test("a step that another step awaits is stored, and does not run again", async (t) => {
+  const { start, deploy } = await stage(t);
+  const mailBegan = gate();
+  let charges = 0;
+  const charge = (f: Flow) => f.step("charge", () => mailBegan.opened.then(() => setImmediate(++charges)));
+  const run = await start((f) => {
+    const receipt = charge(f);
+    return f.step("mail", async () => {
+      deploy(charge);
+      mailBegan.open();
+      return await receipt;
+    });
+  });
+  assert.equal(await run.result(), 1);
 });
