@@ -137,7 +137,7 @@ func runHolderSearches() {
 	holderSearches.Drain(func(waiting []holderSearch) int { return len(waiting) }, findHolders)
 }
 
-// findHolders gives each search its verdict.
+// findHolders answers all searches in one pass over the processes.
 func findHolders(searches []holderSearch) {
 	pids, err := processes()
 	if err != nil {
