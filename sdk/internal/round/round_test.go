@@ -1,0 +1,282 @@
+package round
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+func TestCalls(t *testing.T) {
+	playStories(t, Rules{}, map[string]story{
+		"stored calls are replayed, and new ones are made": {
+			{code: do(step("a"), child("b"), step("c"), child("d")), want: "run a; write; start b; park for b"},
+			{want: "park for b"},
+			{after: succeeds("b"), want: "run c; write; start d; park for d"},
+			{after: succeeds("d"), want: "return A B C D"},
+		},
+		"children run side by side": {
+			{code: do(start("a"), start("b"), get("b"), get("a")), want: "start a; start b; park for b"},
+			{after: succeeds("b"), want: "park for a"},
+			{after: succeeds("a"), want: "return B A"},
+		},
+		"a flow ends only after its children": {
+			{code: start("a"), want: "start a; park for a"},
+			{after: succeeds("a"), want: "return"},
+		},
+		"a flow withdraws its questions when it ends": {
+			{code: startWith(CallKey{Name: "ask", Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, ""), want: "start ask; write; cancel ask; park for ask"},
+		},
+		"a child is cancelled once": {
+			{code: do(start("a"), cancel("a"), get("a")), want: "start a; write; cancel a; park for a"},
+			{want: "park for a"},
+		},
+		"a message to another flow is sent once": {
+			{code: do(tell("hi", "ada"), get("hi")), want: "send hi; park for hi"},
+			{want: "park for hi"},
+			{code: tell("hi", "bob"), want: `stuck: the call "hi" was sent to "ada", but is now for "bob"...`},
+		},
+		"a batch is filled once": {
+			{code: do(batch("b", 1, do()), get("b")), want: "fill b; start b; park for b"},
+			{after: succeeds("b"), want: "return B"},
+		},
+		"a small batch whose Fill fails leaves nothing": {
+			{code: do(batch("b", 1, giveUp), get("b")), want: `fill b; try later: "b": no`},
+			{want: "fill b; fail: no"},
+		},
+		"a half-filled batch is replaced": {
+			{code: batch("b", 3, giveUp), want: `fill b; start b; write; try later: "b": no`},
+			{code: batch("b", 1, do()), want: "cancel b; fill b; start b; park for b"},
+		},
+		"the clock is the time of the newest answer": {
+			{after: passes(time.Minute), code: do(readTime, child("a"), readTime, receive("go"), readTime), want: "start a; park for a"},
+			{after: all(passes(time.Hour), succeeds("a"), passes(time.Hour)), want: "park for signal go"},
+			{after: all(passes(time.Hour), posted("go", "x"), passes(time.Hour)), want: "return 12:00 A 13:01 x 15:01"},
+		},
+		"state and tags are stored when they change": {
+			{code: do(publish(1), tag("new"), child("a"), publish(2), tag("paid"), child("b")), want: "start a; publish 1; tag new; park for a"},
+			{want: "park for a"},
+			{after: succeeds("a"), want: "start b; publish 2; tag paid; park for b"},
+			{code: do(tag("new"), child("check"), child("a"), tag("paid"), child("b")), want: "check is late; start check; unreached [0 1]; park for check"},
+		},
+		"Again": {
+			{code: returns(&AgainError{Kind: "other"}), want: "stuck: ...a flow can only begin anew as its own kind"},
+			{code: returns(&AgainError{Kind: "order"}), want: `again with ""`},
+		},
+	})
+}
+
+func TestNames(t *testing.T) {
+	exact := CallKey{Name: "a", IsExact: true, Type: heddlev1.CallType_CALL_TYPE_CHILD}
+	long := strings.Repeat("é", 100)
+	playStories(t, Rules{}, map[string]story{
+		"a repeated name gets a number": {
+			{code: repeat(3, child("a")), want: "start a; park for a"},
+			{after: succeeds("a"), want: "start a#2; park for a#2"},
+			{after: succeeds("a#2"), want: "start a#3; park for a#3"},
+			{after: succeeds("a#3"), want: "return A A#2 A#3"},
+		},
+		"an exact name counts whatever the arguments are": {
+			{code: startWith(exact, "1"), want: "start a; park for a"},
+			{code: startWith(exact, "2"), want: "park for a"},
+		},
+		"a long name leaves room for its number": {{code: repeat(2, startWith(childKey(long, "k"), "")), want: "...; park for " + long[:194] + "#2"}},
+		"an exact name twice":                    {{code: repeat(2, startWith(exact, "")), want: `stuck: the flow has used the name "a" twice...`}},
+		"no name":                                {{code: step(""), want: "stuck: a step has no name..."}},
+		"too long":                               {{code: step(long + "x"), want: "stuck: ...at most 200 bytes"}},
+		"not UTF-8":                              {{code: step("\xff"), want: "stuck: ...must be UTF-8..."}},
+		"a slash":                                {{code: do(step("a/b"), start("c/d")), want: `run a/b; write; stuck: the name "c/d" of a job must not contain "/"...`}},
+	})
+}
+
+func TestSteps(t *testing.T) {
+	snooze := returns(&attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: time.Hour, Err: errNo})
+	hasTimeout := func(e *fakeEngine) { e.lease.Options.Timeout = durationpb.New(time.Minute) }
+	hangs := func(f *function) error {
+		return f.read(f.Step("a", func(ctx context.Context) ([]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}))
+	}
+	playStories(t, Rules{}, map[string]story{
+		"what comes before a step is stored before it runs": {
+			{code: do(start("a"), step("b")), want: "start a; write; run b; write; park for a"},
+		},
+		"a step has as many tries as the policy says, and a retry gives it new ones": {
+			{code: stepThat("a", giveUp), want: `run a; try later: "a": no`},
+			{want: "run a; write; fail: no"},
+			{want: "fail: no"},
+			{after: retried, want: `run a; try later: "a": no`},
+		},
+		"a retry leaves a failure alone that the flow has handled": {
+			{code: orElse(stepThat("a", returns(attempt.NoRetry(errNo))), child("b")), want: "run a; write; start b; park for b"},
+			{after: retried, want: "park for b"},
+		},
+		"a snooze is not a try": {
+			{code: stepThat("a", snooze), want: `run a; snooze: "a": no`},
+			{code: stepThat("a", giveUp), want: `run a; try later: "a": no`},
+		},
+		"a step ends at its timeout": {{after: hasTimeout, code: hangs, want: `try later: "a": ...timeout...`}},
+		"a step whose answer cannot be stored is cut off": {
+			{after: func(e *fakeEngine) { e.writeErr = errNo }, code: do(step("a"), step("b")), want: "run a; cut off; stuck: store the calls of the flow: no"},
+		},
+		"an outdated round runs no step": {
+			{after: atNextWrite(writtenByOther), code: do(start("a"), step("b")), want: "next round at once"},
+		},
+		"no step starts after a write has shown a cancel": {
+			{after: atNextWrite(cancelled), code: do(step("a"), step("b")), want: "run a; write; next round at once"},
+		},
+		"no step starts after a write has shown a pause": {
+			{after: func(e *fakeEngine) { e.paused = true }, code: do(step("a"), step("b")), want: "run a; write; next round at once"},
+		},
+	})
+}
+
+func TestAStepKeepsItsKeyAcrossTries(t *testing.T) {
+	var keys []string
+	failsOnce := func(f *function) error {
+		return f.read(f.Step("a", func(ctx context.Context) ([]byte, error) {
+			keys = append(keys, attempt.IdempotencyKey(ctx))
+			if len(keys) == 1 {
+				return nil, errNo
+			}
+			return nil, nil
+		}))
+	}
+	story{{code: repeat(2, failsOnce), want: "try later: ..."}, {want: "write; write; return"}}.play(t, Rules{})
+	if len(keys) != 3 || keys[0] != keys[1] || keys[1] == keys[2] {
+		t.Errorf("two tries of one step, and then another step, have the keys %q", keys)
+	}
+}
+
+func TestWaits(t *testing.T) {
+	race := move{code: do(start("a"), first("a", "go", "2h", "1h")), want: "start a; park for a, signal go, 13:00"}
+	playStories(t, Rules{}, map[string]story{
+		"a sleep keeps its time": {
+			{code: do(sleep(time.Hour), readTime), want: "park for 13:00"},
+			{after: passes(time.Hour - time.Microsecond), code: do(sleep(time.Minute), readTime), want: "park for 13:00"},
+			{after: passes(time.Microsecond), want: "return 13:00"},
+		},
+		"the child comes first":    {race, {after: all(succeeds("a"), passes(time.Minute), posted("go", "x"), passes(time.Hour)), want: "return a"}},
+		"the message comes first":  {race, {after: all(posted("go", "x"), passes(time.Minute), succeeds("a"), passes(time.Hour)), want: "return go"}},
+		"the time comes first":     {race, {after: all(passes(61*time.Minute), posted("go", "x"), succeeds("a")), want: "return 1h"}},
+		"the order settles a draw": {race, {after: all(passes(time.Hour), posted("go", "x"), succeeds("a")), want: "return a"}},
+		"the winner stays if a release reorders the events": {
+			{after: posted("go", "x"), code: do(first("1h", "go"), child("a")), want: "start a; park for a"},
+			{code: do(first("1h"), child("a")), want: `stuck: the call "first" has ended by signal go, which it no longer waits for...`},
+			{after: succeeds("a"), code: do(first("go", "1h"), child("a")), want: "return go A"},
+		},
+		"no events": {{code: first(), want: `stuck: the call "first" waits for 0 events...`}},
+	})
+}
+
+func TestMessages(t *testing.T) {
+	hasMore := func(e *fakeEngine) { e.state.Mail[0].More = true }
+	playStories(t, Rules{}, map[string]story{
+		"each message is received once, in its order": {
+			{code: repeat(3, receive("go")), want: "park for signal go"},
+			{after: all(posted("other", "o"), posted("go", "x", "y")), want: "park for signal go"},
+			{after: posted("go", "z"), want: "return x y z"},
+		},
+		"First leaves the message in the mailbox": {{after: posted("go", "x"), code: do(first("go"), receive("go")), want: "return go x"}},
+		"an unreadable message is rejected":       {{after: posted("go", "garbage", "x"), code: receive("go"), want: "reject 1; return x"}},
+		"a time does not win while mail is unread": {
+			{after: all(posted("go", "x"), hasMore), code: do(receive("go"), first("go", "0s")), want: "park for signal go, 12:00"},
+		},
+		"only the first reply counts, also in later rounds": {
+			{after: posted("go", "x"), code: do(receive("go"), accept, reject, child("a")), want: "start a; reply ok to 1; park for a"},
+			{want: "park for a"},
+		},
+		"a reply needs a message": {{code: accept, want: "stuck: Reply was called before the flow had received a message"}},
+		"an acceptance stands": {
+			{after: posted("go", "x"), code: do(receive("go"), accept, sleep(time.Hour)), want: "reply ok to 1; park for 13:00"},
+			{code: do(receive("go"), reject), want: `stuck: the flow has accepted the message of the call "go", but its code now rejects it...`},
+		},
+		"to go on is to accept": {
+			{after: posted("go", "x"), code: do(receive("go"), child("a")), want: "start a; park for a"},
+			{code: do(receive("go"), reject), want: `stuck: the flow has gone on to "a" after the message of the call "go"...`},
+		},
+		"a rejection stands": {
+			{after: posted("go", "x"), code: do(receive("go"), reject, receive("go")), want: "reject 1; park for signal go"},
+			{want: "park for signal go"},
+			{code: do(receive("go"), accept), want: "stuck: ...but its code now accepts it..."},
+			{code: do(receive("go"), step("a")), want: `stuck: ...makes the new call "a" without rejecting it again...`},
+			{code: repeat(2, receive("go")), want: "stuck: ...receives the next one without rejecting it again..."},
+		},
+		"a message that was taken gets its reply later": {
+			{after: all(posted("go", "x"), posted("other", "y")), code: do(take("go"), receive("other"), child("a"), replyTo("go", errNo), child("b")), want: "start a; park for a"},
+			{after: succeeds("a"), want: "start b; reject 1; park for b"},
+			{code: do(take("go"), receive("other"), child("a"), child("b")), want: "stuck: ...goes on without rejecting it again..."},
+		},
+	})
+}
+
+func TestMistakesOfTheFunction(t *testing.T) {
+	onOtherGoroutine := simple(func(f *function) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			_ = start("a")(f)
+		}()
+		<-done
+	})
+	playStories(t, Rules{}, map[string]story{
+		"a panic stores nothing, and undoes nothing": {{code: do(start("a"), undo(step("b")), panics), want: "stuck: ...oops..."}},
+		"a panic in a step is not a try": {
+			{code: stepThat("a", panics), want: "run a; cut off; stuck: ...oops..."},
+			{code: stepThat("a", giveUp), want: `run a; try later: "a": no`},
+		},
+		"a deferred function does nothing new during a panic": {{code: deferring(step("a"), panics), want: "stuck: ...a deferred function has then made a call..."}},
+		"a deferred function makes no call when the flow parks": {
+			{code: deferring(step("b"), child("a")), want: "start a; park for a"},
+			{after: succeeds("a"), want: "run b; write; return A B"},
+		},
+		"a panic after parking does not count": {{code: deferring(panics, child("a")), want: "start a; park for a"}},
+		"a call in a step":                     {{code: stepThat("a", start("b")), want: "run a; stuck: ...a call inside a step..."}},
+		"a call in a Fill":                     {{code: batch("a", 1, start("b")), want: "fill a; stuck: ...while it was filling a batch..."}},
+		"a call from another goroutine":        {{code: onOtherGoroutine, want: "stuck: ...a call from another goroutine..."}},
+		"a state that is not JSON":             {{code: do(publish(errors.New), child("a")), want: "stuck: the published state cannot be encoded..."}},
+	})
+}
+
+func TestLimits(t *testing.T) {
+	fits := strings.Repeat("x", fakeMaxBodyBytes)
+	allowsMiB := func(e *fakeEngine) { e.state.MaxBody = 1 << 20 }
+	readsMiB := simple(func(f *function) { f.countBytes(make([]byte, 1<<20)) })
+	for name, s := range map[string]story{
+		"arguments that fit":  {{code: startWith(childKey("a", "k"), fits), want: "start a; park for a"}},
+		"arguments":           {{code: startWith(childKey("a", "k"), fits+"x"), want: `fail: the call "a" has 101 bytes of arguments...`}},
+		"arguments for Again": {{code: returns(&AgainError{Kind: "order", Args: []byte(fits + "x")}), want: "stuck: the arguments for Again have 101 bytes..."}},
+		"the published state": {{code: publish(fits), want: "stuck: the published state has 102 bytes..."}},
+		"the flow's result":   {{code: do(step(fits), step("x")), want: "...; return ...the result has 102 bytes, but at most 100 are allowed..."}},
+		"a step's result":     {{code: do(step(fits+"x"), simple(func(f *function) { f.fake.logf("%s", f.answers[0]) })), want: "...; write; ...it has 101 bytes..."}},
+		"one write":           {{after: allowsMiB, code: repeat(3, startWith(childKey("a", "k"), strings.Repeat("x", maxPendingBytes/2))), want: "start a; start a#2; write; start a#3; park for a#3"}},
+		"all bytes": {
+			{code: do(repeat(flow.Bytes>>20, readsMiB), step("a"), step("b")), want: "run a; write; fail: the arguments and answers of the flow's calls have more than 16 MiB..."},
+		},
+		"all calls, which leave room for undoing": {
+			{code: do(undo(step("u")), repeat(flow.Calls, sleep(0)), note("allowed"), step("a")), want: "allowed; write; run u; write; fail: the flow has made 10000 calls..."},
+		},
+	} {
+		t.Run(name, func(t *testing.T) { s.play(t, Rules{}) })
+	}
+}
+
+func TestOlderEngines(t *testing.T) {
+	isOld := func(e *fakeEngine) { e.state.KeepsNotes, e.state.Together = false, false }
+	const upgrade = "stuck: ...upgrade all engines of the cluster"
+	playStories(t, Rules{}, map[string]story{
+		"Since": {{after: isOld, code: since(do(), do()), want: upgrade}},
+		"Take":  {{after: isOld, code: take("go"), want: upgrade}},
+		"Tell":  {{after: isOld, code: tell("hi", "ada"), want: upgrade}},
+		"Tag":   {{after: isOld, code: tag("new"), want: upgrade}},
+		"a cancel cannot end a stuck flow, since nobody knows what it owes": {{after: all(isOld, cancelled), code: panics, want: "stuck: ...oops..."}},
+	})
+}
