@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -58,11 +59,7 @@ func BenchmarkGrants(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer n.Stop(context.Background())
-			tick := time.NewTicker(time.Millisecond)
-			for !n.Ready() {
-				<-tick.C
-			}
-			tick.Stop()
+			await.Until(b, "the node is ready", n.Ready)
 			var left atomic.Int64
 			work := func() error {
 				session, _, err := n.OpenSession(context.Background(), Worker{Name: "w", Process: "p"})

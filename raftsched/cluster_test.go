@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -229,25 +230,18 @@ func (s *street) stop(id string) {
 	m.node = nil
 }
 
-// await a condition of real nodes.
+// await waits for a condition of real nodes. If that is in vain, it logs their states.
 func (s *street) await(what string, f func() bool) {
 	s.t.Helper()
-	late := time.NewTimer(time.Minute)
-	defer late.Stop()
-	look := time.NewTicker(time.Millisecond)
-	defer look.Stop()
-	for !f() {
-		select {
-		case <-look.C:
-		case <-late.C:
-			for id, m := range s.all {
-				if m.node != nil {
-					s.t.Logf("%s: %+v", id, m.node.Status())
-				}
-			}
-			s.t.Fatalf("not within a minute: %s", what)
+	if await.PollFor(await.Patience, await.True(f)) == nil {
+		return
+	}
+	for id, m := range s.all {
+		if m.node != nil {
+			s.t.Logf("%s: %+v", id, m.node.Status())
 		}
 	}
+	s.t.Fatalf("not within %v: %s", await.Patience, what)
 }
 
 // leader that dispatches, awaited.

@@ -58,10 +58,13 @@ func TestSilentDatabase(t *testing.T) {
 				_, p := old.now()
 				begun := time.Now()
 				p.setDatabase(c.how)
-				for old.at().node.Ready() && time.Since(begun) < 20*time.Second {
+				_ = pollInBubble(20*time.Second, 100*time.Millisecond, func() bool { // The next lines fail if it stays ready.
+					if !old.at().node.Ready() {
+						return true
+					}
 					_, _ = k.beat() // that its poll stays open
-					time.Sleep(100 * time.Millisecond)
-				}
+					return false
+				})
 				next := r.lead(old)
 				if d := time.Since(begun); d > 3*time.Second+takeoverPatience {
 					t.Errorf("another leader after %v", d)

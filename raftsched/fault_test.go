@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/internal/disk"
 )
@@ -249,13 +250,7 @@ func TestRestartKeepsLeases(t *testing.T) {
 		if err := n.Start(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		deadline := time.Now().Add(20 * time.Second)
-		for !n.Ready() {
-			if time.Now().After(deadline) {
-				t.Fatal("not ready")
-			}
-			time.Sleep(time.Millisecond)
-		}
+		await.Until(t, "the node is ready", n.Ready)
 	}
 	start()
 	k := w.worker("p0")

@@ -42,18 +42,21 @@ func (r *ring) close() {
 }
 
 // lead awaits a leader, other than those left out.
-func (r *ring) lead(but ...*ringNode) *ringNode {
+func (r *ring) lead(but ...*ringNode) (leader *ringNode) {
 	r.t.Helper()
-	for range 20_000 {
+	isFound := pollInBubble(20*time.Second, time.Millisecond, func() bool {
 		for _, n := range r.nodes {
 			if node, _ := n.now(); node.Ready() && (len(but) == 0 || n != but[0]) {
-				return n
+				leader = n
+				return true
 			}
 		}
-		time.Sleep(time.Millisecond)
+		return false
+	})
+	if !isFound {
+		r.t.Fatal("no leader within 20 s")
 	}
-	r.t.Fatal("no leader within 20 s")
-	return nil
+	return leader
 }
 
 // at speaks to a node as the tests of one node do.

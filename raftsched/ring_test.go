@@ -453,20 +453,14 @@ func (r *ring) rest() {
 	})
 }
 
+// await waits for a condition until the oracle has found a violation. A wait in vain is one.
 func (r *ring) await(within time.Duration, what string, f func() bool) {
-	deadline := time.Now().Add(within)
-	for !f() {
-		if r.oracle.failed() {
-			return
-		}
-		if time.Now().After(deadline) {
-			for _, n := range r.nodes {
-				node, _ := n.now()
-				r.t.Logf("%s: %+v", n.id, node.Status())
-			}
-			r.oracle.violate("not within %v: %s", within, what)
-			return
-		}
-		time.Sleep(5 * time.Millisecond)
+	if pollInBubble(within, 5*time.Millisecond, func() bool { return f() || r.oracle.failed() }) {
+		return
 	}
+	for _, n := range r.nodes {
+		node, _ := n.now()
+		r.t.Logf("%s: %+v", n.id, node.Status())
+	}
+	r.oracle.violate("not within %v: %s", within, what)
 }

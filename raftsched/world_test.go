@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -163,17 +164,24 @@ func (w *world) restart() {
 	w.start()
 }
 
-// await a condition, in the bubble's time.
+// await waits for a condition in the bubble's time. It checks it while all other goroutines are blocked.
 func (w *world) await(what string, f func() bool) {
 	w.t.Helper()
-	for range 20_000 {
+	holds := pollInBubble(20*time.Second, time.Millisecond, func() bool {
 		synctest.Wait()
-		if f() {
-			return
-		}
-		time.Sleep(time.Millisecond)
+		return f()
+	})
+	if !holds {
+		w.t.Fatalf("not within 20 s: %s", what)
 	}
-	w.t.Fatalf("not within 20 s: %s", what)
+}
+
+// pollInBubble reports whether a condition comes true within a limit. The pause is fixed,
+// because the tests measure when that happens, and inject faults right after it.
+func pollInBubble(limit, pause time.Duration, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return await.PollEvery(ctx, pause, await.True(holds)) == nil
 }
 
 // submit inserts jobs and hints.

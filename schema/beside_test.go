@@ -2,11 +2,12 @@ package schema_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 )
@@ -14,12 +15,14 @@ import (
 // locking is the first migration of tables that engines write.
 const locking = 5
 
+const countWaiters = `SELECT count(*) FROM pg_locks WHERE NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
+
 // Engines of the release before go on while the first node of a new one migrates:
 // their transactions wait, and none is undone. A submission looks at the history
 // when it has its rows; ends of lone jobs take the history before the open jobs.
 func TestMigrateBesideWriters(t *testing.T) {
 	dsn := pgtest.DSN(t)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 	defer cancel()
 	if err := schema.Migrate(ctx, dsn, ""); err != nil {
 		t.Fatal(err)
@@ -34,13 +37,9 @@ func TestMigrateBesideWriters(t *testing.T) {
 	submitter, completer, watcher := connect(t, dsn, "heddle"), connect(t, dsn, "heddle"), connect(t, dsn, "heddle")
 	waiting := func(n int) {
 		t.Helper()
-		for value[int](t, watcher, `SELECT count(*) FROM pg_locks WHERE NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`) != n {
-			select {
-			case <-time.After(5 * time.Millisecond):
-			case <-ctx.Done():
-				t.Fatalf("there were never %d who wait", n)
-			}
-		}
+		await.Until(t, fmt.Sprintf("%d transactions wait", n), func() bool {
+			return value[int](t, watcher, countWaiters) == n
+		})
 	}
 	const finish = `WITH d AS (DELETE FROM jobs WHERE node = -1 RETURNING workflow_id) INSERT INTO finished_jobs (workflow_id) SELECT workflow_id FROM d`
 	if _, err := completer.Prepare(ctx, "finish", finish); err != nil { // as in a running engine: parsed anew, it takes the locks in another order
@@ -65,7 +64,7 @@ func TestMigrateBesideWriters(t *testing.T) {
 		t.Errorf("a submission beside the migration: %v", err)
 	}
 	for range 2 {
-		if err := <-ended; err != nil {
+		if err := await.Receive(t, "it ends", ended); err != nil {
 			t.Errorf("the migration, or ends beside it: %v", err)
 		}
 	}
@@ -78,7 +77,7 @@ func TestMigrateBesideWriters(t *testing.T) {
 // through in the meantime, and goes on when the dump has ended.
 func TestMigrateBehindAReader(t *testing.T) {
 	dsn := pgtest.DSN(t)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 	defer cancel()
 	all, err := schema.Up(ctx, dsn, "")
 	if err != nil {
@@ -99,12 +98,9 @@ func TestMigrateBehindAReader(t *testing.T) {
 			done, err = schema.Up(ctx, dsn, "")
 			ended <- err
 		}()
-		for blocked := false; !blocked; { // by the migration, which waits for the dump
-			began := time.Now()
-			if _, err := writer.Exec(ctx, `UPDATE workflows SET name = name WHERE false`); err != nil {
-				return err
-			}
-			blocked = time.Since(began) > 100*time.Millisecond
+		await.Until(t, "the migration waits for the dump", func() bool { return value[int](t, writer, countWaiters) > 0 })
+		if _, err := writer.Exec(ctx, `UPDATE workflows SET name = name WHERE false`); err != nil {
+			return err
 		}
 		_, err := writer.Exec(ctx, `UPDATE jobs SET state = state WHERE false`)
 		return err
@@ -112,7 +108,7 @@ func TestMigrateBehindAReader(t *testing.T) {
 	if err != nil {
 		t.Errorf("beside the migration: %v", err)
 	}
-	if err := <-ended; err != nil || len(done) != len(all)-locking+1 || done[0].Version != locking {
+	if err := await.Receive(t, "it ends", ended); err != nil || len(done) != len(all)-locking+1 || done[0].Version != locking {
 		t.Errorf("the migration did %v: %v", done, err)
 	}
 }

@@ -1,6 +1,13 @@
 package schema
 
-import "time"
+import (
+	"testing"
+	"time"
+)
 
 // WaitForParting sets how long Down waits for engines that are stopping.
-func WaitForParting(d time.Duration) { partingWait = d }
+func WaitForParting(t *testing.T, d time.Duration) {
+	before := partingWait
+	t.Cleanup(func() { partingWait = before })
+	partingWait = d
+}

@@ -151,11 +151,11 @@ func TestDownWhileInUse(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			schema.WaitForParting(0)
+			schema.WaitForParting(t, 0)
 			if down, err := schema.Down(ctx, address, ours, 1); !errors.Is(err, schema.ErrInUse) || len(down) != 0 {
 				t.Errorf("%s: beside an engine of %s version: %v, %v", ours, version, down, err)
 			}
-			schema.WaitForParting(time.Minute)
+			schema.WaitForParting(t, time.Minute)
 			if version == "this" {
 				if down, err := schema.Down(ctx, address, other, 1); err != nil || len(down) != 1 {
 					t.Errorf("%s: beside an engine of another schema: %v, %v", ours, down, err)

@@ -98,6 +98,7 @@ func TestSubmitGoesToTheNextNode(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		synctest.Wait() // The client has left the first node before that has recorded the call.
 		if len(a.submits) != 1 || len(b.submits) != 3 || !b.submits[0].GetSubmissions()[0].GetRepeat() || b.submits[0].GetSubmissions()[0].GetId() != a.submits[0].GetSubmissions()[0].GetId() {
 			t.Errorf("at the first %v, at the second %v", a.submits, b.submits)
 		}

@@ -18,6 +18,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -112,21 +113,25 @@ func (p *peer) calls() int {
 // an engine would grant it again.
 func (k *cluster) works(i int, within time.Duration) {
 	k.t.Helper()
-	p, began := k.peers[i], time.Now()
-	p.mu.Lock()
-	before := len(p.reports)
-	p.mu.Unlock()
-	for time.Since(began) <= within {
-		p.add(1, "test.noop")
-		time.Sleep(within / 50)
+	p := k.peers[i]
+	reports := func() int {
 		p.mu.Lock()
-		n := len(p.reports)
-		p.mu.Unlock()
-		if n > before {
-			return
-		}
+		defer p.mu.Unlock()
+		return len(p.reports)
 	}
-	k.t.Errorf("nothing is done for node %d after %v", i, within)
+	before := reports()
+	ctx, cancel := context.WithTimeout(k.t.Context(), within)
+	defer cancel()
+	err := await.PollEvery(ctx, within/50, func() error {
+		if reports() > before {
+			return nil
+		}
+		p.add(1, "test.noop")
+		return await.ErrNotYet
+	})
+	if err != nil {
+		k.t.Errorf("nothing is done for node %d after %v", i, within)
+	}
 }
 
 func ignore(k *cluster) { noop.Do(k.w, func(context.Context, None) error { return nil }) }

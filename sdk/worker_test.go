@@ -188,6 +188,7 @@ func TestDrainStopsTheWorker(t *testing.T) {
 		synctest.Wait()
 		r.p.do(func() { r.p.drain = true })
 		time.Sleep(time.Minute) // a drain waits for handlers without a limit
+		synctest.Wait()
 		polls := len(r.p.polls)
 		close(release)
 		if err := <-r.done; err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -210,7 +211,7 @@ func TestSuccessorInATransaction(t *testing.T) {
 		}
 	}
 	for range chains {
-		if err := <-ended; err != nil {
+		if err := await.Receive(t, "it ends", ended); err != nil {
 			t.Error(err)
 		}
 	}

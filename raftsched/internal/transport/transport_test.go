@@ -3,9 +3,10 @@ package transport
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // stuck is a pipeline's network side whose answers wait to be taken.
@@ -40,7 +41,7 @@ func (s *stuck) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.AppendEntr
 // TestPipelineDoesNotWaitForRaft: Raft takes no more answers after the first
 // refusal, while its sender may still be sending. The sender must come back.
 func TestPipelineDoesNotWaitForRaft(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
 	inner := &stuck{room: make(chan struct{}, 1), answers: make(chan raft.AppendFuture), closed: make(chan struct{})}
 	p := &pipeline{AppendPipeline: inner, answers: make(chan raft.AppendFuture), closed: make(chan struct{})}
@@ -75,7 +76,7 @@ func TestPipelineDoesNotWaitForRaft(t *testing.T) {
 	if err := p.Close(); err != nil {
 		t.Error(err)
 	}
-	<-relayed
+	await.Receive(t, "the relay ends", relayed)
 	if heard.Of("n2").At.IsZero() {
 		t.Error("answers were not noted")
 	}
