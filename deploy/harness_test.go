@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -147,21 +148,21 @@ func launch(t *testing.T, cmd *exec.Cmd) *process {
 	return p
 }
 
-// until asks again and again, as a probe does, until there is no error.
+// until repeats a probe until there is no error. It fails as soon as the process has ended.
 func (p *process) until(t *testing.T, probe func() error) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(limit)
-	for err := probe(); err != nil; err = probe() {
-		select {
-		case <-tick.C:
-		case <-p.ended:
-			t.Fatalf("%s has ended: %v", p.cmd, err)
-		case <-late:
-			t.Fatalf("%s: %v", p.cmd, err)
+	await.NoError(t, p.cmd.String(), func() error {
+		err := probe()
+		if err == nil {
+			return nil
 		}
-	}
+		select {
+		case <-p.ended:
+			return await.Abort(fmt.Errorf("it has ended: %w", err))
+		default:
+			return err
+		}
+	})
 }
 
 // says waits for a text in the log.

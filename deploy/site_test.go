@@ -117,10 +117,11 @@ func (s site) heddle(t *testing.T, token string, args ...string) (string, error)
 	if s.ca != "" {
 		scheme = "https://"
 	}
+	path := program("heddle") // The first call builds it, so the limit begins afterwards.
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	env := []string{"HEDDLE_ENGINE=" + scheme + s.engines[len(s.engines)-1].api, "HEDDLE_TOKEN=" + token, "HEDDLE_TLS_CA=" + s.ca}
-	return output(command(ctx, "", env, append([]string{program("heddle")}, args...)...))
+	return output(command(ctx, "", env, append([]string{path}, args...)...))
 }
 
 // together waits until all engines are ready, and reach their leader.

@@ -11,15 +11,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 func TestProgress(t *testing.T) {
 	rounds.Long(t)
-	ctx, stop := context.WithCancel(t.Context())
+	program := build(t, "progress")
+	ctx, stop := context.WithTimeout(t.Context(), await.Patience)
 	defer stop()
-	cmd := exec.CommandContext(ctx, build(t, "progress"))
+	cmd := exec.CommandContext(ctx, program)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = await.Patience
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -45,13 +48,15 @@ func TestProgress(t *testing.T) {
 		t.Fatal(page)
 	}
 	url := strings.ReplaceAll(is[1], `\/`, "/") + "/heddle.v1.ProgressService/Get"
-	for answer := ""; !strings.Contains(answer, "STATE_SUCCEEDED"); {
+	answer := ""
+	await.Until(t, "the job has succeeded", func() bool {
 		seen := regexp.MustCompile(`"seen":\s*"(\w+)"`).FindStringSubmatch(answer + `"seen":""`)
 		if seen == nil {
 			seen = []string{"", ""}
 		}
 		answer = fetch(t, http.MethodPost, url, site, is[2], `{"seen": "`+seen[1]+`", "wait": "30s"}`)
-	}
+		return strings.Contains(answer, "STATE_SUCCEEDED")
+	})
 }
 
 // fetch calls as a page of a site does.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -24,6 +25,7 @@ func TestShop(t *testing.T) {
 	defer stop()
 	cmd := exec.CommandContext(ctx, program)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = await.Patience
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -98,13 +100,13 @@ func TestShop(t *testing.T) {
 		t.Fatal(err)
 	}
 	call(http.MethodPost, replicas[1][2]+"/orders", "", "item=Coat", http.StatusOK)
-	for tick := time.Tick(100 * time.Millisecond); ; <-tick {
-		if page := call(http.MethodGet, replicas[1][2], "", "", http.StatusOK); strings.Count(page, "<b>shipped</b>") == more+3 {
-			if strings.Contains(page, "<i>") {
-				t.Error("an item became markup")
-			}
-			return
-		}
+	var shipped string
+	await.Until(t, "all orders are shipped", func() bool {
+		shipped = call(http.MethodGet, replicas[1][2], "", "", http.StatusOK)
+		return strings.Count(shipped, "<b>shipped</b>") == more+3
+	})
+	if strings.Contains(shipped, "<i>") {
+		t.Error("an item became markup")
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -131,15 +132,8 @@ func TestDashboard(t *testing.T) {
 			queries = append(queries, metric)
 		}
 	}
-	tick, late := time.Tick(200*time.Millisecond), time.After(2*time.Minute)
 	for _, query := range queries {
-		for err := answers(address, query); err != nil; err = answers(address, query) {
-			select {
-			case <-tick:
-			case <-late:
-				t.Fatalf("%s: %v", query, err)
-			}
-		}
+		await.NoError(t, query, func() error { return answers(address, query) })
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
@@ -116,29 +118,26 @@ func launch(t *testing.T, addr string, cmd *exec.Cmd) {
 			<-ended
 		}
 	})
-	if !listens(addr, ended) {
-		t.Fatalf("%s does not listen at %s:\n%s", cmd.Path, addr, out.String())
+	if err := awaitListener(addr, ended); err != nil {
+		t.Fatalf("%s does not listen at %s: %v\n%s", cmd.Path, addr, err, out.String())
 	}
 }
 
-// listens waits until somebody listens at an address, or has ended.
-func listens(addr string, ended <-chan struct{}) bool {
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(limit)
-	for {
-		if c, err := net.Dial("tcp", addr); err == nil {
+// awaitListener waits until somebody listens at an address, or has ended.
+func awaitListener(addr string, ended <-chan struct{}) error {
+	return await.PollFor(await.Patience, func() error {
+		c, err := net.Dial("tcp", addr)
+		if err == nil {
 			c.Close()
-			return true
+			return nil
 		}
 		select {
-		case <-tick.C:
 		case <-ended:
-			return false
-		case <-late:
-			return false
+			return await.Abort(errors.New("it has ended"))
+		default:
+			return err
 		}
-	}
+	})
 }
 
 func portOf(t *testing.T, addr string) string {

@@ -19,6 +19,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -226,28 +227,21 @@ func TestClusterCommands(t *testing.T) {
 	}
 }
 
-// until repeats a command until it says what is wanted.
-func until(t *testing.T, code int, says string, args ...string) {
+// awaitText repeats a command until it says what is wanted.
+func awaitText(t *testing.T, code int, says string, args ...string) {
 	t.Helper()
-	untilIt(t, code, fmt.Sprintf("%q", says), func(said string) bool { return strings.Contains(said, says) }, args...)
+	awaitOutput(t, code, fmt.Sprintf("%q", says), func(said string) bool { return strings.Contains(said, says) }, args...)
 }
 
-func untilIt(t *testing.T, code int, what string, does func(said string) bool, args ...string) {
+func awaitOutput(t *testing.T, code int, what string, does func(said string) bool, args ...string) {
 	t.Helper()
-	late := time.After(startLimit)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	await.NoError(t, strings.Join(args, " "), func() error {
 		got, out, err := call(nil, args...)
-		if got == code && does(out+err) {
-			return
+		if got != code || !does(out+err) {
+			return fmt.Errorf("exit code %d, want %d and %s in:\n%s%s", got, code, what, out, err)
 		}
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("%v: exit code %d, want %d and %s in:\n%s%s", args, got, code, what, out, err)
-		}
-	}
+		return nil
+	})
 }
 
 // Three processes are a cluster, with certificates: they begin it, go on when
@@ -272,11 +266,11 @@ func TestClusterOfProcesses(t *testing.T) {
 	status := func(id string) []string {
 		return []string{"cluster", "status", "--engine", "https://" + servers[id].addr, "--tls-ca", ca.File, "--tls-cert", show.Cert, "--tls-key", show.Key}
 	}
-	until(t, 0, "quorum 2 of 3 voters", status("a")...)
+	awaitText(t, 0, "quorum 2 of 3 voters", status("a")...)
 	// Between two leaders none is known, on a busy machine at any time.
 	leader := func(ask, gone string) (id string) {
 		t.Helper()
-		untilIt(t, 0, "a leader that runs", func(said string) bool {
+		awaitOutput(t, 0, "a leader that runs", func(said string) bool {
 			_, rest, _ := strings.Cut(said, "leader ")
 			id, _, _ = strings.Cut(rest, ",")
 			return id != gone && servers[id] != nil
@@ -292,7 +286,7 @@ func TestClusterOfProcesses(t *testing.T) {
 			left = id
 		}
 	}
-	until(t, 0, "away", status(left)...)
+	awaitText(t, 0, "away", status(left)...)
 	leader(left, first)
 	c := DialTLS(t, servers[left].addr, ca.Client())
 	worker := c.Work(2, map[string]Handler{"k": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return Succeed("") }})
@@ -300,13 +294,13 @@ func TestClusterOfProcesses(t *testing.T) {
 	worker.Stop()
 
 	servers[first] = start(first, addrs[3]) // at another address
-	until(t, 0, addrs[3], status(left)...)
+	awaitText(t, 0, addrs[3], status(left)...)
 	for id := range servers {
 		if id != left {
 			servers[id].interrupt()
 		}
 	}
-	until(t, 1, "no quorum: 1 of 3 voters answer", status(left)...)
+	awaitText(t, 1, "no quorum: 1 of 3 voters answer", status(left)...)
 	id := c.Put(Lone("k", "", nil))[0] // facts need no quorum
 	if job := c.JobOf(id, 1); job.GetKind() != "k" {
 		t.Errorf("read back: %v", job)

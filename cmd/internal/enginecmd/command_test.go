@@ -18,6 +18,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -52,7 +53,7 @@ type server struct {
 	cmd  *exec.Cmd
 	addr string
 	out  sync.WaitGroup
-	log  bytes.Buffer
+	log  logtest.Log
 }
 
 // startLimit is far beyond what a start or an end takes on a busy machine.

@@ -51,7 +51,7 @@ func TestDiscoverOfProcesses(t *testing.T) {
 	status := func(s *server) []string { return []string{"cluster", "status", "--engine", "http://" + s.addr} }
 	leader := func(ask *server) (line string) {
 		t.Helper()
-		untilIt(t, 0, "a leader", func(said string) bool {
+		awaitOutput(t, 0, "a leader", func(said string) bool {
 			for l := range strings.Lines(said) {
 				if strings.Contains(l, "leads") {
 					line = l
@@ -64,7 +64,7 @@ func TestDiscoverOfProcesses(t *testing.T) {
 	first := leader(servers[1])
 	// The one that started first leads.
 	servers[0].kill()
-	untilIt(t, 0, "another leader", func(said string) bool {
+	awaitOutput(t, 0, "another leader", func(said string) bool {
 		return !strings.Contains(said, first) && strings.Contains(said, "does not answer")
 	}, status(servers[1])...)
 	for _, s := range servers[1:] {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -98,7 +99,7 @@ func TestBounceAddress(t *testing.T) {
 		if _, err := m.send(t.Context(), letter{To: hello.To, Text: "t", BounceTo: c.arg, Headers: map[string]string{"Return-Path": c.header}}); err != nil {
 			t.Fatal(err)
 		}
-		if got := <-from; got != "MAIL FROM:"+c.want {
+		if got := await.Receive(t, "the sender is named", from); got != "MAIL FROM:"+c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -39,7 +40,7 @@ func TestWorkerFollowsItsCAFiles(t *testing.T) {
 	}
 	oldEngine, c := startWith(oldFiles), curl{t, "https://" + config.Listen}
 	w := startWorker(t, c, "--tls-ca", caFile, "--smtp-ca", caFile, "--smtp-addr", m.addr, "--smtp-from=shop@example.com")
-	untilNil(t, func() error {
+	await.NoError(t, "the worker connects", func() error {
 		if log := w.log.String(); !strings.Contains(log, "session opened") {
 			return errors.New("the worker has not connected: " + log)
 		}

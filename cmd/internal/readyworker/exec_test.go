@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -87,7 +88,7 @@ func TestRunEndsTheWholeGroup(t *testing.T) {
 			defer held.Close()
 			appears(t, dir+"/ready")
 			cancel(cause)
-			if err := <-done; !errors.Is(err, cause) || out.Stdout != c.out {
+			if err := await.Receive(t, "it ends", done); !errors.Is(err, cause) || out.Stdout != c.out {
 				t.Errorf("cancelled: %v, %+v", err, out)
 			}
 			if _, err := io.ReadAll(held); err != nil {

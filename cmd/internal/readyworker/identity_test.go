@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
@@ -76,7 +77,7 @@ func TestCallsSayWhoCalls(t *testing.T) {
 	e.Advance(time.Hour)
 	close(seen)
 	for _, want := range []string{"/hook ID 1 00-a-b-01 signed", "/hook ID 2 00-a-b-01 signed", "/done ID 2 00-a-b-01 signed", "/other ID 2 00-a-b-01 unsigned"} {
-		if got := <-seen; got != strings.Replace(want, "ID", run.ID()+"/1", 1) {
+		if got := await.Receive(t, "the request arrives", seen); got != strings.Replace(want, "ID", run.ID()+"/1", 1) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -113,9 +114,9 @@ func TestMailsWithAnEngine(t *testing.T) {
 		wait := map[string]string{"answered": "1m", "silent": "0"}[queue]
 		w := startWorker(t, c, smtpFlags(s, "--queues", queue, "--stop-wait", "0", "--smtp-stop-wait", wait)...)
 		id := c.submit(job(queue, ""))
-		<-arrived
+		await.Receive(t, "a call arrives", arrived)
 		w.stop()
-		until(t, "the worker stops", func() bool { return strings.Contains(w.log.String(), "worker stopping") })
+		await.Until(t, "the worker stops", func() bool { return strings.Contains(w.log.String(), "worker stopping") })
 		if queue == "silent" {
 			c.wait(id)
 		}
@@ -137,8 +138,8 @@ func TestMailsWithAnEngine(t *testing.T) {
 		})
 		id := c.submit(`{"graph": {"nodes": [` + strings.Repeat(job(queue, uses)+",", 19) + job(queue, uses) + `]}}`)
 		w := startWorker(t, c, smtpFlags(s, "--queues", queue)...)
-		until(t, "the mails are held back", func() bool { return strings.Contains(w.log.String(), "mails held back") })
-		until(t, "the mails wait", func() bool { return uses != "" || len(c.job(id, 20).Attempts) > 0 })
+		await.Until(t, "the mails are held back", func() bool { return strings.Contains(w.log.String(), "mails held back") })
+		await.Until(t, "the mails wait", func() bool { return uses != "" || len(c.job(id, 20).Attempts) > 0 })
 		w.end()
 		if s.count(".") > 4+witnessesNeeded || strings.Count(w.log.String(), "mails held back") != 1 {
 			t.Errorf("%s: %v; log:\n%s", queue, s.seen, w.log)
@@ -162,7 +163,7 @@ func TestCorrectedSettingsTakeEffectAtOnce(t *testing.T) {
 	var ids []string
 	for _, uses := range []string{`"smtp/shop"`, "", ""} {
 		id := c.submit(`{"job": {"kind": "smtp", "uses": [` + uses + `], "argsJson": "{\"to\": \"ann@b.c\", \"text\": \"t\"}"}}`)
-		until(t, "the mail waits, and says why", func() bool {
+		await.Until(t, "the mail waits, and says why", func() bool {
 			var why struct{ Reasons []struct{ Text string } }
 			c.call(&why, "JobService/Explain", `{"id": "%s/1"}`, id)
 			return strings.Contains(fmt.Sprint(why), "535 5.7.8 wrong password; correct them")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -133,26 +134,14 @@ func serveGoKind(t *testing.T, c curl, logger *slog.Logger) {
 func (c curl) awaitText(text, method, request string, args ...any) string {
 	c.t.Helper()
 	var response json.RawMessage
-	untilNil(c.t, func() error {
+	await.NoError(c.t, method, func() error {
 		c.call(&response, method, request, args...)
 		if !strings.Contains(string(response), text) {
-			return fmt.Errorf("%s does not say %q: %s", method, text, response)
+			return fmt.Errorf("it does not say %q: %s", text, response)
 		}
 		return nil
 	})
 	return string(response)
-}
-
-func untilNil(t *testing.T, try func() error) {
-	t.Helper()
-	tick, late := time.Tick(20*time.Millisecond), time.After(time.Minute)
-	for err := try(); err != nil; err = try() {
-		select {
-		case <-tick:
-		case <-late:
-			t.Fatal(err)
-		}
-	}
 }
 
 func wantUnmarked(t *testing.T, what, text string) {

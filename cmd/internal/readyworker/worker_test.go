@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
@@ -111,7 +112,7 @@ func TestOwnCA(t *testing.T) {
 		t.Fatalf("ended: %v", err)
 	}
 	stop()
-	<-ended
+	await.Receive(t, "it ends", ended)
 }
 
 // A wrong command line is told once, with the usage; help is no error.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/sim"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // jsonWorker speaks the protocol by hand, and does what the TypeScript package never would. That package's tests cover the rest.
@@ -103,7 +104,7 @@ func TestLostAndReleasedLeasesComeAgain(t *testing.T) {
 	w.want(w.call("Report", `"reports": [{%s, "ending": "ENDING_SUCCEEDED"}]`, lost), "STALE")
 	w.want(w.call("Report", `"reports": [{%s, "ending": "ENDING_RELEASED"}]`, w.poll()), "DONE")
 	w.want(w.call("Report", `"reports": [{%s}, {%[1]s, "ending": "ENDING_SUCCEEDED", "resultJson": "123"}]`, w.poll()), "INVALID", "ending", "DONE")
-	w.want(<-end, "STATE_SUCCEEDED", base64.StdEncoding.EncodeToString([]byte("123")))
+	w.want(await.Receive(t, "it ends", end), "STATE_SUCCEEDED", base64.StdEncoding.EncodeToString([]byte("123")))
 }
 
 func TestLargeStepIsReplacedOnRequest(t *testing.T) {
@@ -132,7 +133,7 @@ func TestSnoozeWinsOverTheDelayOfTheRetryPolicy(t *testing.T) {
 	w, end := start(t, `"flow": {"kind": "trip"}`)
 	const round = `{"calls": [{"name": "pay", "type": "CALL_TYPE_STEP", "tries": 1}]}`
 	w.want(w.call("Report", `"reports": [{%s, "ending": "ENDING_SNOOZED", "after": "7200s", "stepTries": 1, "round": %s}]`, w.poll(), round), "DONE")
-	<-end
+	await.Receive(t, "it ends", end)
 	w.post("/sim/release", `{}`) // without a handler, a round that is due is an error
 	w.want(w.post("/sim/advance", `{"millis": 7199000}`), "nowMillis")
 	w.want(w.post("/sim/advance", `{"millis": 1000}`), "no handler")
