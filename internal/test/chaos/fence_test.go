@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -77,9 +78,7 @@ func (w *World) blockFlushes(ctx context.Context, t *testing.T) (free func()) {
 	if _, err := tx.Exec(ctx, `LOCK TABLE heddle.finished_jobs IN SHARE MODE`); err != nil {
 		t.Fatal(err)
 	}
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for caught := false; !caught; <-tick.C {
+	await.Until(t, "a transaction waits behind the fence", func() (caught bool) {
 		err := tx.QueryRow(ctx, `SELECT EXISTS (
 			SELECT FROM pg_locks w JOIN pg_locks f USING (pid)
 			 WHERE NOT w.granted AND w.relation = 'heddle.finished_jobs'::regclass
@@ -87,7 +86,8 @@ func (w *World) blockFlushes(ctx context.Context, t *testing.T) (free func()) {
 		if err != nil {
 			t.Fatalf("no transaction waits behind the fence: %v", err)
 		}
-	}
+		return caught
+	})
 	return func() {
 		if err := tx.Rollback(ctx); err != nil && !errors.Is(err, pgx.ErrTxClosed) {
 			t.Error(err)

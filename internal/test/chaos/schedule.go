@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/oracle"
 	"github.com/heddle-io/heddle/internal/test/rig"
 )
@@ -211,25 +212,21 @@ func (w *World) Settle(ctx context.Context, within time.Duration) error {
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		left, err := rig.StillOpen(ctx, conn)
+	left := 0
+	return await.PollEvery(ctx, 100*time.Millisecond, func() error {
+		open, err := rig.StillOpen(ctx, conn)
 		if err != nil {
-			return err
+			return await.Abort(fmt.Errorf("%d rows were still open (I12): %w", left, err))
 		}
+		left = open
 		if left == 0 {
 			return nil
 		}
 		if err := w.supervise(); err != nil {
-			return err
+			return await.Abort(err)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%d rows are still open (I12): %w", left, ctx.Err())
-		}
-	}
+		return fmt.Errorf("%d rows are still open (I12)", left)
+	})
 }
 
 // Ended names the engines that ended by themselves.

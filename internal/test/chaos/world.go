@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/oracle"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rig"
@@ -278,22 +279,16 @@ func (w *World) Longest(since int64) time.Duration {
 
 // AwaitStarts waits until so many more handlers have started.
 func (w *World) AwaitStarts(ctx context.Context, more int) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	want := w.Starts() + more
-	for {
+	return await.PollEvery(ctx, 50*time.Millisecond, func() error {
 		if err := w.supervise(); err != nil {
-			return err
+			return await.Abort(err)
 		}
-		if w.Starts() >= want {
-			return nil
+		if w.Starts() < want {
+			return fmt.Errorf("%d more jobs have not started", more)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%d more jobs have not started: %w", more, ctx.Err())
-		}
-	}
+		return nil
+	})
 }
 
 // StopSubmitting ends the submitter in order.

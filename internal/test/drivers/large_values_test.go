@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/heddle-io/heddle/internal/keyfile"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkcodec"
@@ -51,14 +52,10 @@ func startMinIO(t *testing.T, dir string, client *minio.Client) (kill func()) {
 		_ = server.Wait()
 	}
 	t.Cleanup(kill)
-	deadline := time.Now().Add(time.Minute)
-	for now := range time.Tick(50 * time.Millisecond) {
-		if _, err := client.ListBuckets(t.Context()); err == nil {
-			break
-		} else if now.After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	await.NoError(t, "MinIO answers", func() error {
+		_, err := client.ListBuckets(t.Context())
+		return err
+	})
 	return kill
 }
 
@@ -119,9 +116,9 @@ func TestLargeValuesInMinIO(t *testing.T) {
 
 	kill()
 	ctx := s.run(t)
-	t.Log(<-bucket.failedGets)
+	t.Log(await.Receive(t, "a read fails", bucket.failedGets))
 	killInHandler <- startMinIO(t, dir, s3)
-	t.Log(<-bucket.failedPuts)
+	t.Log(await.Receive(t, "a write fails", bucket.failedPuts))
 	startMinIO(t, dir, s3)
 	must(run.Wait(ctx))
 	if got := must(shout.ResultOf(ctx, run, "")); got != text+"!" || calls.Load() != 1 {

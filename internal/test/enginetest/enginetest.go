@@ -20,6 +20,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // Client speaks to an engine over one connection.
@@ -122,7 +123,7 @@ func (c *Client) Put(subs ...*heddlev1.Submission) []string {
 }
 
 // Patience is far beyond what anything takes on a machine with much other work.
-const Patience = 5 * time.Minute
+const Patience = await.Patience
 
 // Await waits until a node has ended; path "" is the workflow.
 func (c *Client) Await(id, path string) *heddlev1.WaitResponse {
@@ -152,20 +153,21 @@ func (c *Client) WantThrough(id string, state heddlev1.State) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), Patience)
 	defer cancel()
-	for {
+	err := await.Poll(ctx, func() error {
 		res, err := c.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: id, Timeout: durationpb.New(10 * time.Second)}))
-		switch {
-		case err == nil && res.Msg.GetEnded():
-			if res.Msg.GetState() != state {
-				c.t.Fatalf("%s ended %s, want %s; error %q", id, res.Msg.GetState(), state, res.Msg.GetError())
-			}
-			return
-		case ctx.Err() != nil:
-			c.t.Fatalf("%s has not ended within %v: %v, %v", id, Patience, res, err)
-		case err != nil:
-			t := time.NewTimer(50 * time.Millisecond)
-			<-t.C
+		if err != nil {
+			return err
 		}
+		if !res.Msg.GetEnded() {
+			return fmt.Errorf("it is %v", res.Msg)
+		}
+		if res.Msg.GetState() != state {
+			c.t.Fatalf("%s ended %s, want %s; error %q", id, res.Msg.GetState(), state, res.Msg.GetError())
+		}
+		return nil
+	})
+	if err != nil {
+		c.t.Fatalf("%s has not ended within %v: %v", id, Patience, err)
 	}
 }
 

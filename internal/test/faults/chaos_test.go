@@ -68,7 +68,7 @@ func TestEverythingKilledUnderLoad(t *testing.T) {
 		}
 	}
 	l.finish()
-	settle(t, pg.DSN(), patience)
+	settle(t, pg.DSN())
 	judge(t, pg.DSN(), v, l.submitted())
 	t.Logf("longest pause between starts: %v", v.longestPause())
 }

@@ -58,7 +58,7 @@ func TestDatabaseClockGoesBack(t *testing.T) {
 		set(time.Duration(i+1) * -back)
 	}
 	l.finish()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	took := time.Since(submitted)
 	judge(t, dsn, v, l.submitted())
 	for _, e := range v.read() {
@@ -134,7 +134,7 @@ func TestClocksOfSubmitters(t *testing.T) {
 		}
 		subs = append(subs, &submission{id: id, acked: true, lone: true, jobs: 1, want: heddle.Succeeded})
 	}
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, subs)
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rig"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -161,7 +162,7 @@ func TestPostgresDiskFull(t *testing.T) {
 
 	disk.fill(0)
 	var full error
-	eventually(t, "submits are refused", patience, func() bool {
+	await.Until(t, "submits are refused", func() bool {
 		var works []heddle.Work
 		for range 500 {
 			works = append(works, taskKind.Job(task{Busy: 1}))
@@ -180,7 +181,7 @@ func TestPostgresDiskFull(t *testing.T) {
 		refused(t, "submit with curl on a full disk", "resource_exhausted", "postgres has no disk space left")
 
 	w.tell("release")
-	eventually(t, "the engine says that the disk is full", patience, func() bool {
+	await.Until(t, "the engine says that the disk is full", func() bool {
 		return strings.Contains(s.log(), "flush failed") && strings.Contains(s.log(), "No space left on device")
 	})
 	acked := v.acks()
@@ -190,10 +191,10 @@ func TestPostgresDiskFull(t *testing.T) {
 	default:
 	}
 	disk.free()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	l.begin(3)
 	l.finish()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, l.submitted())
 	t.Logf("%d ends were acknowledged before the disk was full", acked)
 	if n := strings.Count(s.log(), "\n"); n > 200 {
@@ -242,6 +243,6 @@ func TestLogDiskFull(t *testing.T) {
 	s.launch()
 	w.tell("release")
 	l.finish()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, l.submitted())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rig"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -220,7 +221,7 @@ func TestRepeatedSubmit(t *testing.T) {
 		}()
 	}
 	for range 8 {
-		if err := <-errs; err != nil {
+		if err := await.Receive(t, "a call ends", errs); err != nil {
 			t.Errorf("one of several equal submits: %v", err)
 		}
 	}
@@ -252,13 +253,13 @@ func TestRepeatedSubmit(t *testing.T) {
 	}
 	differ()
 	hire(t, s, v, "a", 5, nil)
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	same(lone, false)
 	if _, err := c.Submit(t.Context(), build(id, 5)); err != nil {
 		t.Errorf("an equal submit after the end: %v", err)
 	}
 	differ()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, []*submission{
 		{id: id, acked: true, jobs: 6, want: heddle.Succeeded}, {id: other, acked: true, lone: true, jobs: 1, want: heddle.Succeeded},
 	})
@@ -292,7 +293,7 @@ func TestKindsThatDoNotMeet(t *testing.T) {
 		{unknown.ID(), "no worker for this kind", `"unheard"`}, {elsewhere.ID(), "no worker for this queue", `"unserved"`},
 	} {
 		var a answer
-		eventually(t, "Explain says "+w.code, patience, func() bool {
+		await.Until(t, "Explain says "+w.code, func() bool {
 			a = s.post(t, "JobService/Explain", fmt.Sprintf(`{"id": %q}`, w.id))
 			return a.State == "STATE_AVAILABLE" && len(a.Reasons) == 1 && a.Reasons[0].Code == w.code
 		})
@@ -324,7 +325,7 @@ func TestResultTooLarge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	var subs []*submission
 	for _, r := range runs {
 		subs = append(subs, &submission{id: r.ID(), acked: true, lone: true, jobs: 1, want: heddle.Succeeded})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rig"
@@ -34,13 +35,13 @@ func TestEngineKilledUnderLoad(t *testing.T) {
 		s.kill()
 		if i == 1 { // once more, in the middle of its start
 			s.process = play(t, rig.EnginePart, "engine", s.config)
-			eventually(t, "the engine says something", startTime, func() bool { return s.log() != "" })
+			await.Until(t, "the engine says something", func() bool { return s.log() != "" })
 			s.kill()
 		}
 		s.launch()
 	}
 	l.finish()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, l.submitted())
 	t.Logf("longest pause between starts: %v", v.longestPause())
 }
@@ -67,13 +68,13 @@ func TestPostgresKilledUnderLoad(t *testing.T) {
 		}
 		relaunch(t, pg)
 		back, acks, starts := time.Now(), v.acks(), v.starts("")
-		eventually(t, "ends are acknowledged again", patience, func() bool { return v.acks() > acks })
+		await.Until(t, "ends are acknowledged again", func() bool { return v.acks() > acks })
 		acked := time.Since(back)
-		eventually(t, "jobs start again", patience, func() bool { return v.starts("") > starts })
+		await.Until(t, "jobs start again", func() bool { return v.starts("") > starts })
 		t.Logf("Postgres is back: the first end acknowledged after %v, the first job started after %v", acked, time.Since(back))
 	}
 	l.finish()
-	settle(t, pg.DSN(), patience)
+	settle(t, pg.DSN())
 	judge(t, pg.DSN(), v, l.submitted())
 	t.Logf("longest pause between starts: %v", v.longestPause())
 }
@@ -87,7 +88,7 @@ func TestPostgresDownAtStart(t *testing.T) {
 	pg.Kill()
 	s := newServer(t, pg.DSN(), t.TempDir(), 10*time.Second)
 	s.process = play(t, rig.EnginePart, "engine", s.config)
-	eventually(t, "the engine says that Postgres is away", startTime, func() bool {
+	await.Until(t, "the engine says that Postgres is away", func() bool {
 		return strings.Contains(s.log(), "postgres cannot be reached")
 	})
 	select {
@@ -102,7 +103,7 @@ func TestPostgresDownAtStart(t *testing.T) {
 	l := newLoad(t, s.client(nil), 3)
 	l.begin(2)
 	l.finish()
-	settle(t, pg.DSN(), patience)
+	settle(t, pg.DSN())
 	judge(t, pg.DSN(), v, l.submitted())
 	if code := s.terminate(startTime); code != 0 {
 		t.Errorf("the engine ended with code %d", code)
@@ -116,7 +117,7 @@ func relaunch(t testing.TB, pg *pgembed.Server) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTime)
 	defer cancel()
 	var err error
-	eventually(t, "Postgres starts again", startTime, func() bool {
+	await.Until(t, "Postgres starts again", func() bool {
 		err = pg.Launch(ctx)
 		return err == nil
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -176,7 +177,7 @@ func (l *load) draw(low, high int) int {
 // reach waits until so many handlers have started.
 func (l *load) reach(v *events, starts int) {
 	l.t.Helper()
-	eventually(l.t, fmt.Sprintf("%d handlers have started", starts), patience, func() bool {
+	await.Until(l.t, fmt.Sprintf("%d handlers have started", starts), func() bool {
 		select {
 		case <-l.done:
 			if l.err != nil {

@@ -91,19 +91,3 @@ func (p *process) tell(line string) {
 		p.t.Fatal(err)
 	}
 }
-
-// eventually waits until a condition holds that only shows from outside.
-func eventually(t testing.TB, what string, within time.Duration, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	late := time.NewTimer(within)
-	defer late.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-late.C:
-			t.Fatalf("not within %v: %s", within, what)
-		}
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/oracle"
 	"github.com/heddle-io/heddle/internal/test/rig"
@@ -34,7 +35,7 @@ func (l *load) held(v *events, worker string, n int, k task, opts heddle.JobOpti
 	for _, r := range runs {
 		l.acked(l.add(&submission{lone: true, jobs: 1, want: heddle.Succeeded}), r.ID())
 	}
-	eventually(l.t, fmt.Sprintf("%d held jobs started on %s", n, worker), patience, func() bool { return v.starts(worker) >= before+n })
+	await.Until(l.t, fmt.Sprintf("%d held jobs started on %s", n, worker), func() bool { return v.starts(worker) >= before+n })
 }
 
 // A worker is killed (-9) in the middle of its jobs. They start elsewhere
@@ -56,7 +57,7 @@ func TestWorkerKilledMidJob(t *testing.T) {
 	killed := time.Now()
 	lost := v.startedBy("victim")
 	restarted := func(e *event) bool { return e.What == oracle.Start && e.Who == "other" && e.Attempt == 2 }
-	eventually(t, "the victim's jobs start elsewhere", patience, func() bool {
+	await.Until(t, "the victim's jobs start elsewhere", func() bool {
 		again := make(map[job]bool)
 		for _, e := range v.read() {
 			if restarted(&e) {
@@ -78,7 +79,7 @@ func TestWorkerKilledMidJob(t *testing.T) {
 	}
 	other.tell("release")
 	l.finish()
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, l.submitted())
 	after := readTables(t, dsn)
 	for j, f := range after.finished {
@@ -129,7 +130,7 @@ func TestPoisonJob(t *testing.T) {
 		}
 	}
 	hire(t, s, v, "last", 20, nil)
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	judge(t, dsn, v, l.submitted())
 	after := readTables(t, dsn)
 	if f := after.finished[poison]; f.outcome != heddle.Failed || f.attempt != attempts || f.error == "" {
@@ -158,7 +159,7 @@ func TestGracefulStopMidJob(t *testing.T) {
 		t.Errorf("the worker that was stopped ended with code %d", code)
 	}
 	stubborn := hire(t, s, v, "stubborn", 20, func(c *rig.WorkerConfig) { c.StopGrace = 100 * time.Millisecond })
-	eventually(t, "the jobs given back start again", patience, func() bool { return v.starts("stubborn") >= 5 })
+	await.Until(t, "the jobs given back start again", func() bool { return v.starts("stubborn") >= 5 })
 	l.held(v, "stubborn", 3, task{Stuck: true}, heddle.JobOptions{})
 	if code := stubborn.terminate(startTime); code != 2 {
 		t.Errorf("the worker with handlers that do not return ended with code %d", code)
@@ -167,7 +168,7 @@ func TestGracefulStopMidJob(t *testing.T) {
 	l.begin(1)
 	l.finish()
 	last := hire(t, s, v, "last", 8, nil)
-	eventually(t, "the jobs given back start first", patience, func() bool { return v.starts("last") >= 8 })
+	await.Until(t, "the jobs given back start first", func() bool { return v.starts("last") >= 8 })
 	held := make(map[job]bool)
 	for _, j := range v.startedBy("stubborn") {
 		held[j] = true
@@ -178,7 +179,7 @@ func TestGracefulStopMidJob(t *testing.T) {
 		}
 	}
 	last.tell("release")
-	settle(t, dsn, patience)
+	settle(t, dsn)
 	// The process of the stubborn worker ended under its handlers.
 	judge(t, dsn, v, l.submitted())
 	after := readTables(t, dsn)

@@ -2,12 +2,14 @@ package faults
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rig"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -143,39 +145,36 @@ func each(t testing.TB, tx pgx.Tx, sql string, row func(pgx.Rows) error) {
 }
 
 // settle waits until nothing is open any more (I12).
-func settle(t testing.TB, dsn string, within time.Duration) {
+func settle(t testing.TB, dsn string) {
 	t.Helper()
-	ctx := context.Background()
 	conn := dial(t, dsn)
-	defer conn.Close(ctx)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	late := time.NewTimer(within)
-	defer late.Stop()
-	for {
-		left, err := rig.StillOpen(ctx, conn)
+	defer conn.Close(context.Background())
+	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
+	defer cancel()
+	err := await.PollEvery(ctx, 50*time.Millisecond, func() error {
+		left, err := rig.StillOpen(context.Background(), conn)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if left == 0 {
-			return
+		if left > 0 {
+			return fmt.Errorf("%d rows are still open (I12)", left)
 		}
-		select {
-		case <-tick.C:
-		case <-late.C:
-			s, shown := readTables(t, dsn), 0
-			for j, text := range s.open {
-				shown++
-				if shown <= 10 {
-					t.Logf("open: %v: %s", j, text)
-				}
-			}
-			for j, b := range s.batches {
-				if b.state != 2 {
-					t.Logf("batch not ended: %v: %+v", j, *b)
-				}
-			}
-			t.Fatalf("after %v, %d rows are still open (I12)", within, left)
+		return nil
+	})
+	if err == nil {
+		return
+	}
+	s, shown := readTables(t, dsn), 0
+	for j, text := range s.open {
+		shown++
+		if shown <= 10 {
+			t.Logf("open: %v: %s", j, text)
 		}
 	}
+	for j, b := range s.batches {
+		if b.state != 2 {
+			t.Logf("batch not ended: %v: %+v", j, *b)
+		}
+	}
+	t.Fatalf("after %v: %v", await.Patience, err)
 }

@@ -16,6 +16,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // Cluster is engine nodes that form one cluster. The tables must be there.
@@ -168,18 +169,18 @@ func (c *Cluster) Leader(ctx context.Context) *Node {
 
 // AwaitLeader waits until another node than not dispatches.
 func (c *Cluster) AwaitLeader(ctx context.Context, not *Node) (*Node, error) {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		if leader := c.Leader(ctx); leader != nil && leader != not {
-			return leader, nil
+	var leader *Node
+	err := await.Poll(ctx, func() error {
+		leader = c.Leader(ctx)
+		if leader == nil || leader == not {
+			return errors.New("no node dispatches")
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("no node dispatches: %w", ctx.Err())
-		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
+	return leader, nil
 }
 
 // AwaitMember waits until a node knows a leader.
@@ -196,23 +197,20 @@ func (c *Cluster) AwaitWell(ctx context.Context, n *Node) (*heddlev1.ClusterServ
 }
 
 func (c *Cluster) await(ctx context.Context, n *Node, ok func(*heddlev1.ClusterServiceStatusResponse) bool) (*heddlev1.ClusterServiceStatusResponse, error) {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	var last *heddlev1.ClusterServiceStatusResponse
-	for {
-		s, err := c.Status(ctx, n)
-		if err == nil {
-			if ok(s) {
-				return s, nil
-			}
+	err := await.Poll(ctx, func() error {
+		if s, err := c.Status(ctx, n); err == nil {
 			last = s
+			if ok(s) {
+				return nil
+			}
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%s is not well: %w: its leader is %q, its trouble %q", n.ID, ctx.Err(), last.GetLeader(), last.GetTrouble())
-		}
+		return fmt.Errorf("%s is not well: its leader is %q, its trouble %q", n.ID, last.GetLeader(), last.GetTrouble())
+	})
+	if err != nil {
+		return nil, err
 	}
+	return last, nil
 }
 
 // Transfer hands the leadership to another node.

@@ -8,6 +8,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // echo is a server that sends back what it gets.
@@ -83,7 +85,7 @@ func (c *caller) hears(within time.Duration) (string, error) {
 	return c.in.ReadString('\n')
 }
 
-const soon, long = 50 * time.Millisecond, 10 * time.Second
+const soon, long = 50 * time.Millisecond, await.Patience
 
 // A cut link is silent, in one direction or both, and goes on where it was when
 // it is healed; other links know nothing of it.

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // Program says what process to start.
@@ -158,7 +160,9 @@ func (p *Process) Continue() {
 func (p *Process) Dump() {
 	p.Continue()
 	_ = p.cmd.Process.Signal(syscall.SIGQUIT) // an error means that it has ended
-	<-p.ended
+	if _, err := p.Await(await.Patience); err != nil {
+		p.Kill()
+	}
 }
 
 // Terminate asks the process to end (SIGTERM), as an operator does, and gives

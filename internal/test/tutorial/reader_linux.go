@@ -1,6 +1,7 @@
 package tutorial
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -176,16 +178,18 @@ func (r *Reader) keyboard(answer string) *os.File {
 
 func (r *Reader) awaitOutput(p *process, shown string) {
 	r.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(patience)
-	for !shows(shown, p.log.String()) {
-		select {
-		case <-tick.C:
-			continue
-		case <-p.ended:
-		case <-late:
+	err := await.PollFor(patience, func() error {
+		if shows(shown, p.log.String()) {
+			return nil
 		}
+		select {
+		case <-p.ended:
+			return await.Abort(errors.New("it has ended"))
+		default:
+			return await.ErrNotYet
+		}
+	})
+	if err != nil {
 		r.t.Fatalf("%s prints:\n%s\nbut the page shows that it keeps running, with:\n%s", p.script, p.log.String(), shown)
 	}
 }

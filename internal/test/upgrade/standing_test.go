@@ -1,12 +1,11 @@
 package upgrade
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"testing"
-	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -18,24 +17,23 @@ func TestTheLeaderWorksOutWhereRecordedFlowsStand(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
 	want := map[string]string{
 		"child": "echo job", "nested": "play job", "approval": "allowed approval", "first": "signal wins first", "receive": "released message",
 		"step between retries": "flaky failing", "undoing": "undo: echo job", "not begun": " worker",
 	}
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+	await.NoError(t, "the flows say where they stand", func() error {
 		got := map[string]string{}
-		for job, err := range client.Jobs(ctx, heddle.JobFilter{}) {
+		for job, err := range client.Jobs(t.Context(), heddle.JobFilter{}) {
 			if err != nil {
-				t.Fatalf("%v; want %q", err, want)
+				t.Fatal(err)
 			}
 			if at := job.Standing; at != nil && want[job.Unique] != "" {
 				got[job.Unique] = fmt.Sprint(map[bool]string{true: "undo: "}[at.Undoing], at.Call, " ", at.WaitingFor)
 			}
 		}
-		if maps.Equal(got, want) {
-			return
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("got %q, want %q", got, want)
 		}
-	}
+		return nil
+	})
 }

@@ -51,7 +51,7 @@ func openTab(browser context.Context, t *testing.T, url string) tab {
 // awaitScript returns the match of pattern in the result of a script. Scripts fail while the tab changes its page.
 func (b tab) awaitScript(script, pattern string) string {
 	b.t.Helper()
-	return await(b.t, pattern, func() string {
+	return awaitMatch(b.t, pattern, func() string {
 		result, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](script))
 		if err != nil {
 			return script + ": " + err.Error()

@@ -5,6 +5,7 @@ package sso
 import (
 	"context"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -19,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -43,19 +45,18 @@ func check(err error) {
 	}
 }
 
-// await returns the first match of pattern in what read returns, as soon as there is one.
-func await(t *testing.T, pattern string, read func() string) string {
+// awaitMatch returns the first match of pattern in what read returns, as soon as there is one.
+func awaitMatch(t *testing.T, pattern string, read func() string) (found string) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+	await.NoError(t, "a match of "+pattern, func() error {
 		text := read()
-		if found := regexp.MustCompile(pattern).FindString(text); found != "" {
-			return found
+		found = regexp.MustCompile(pattern).FindString(text)
+		if found == "" {
+			return fmt.Errorf("there is none in:\n%s", text)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("no %q in:\n%s", pattern, text)
-		}
-	}
+		return nil
+	})
+	return found
 }
 
 // site is three engines under a path of a proxy with TLS, which gives each request to the next engine.
@@ -115,7 +116,7 @@ func (s *site) startEngine(t *testing.T, addr string, flags ...string) {
 	cmd.Stderr = &s.log
 	check(cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
-	await(t, "^ready$", func() string {
+	awaitMatch(t, "^ready$", func() string {
 		res, err := http.Get("http://" + addr + "/readyz")
 		if err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK {
 			return "ready"
