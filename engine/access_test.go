@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -310,7 +311,7 @@ func TestReadOnly(t *testing.T) {
 	}
 	mustSay(t, base, "WorkflowService/List", "{}")
 	w := c.Work(1, map[string]Handler{"k": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return Succeed("") }})
-	eventually(t, "a worker has a session", func() bool { return w.Session.Load() != 0 })
+	await.Until(t, "a worker has a session", func() bool { return w.Session.Load() != 0 })
 }
 
 func TestAccessConfig(t *testing.T) {

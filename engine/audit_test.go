@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/audit"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 )
@@ -169,7 +170,7 @@ func (r *auditedRing) testSubmissionsAndReads(t *testing.T) {
 	}
 
 	var role string
-	eventually(t, "heddle_submit works", func() bool {
+	await.Until(t, "heddle_submit works", func() bool {
 		return r.engines["a"].pg.Main.QueryRow(t.Context(), `SELECT heddle_submit('{"job": {"kind": "idle"}}')::text, session_user`).Scan(&id, &role) == nil
 	})
 	mustSay(t, r.base, "WorkflowService/Get", `{"workflowId": "`+id+`"}`, "X-User", "reader")
@@ -211,7 +212,7 @@ func (r *auditedRing) testEveryChange(t *testing.T) {
 	r.wantEntries(t, "WorkerService/OpenSession", "open session|w|")
 
 	next := r.follower()
-	eventually(t, "the leadership moves", func() bool {
+	await.Until(t, "the leadership moves", func() bool {
 		return say(t, r.base, "ClusterService/Transfer", `{"to": "`+next+`"}`, "X-User", "ClusterService/Transfer")["code"] == nil
 	})
 	r.base = r.url(r.leader())

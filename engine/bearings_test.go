@@ -13,6 +13,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -76,7 +77,7 @@ func TestClockGoesBack(t *testing.T) {
 			timed := []string{submitted(t, c, echo.Job(1, heddle.JobOptions{Delay: 30 * time.Minute}))}
 			reign, _ := e.cluster.Reign()
 			e.node.Fenced(reign.Epoch) // the next reign notes the clock after these, and before the others
-			eventually(t, "it leads again", func() bool { r, leads := e.cluster.Reign(); return leads && r != reign })
+			await.Until(t, "it leads again", func() bool { r, leads := e.cluster.Reign(); return leads && r != reign })
 			due = append(due, submitted(t, c, echo.Job(1)), chain())
 			if restarts {
 				stopEngine(t, e)
@@ -147,7 +148,7 @@ func TestClocksDaysApartAreTrouble(t *testing.T) {
 		if err := pgtest.TurnClock(dsn, step); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, fmt.Sprint("the trouble follows a clock that is ahead by ", step), func() bool {
+		await.Until(t, fmt.Sprint("the trouble follows a clock that is ahead by ", step), func() bool {
 			if _, err := e.pg.Clock.Read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -233,7 +234,7 @@ func TestPausedBesideALeader(t *testing.T) {
 	cfg := replicaOf(t, dsn)
 	cfg.Paused = true
 	other := startEngine(t, cfg)
-	eventually(t, "the leader takes over anew", func() bool {
+	await.Until(t, "the leader takes over anew", func() bool {
 		_ = c.ResumeQueue(t.Context(), "staging") // any write tells it
 		now, leads := leader.cluster.Reign()
 		return leads && now != before || other.isDispatching()
@@ -262,7 +263,7 @@ func TestCallersLearnOnlyOfReplicasThatAnswer(t *testing.T) {
 	pgtest.Exec(t, dsn, "UPDATE heddle.seat SET holder = $1", production.cfg.NodeID)
 	a, b := start(dsn), start(dsn)
 	c := enginetest.Dial(t, a.Addr())
-	eventually(t, "callers learn of the other replica", func() bool {
+	await.Until(t, "callers learn of the other replica", func() bool {
 		for _, e := range []*Engine{a, b} {
 			if place, _ := e.cluster.Leadership().Leader(); strings.Contains(place.API+place.Members, production.URL()) {
 				t.Fatalf("callers are told of production: %+v", place)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/cluster"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -24,7 +25,7 @@ import (
 // troubled waits until a node says what is wrong.
 func (r *ring) troubled(id, says string) {
 	r.t.Helper()
-	eventually(r.t, id+" says: "+says, func() bool {
+	await.Until(r.t, id+" says: "+says, func() bool {
 		return strings.Contains(r.engines[id].cluster.Here().GetTrouble(), says)
 	})
 }
@@ -84,11 +85,11 @@ func TestTwoClustersOnOneDatabase(t *testing.T) {
 	}, "x", "y", "z")
 	second.start("x", "y", "z")
 	for _, node := range []string{"x", "y", "z"} {
-		eventually(t, node+" is not ready", func() bool { ok, _ := second.ready(node); return !ok })
+		await.Until(t, node+" is not ready", func() bool { ok, _ := second.ready(node); return !ok })
 	}
 	says := "engine cluster adopt --owner " + owner.String()
 	var refused string
-	eventually(t, "the node that would lead says what to do", func() bool {
+	await.Until(t, "the node that would lead says what to do", func() bool {
 		for node, e := range second.engines {
 			if _, body := second.ready(node); strings.Contains(e.cluster.Here().GetTrouble(), says) && strings.Contains(body, says) {
 				refused = node

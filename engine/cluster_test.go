@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -69,26 +69,11 @@ func (r *ring) stop(id string) {
 // limit is far beyond what anything takes on a busy machine.
 const limit = Patience
 
-// eventually polls a condition that other goroutines and nodes bring about.
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	late := time.After(limit)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-	}
-}
-
 // leader waits until a node leads and every other one knows it.
 func (r *ring) leader() string {
 	r.t.Helper()
 	var id string
-	eventually(r.t, "one node leads and the others know it", func() bool {
+	await.Until(r.t, "one node leads and the others know it", func() bool {
 		id = ""
 		for _, e := range r.engines {
 			hint, known := e.node.LeaderHint()
@@ -118,7 +103,7 @@ func (r *ring) follower() string {
 // a busy machine. In that case it asks again, as an operator would.
 func (r *ring) transfer(to string) {
 	r.t.Helper()
-	eventually(r.t, "the leadership goes to "+to, func() bool {
+	await.Until(r.t, "the leadership goes to "+to, func() bool {
 		from := r.leader()
 		if from == to { // it has won late
 			return true
@@ -147,7 +132,7 @@ func (r *ring) status(id string) *heddlev1.ClusterServiceStatusResponse {
 func (r *ring) voters(ids ...string) {
 	r.t.Helper()
 	slices.Sort(ids)
-	eventually(r.t, "the voters are as wanted", func() bool {
+	await.Until(r.t, "the voters are as wanted", func() bool {
 		var got []string
 		for _, m := range r.engines[r.leader()].node.Status().Members {
 			if m.Voter {
@@ -162,7 +147,7 @@ func (r *ring) voters(ids ...string) {
 // known waits until the leader has these nodes' addresses, and nothing else.
 func (r *ring) known(ids ...string) {
 	r.t.Helper()
-	eventually(r.t, "the members are known", func() bool {
+	await.Until(r.t, "the members are known", func() bool {
 		members := r.engines[r.leader()].node.Status().Members
 		for _, m := range members {
 			if e := r.engines[m.ID]; e == nil || m.RaftAddr != e.Addr() || m.APIAddr != e.URL() {
@@ -202,7 +187,7 @@ func TestThreeNodes(t *testing.T) {
 
 	follower := r.follower()
 	var s *heddlev1.ClusterServiceStatusResponse
-	eventually(t, "all members are well", func() bool {
+	await.Until(t, "all members are well", func() bool {
 		s = r.status(follower)
 		return len(s.GetMembers()) == 3 && !slices.ContainsFunc(s.GetMembers(), func(m *heddlev1.Member) bool {
 			return m.GetTrouble() != "" || m.GetState() == "" || m.GetApi() == "" || m.GetLastContact() == nil
@@ -271,7 +256,7 @@ func TestJoinAndRemove(t *testing.T) {
 	}
 	if leader == "d" {
 		r.transfer("a")
-		eventually(t, "a leads", func() bool { return r.leader() == "a" })
+		await.Until(t, "a leads", func() bool { return r.leader() == "a" })
 		leader = "a"
 	}
 	if _, err := r.admin(leader).Remove(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceRemoveRequest{Id: "d"})); err != nil {
@@ -280,7 +265,7 @@ func TestJoinAndRemove(t *testing.T) {
 	r.stop("d")
 	r.voters("a", "b", "c")
 	r.start("d")
-	eventually(t, "the removed node says that it is", func() bool {
+	await.Until(t, "the removed node says that it is", func() bool {
 		return strings.Contains(r.engines["d"].cluster.Here().GetTrouble(), "removed")
 	})
 	r.stop("d")
@@ -329,7 +314,7 @@ func TestTransfer(t *testing.T) {
 	r.voters("a", "b", "c")
 	to := r.follower()
 	r.transfer(to)
-	eventually(t, to+" leads", func() bool { return r.leader() == to })
+	await.Until(t, to+" leads", func() bool { return r.leader() == to })
 	if _, err := r.admin(to).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to})); connect.CodeOf(err) != connect.CodeFailedPrecondition {
 		t.Errorf("transfer to itself: %v", err)
 	}

@@ -13,6 +13,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -41,7 +42,7 @@ func TestClusterWithTLS(t *testing.T) {
 	worker := client.Work(2, map[string]Handler{"k": ok})
 	client.WantThrough(client.Put(Lone("k", "", nil))[0], stateSucceeded)
 
-	eventually(t, "all members answer each other", func() bool {
+	await.Until(t, "all members answer each other", func() bool {
 		res, err := client.Cluster.Status(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +86,7 @@ func TestClusterWithTLS(t *testing.T) {
 		serials[id] = ca.IssueTo(t, f, id, nil).SerialNumber.String()
 	}
 	for id, e := range r.engines {
-		eventually(t, id+" shows its new certificate", func() bool {
+		await.Until(t, id+" shows its new certificate", func() bool {
 			conn, err := tls.Dial("tcp", e.Addr(), ca.Client())
 			if err != nil {
 				t.Fatal(err)

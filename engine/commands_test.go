@@ -9,13 +9,13 @@ import (
 	"net/url"
 	"sync"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -95,7 +95,7 @@ func (h *hands) exec(sql string, args ...any) {
 // a type.
 func (h *hands) awaitWaiters(what string, n int) {
 	h.t.Helper()
-	poll(h.t, fmt.Sprintf("%d sessions that wait for a %s", n, what), func() bool {
+	await.Until(h.t, fmt.Sprintf("%d sessions that wait for a %s", n, what), func() bool {
 		// In a transaction, pg_stat_activity would go on listing only the sessions that its first read has found.
 		h.exec(`SELECT pg_stat_clear_snapshot()`)
 		var count int
@@ -106,18 +106,6 @@ func (h *hands) awaitWaiters(what string, n int) {
 		}
 		return count >= n
 	})
-}
-
-// poll looks for something every few milliseconds.
-func poll(t *testing.T, what string, there func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for until := time.Now().Add(limit); !there(); <-tick.C {
-		if time.Now().After(until) {
-			t.Fatalf("not within %v: %s", limit, what)
-		}
-	}
 }
 
 var locksOf = map[string][]string{"row": {"transactionid", "tuple"}, "table": {"relation"}, "advisory lock": {"advisory"}}
@@ -139,7 +127,7 @@ func TestCascadeAtTheEndOfAReign(t *testing.T) {
 		return Succeed("")
 	}})
 	id := c.Put(Graph(bigBatch()...))[0]
-	<-started
+	await.Receive(t, "it starts", started)
 
 	first, second, look := connectHands(t, dsn), connectHands(t, dsn), connectHands(t, dsn)
 	first.exec("BEGIN")
@@ -158,16 +146,16 @@ func TestCascadeAtTheEndOfAReign(t *testing.T) {
 	}()
 	look.awaitWaiters("table", 1)
 	first.exec("COMMIT")
-	if err := <-cancelled; err != nil {
+	if err := await.Receive(t, "the cancel ends", cancelled); err != nil {
 		t.Fatal(err)
 	}
-	<-locked
+	await.Receive(t, "the lock is taken", locked)
 	look.awaitWaiters("table", 1)
 	epoch, _ := e.node.Leader()
 	e.node.Fenced(epoch)
 	second.exec("COMMIT")
 
-	poll(t, "a new reign", e.node.Ready)
+	await.Until(t, "a new reign", e.node.Ready)
 	close(gate)
 	c.Want(id, "", stateCancelled)
 	c.Want(id, "big/j0", stateSucceeded)
@@ -285,7 +273,7 @@ func TestCancelInDoubt(t *testing.T) {
 	}()
 	look.awaitWaiters("advisory lock", 1) // in its COMMIT
 	way.cut()
-	if err := <-answered; connect.CodeOf(err) != connect.CodeUnavailable {
+	if err := await.Receive(t, "the answer comes", answered); connect.CodeOf(err) != connect.CodeUnavailable {
 		t.Fatalf("a cancel in doubt was answered %v", err)
 	}
 	// Its session opens once a leader dispatches.
@@ -299,7 +287,7 @@ func TestCancelInDoubt(t *testing.T) {
 		w.Die()
 	})
 	// Either a leader waits for the transaction, or the job starts.
-	poll(t, "a waiting leader, or a start", func() bool {
+	await.Until(t, "a waiting leader, or a start", func() bool {
 		var waiting int
 		if err := look.conn.QueryRow(t.Context(), `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock' AND NOT granted
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND objid <> 77`).Scan(&waiting); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/retention"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -58,7 +59,7 @@ func TestTheLeaderAppliesRetentionRules(t *testing.T) {
 			SELECT $1, $2, $2, 1, route, 1, $3, 2, 1, 1, '' FROM jobs`, id, at, int(outcome))
 	}
 	e = restart(t, e, e.cfg)
-	eventually(t, "only the failure and the young entry are left", func() bool {
+	await.Until(t, "only the failure and the young entry are left", func() bool {
 		var left string
 		err := e.pg.Main.QueryRow(t.Context(), `SELECT concat(ARRAY(SELECT outcome FROM finished_jobs), ARRAY(SELECT action FROM audit_trail))`).Scan(&left)
 		return err == nil && left == "{2}{submit}"

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -81,7 +82,7 @@ func TestStandbyNamedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	standby(t, b, int(config.Port))
-	eventually(t, "the engine works on the new primary", func() bool { return e.isDispatching() && e.cluster.Trouble(e.node.Status()) == "" })
+	await.Until(t, "the engine works on the new primary", func() bool { return e.isDispatching() && e.cluster.Trouble(e.node.Status()) == "" })
 	for range 40 {
 		c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
 	}
@@ -106,7 +107,7 @@ func TestReadOnlyMode(t *testing.T) {
 	const others = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`
 	exec(`DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET default_transaction_read_only = on', current_database()); END $$`)
 	exec(others)
-	eventually(t, "submissions are refused with the reason", func() bool {
+	await.Until(t, "submissions are refused with the reason", func() bool {
 		res, err := c.Submit(t.Context(), connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{Lone("k", "", nil)}}))
 		if err == nil {
 			r := res.Msg.GetResults()[0]
@@ -114,7 +115,7 @@ func TestReadOnlyMode(t *testing.T) {
 		}
 		return connect.CodeOf(err) == connect.CodeUnavailable && strings.Contains(err.Error(), "read-only")
 	})
-	eventually(t, "the engine is not ready, for that reason", func() bool { // at first it may meet connections that have ended
+	await.Until(t, "the engine is not ready, for that reason", func() bool { // at first it may meet connections that have ended
 		code, body := get(t, e.URL()+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "postgres is read-only")
 	})
@@ -127,7 +128,7 @@ func TestReadOnlyMode(t *testing.T) {
 	for range 20 {
 		c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
 	}
-	eventually(t, "all is well again", func() bool {
+	await.Until(t, "all is well again", func() bool {
 		code, _ := get(t, e.URL()+"/readyz")
 		return code == http.StatusOK && e.cluster.Here().GetTrouble() == ""
 	})
@@ -217,7 +218,7 @@ func TestFewConnections(t *testing.T) {
 		}()
 	}
 	for range cap(done) {
-		if err := <-done; err != nil {
+		if err := await.Receive(t, "it ends", done); err != nil {
 			t.Error(err)
 		}
 	}

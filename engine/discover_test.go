@@ -7,13 +7,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/seat"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -52,7 +52,7 @@ func replicas(t *testing.T, dsn string, n int) []*Engine {
 			stopEngine(t, e)
 		}
 	})
-	eventually(t, "one of them leads", func() bool {
+	await.Until(t, "one of them leads", func() bool {
 		for i, e := range all {
 			if e.isDispatching() {
 				all[0], all[i] = all[i], all[0]
@@ -120,7 +120,7 @@ func TestReplicasShowRunningJobs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-begun
+	await.Receive(t, "it begins", begun)
 	for i, e := range all {
 		s, err := inside(t, e).Run(run.ID()).Get(t.Context())
 		if err != nil || s.Jobs.Running != 1 {
@@ -132,7 +132,7 @@ func TestReplicasShowRunningJobs(t *testing.T) {
 		t.Error(err)
 	}
 	stop()
-	if err := <-done; err != nil {
+	if err := await.Receive(t, "it ends", done); err != nil {
 		t.Error(err)
 	}
 }
@@ -151,7 +151,7 @@ func TestSessionsOutliveTheLeader(t *testing.T) {
 		}
 		sessions = append(sessions, s)
 	}
-	eventually(t, "the other one leads", func() bool {
+	await.Until(t, "the other one leads", func() bool {
 		if all[0].isDispatching() {
 			_, _ = all[0].cluster.Transfer(t.Context(), all[1].cfg.NodeID) // on a busy machine it may take another try
 		}
@@ -183,11 +183,13 @@ func TestDeposedLeaderDeniesNobody(t *testing.T) {
 	}
 	pgtest.Exec(t, dsn, `INSERT INTO heddle.replicas (name, version, api, addresses, key, features)
 		SELECT 'another', version, '', '{}', '', features FROM heddle.replicas`) // the seat is only for those that may lead
-	for term := int64(0); term == 0; { // 0: the leader has just moved the beat
+	await.Until(t, "another engine takes the seat", func() bool {
+		var term int64
 		if err := e.pg.Main.QueryRow(t.Context(), `SELECT heddle_take_seat('another', term, beat) FROM seat`).Scan(&term); err != nil {
 			t.Fatal(err)
 		}
-	}
+		return term != 0 // It is 0 if the leader has just moved the beat.
+	})
 	if _, err := e.scheduler().Heartbeat(t.Context(), raftsched.Heartbeat{Session: strange}); !errors.Is(err, raftsched.ErrNotLeader) {
 		t.Errorf("a deposed leader denies a session: %v", err)
 	}
@@ -212,7 +214,7 @@ func TestIdleReplicaKeepsOneConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "there are two", func() bool { return idle.pg.Flush.Stat().IdleConns() > 0 })
+	await.Until(t, "there are two", func() bool { return idle.pg.Flush.Stat().IdleConns() > 0 })
 	another.Release()
 	opened := idle.pg.Main.Stat().NewConnsCount()
 	select {
@@ -225,7 +227,7 @@ func TestIdleReplicaKeepsOneConnection(t *testing.T) {
 	has := func(e *Engine) int32 {
 		return e.pg.Main.Stat().TotalConns() + e.pg.Flush.Stat().TotalConns() + e.pg.Read.Stat().TotalConns()
 	}
-	eventually(t, "the others are closed", func() bool { return has(idle) == 1 || has(all[0]) == 1 })
+	await.Until(t, "the others are closed", func() bool { return has(idle) == 1 || has(all[0]) == 1 })
 }
 
 // Who has the database refuses the others, and says what to do.
@@ -249,7 +251,7 @@ func TestDiscoverRefusals(t *testing.T) {
 	c := replicaOf(t, dsn)
 	c.Adopt = true
 	e := startEngine(t, c)
-	eventually(t, "it leads", e.isDispatching)
+	await.Until(t, "it leads", e.isDispatching)
 	refused(testConfig(t, dsn), ErrForeign, "Adopt")
 	c = testConfig(t, dsn)
 	c.DataDir, c.Ephemeral = "", true
@@ -276,11 +278,11 @@ func TestHTTPClientNeedsNoToken(t *testing.T) {
 	if err := e.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-early; err != nil {
+	if err := await.Receive(t, "the early call ends", early); err != nil {
 		t.Errorf("a call before the start: %v", err)
 	}
 	stopEngine(t, e)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://engine/healthz", nil)
 	res, err := e.HTTPClient().Do(req)
@@ -302,7 +304,7 @@ func TestReplicasOnIslands(t *testing.T) {
 		e.replicaListener.Close()
 	}
 	island := all[1]
-	eventually(t, "it is known to be cut off", func() bool {
+	await.Until(t, "it is known to be cut off", func() bool {
 		island.cluster.Peers().Transport().CloseIdleConnections()
 		p, _ := island.cluster.Leadership().Leader()
 		return p.Unreachable
@@ -328,7 +330,7 @@ func TestReplicasOnIslands(t *testing.T) {
 		t.Error(err)
 	}
 	stop()
-	if err := <-done; err != nil {
+	if err := await.Receive(t, "it ends", done); err != nil {
 		t.Error(err)
 	}
 }

@@ -50,7 +50,7 @@ func TestCancelRunning(t *testing.T) {
 		c.Want(id, "d", stateCancelled)
 		return took
 	}
-	// The best of several, and with patience: a test machine may stand still for a while.
+	// An engine that does not tell the worker delays every cancel. Other work on the machine delays only some.
 	if d := min(cancel(), cancel(), cancel()); d > 5*time.Second {
 		t.Errorf("running jobs ended %s after the cancel, want at once", d)
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -177,7 +178,7 @@ func TestDelaysAreKept(t *testing.T) {
 	for _, kind := range []string{"again", "snooze"} {
 		id := c.Put(Lone(kind, "", quick(3)))[0]
 		c.Want(id, "", stateSucceeded)
-		first, second := <-runs, <-runs
+		first, second := await.Receive(t, "the job runs", runs), await.Receive(t, "the job runs", runs)
 		if d := second.at.Sub(first.at); d < delay {
 			t.Errorf("%s ran again after %s, want at least %s", kind, d, delay)
 		}
@@ -229,7 +230,7 @@ func TestGrowingGraphs(t *testing.T) {
 	for _, name := range []string{"plan", "now", "one", "two"} {
 		c.Want(id, name, stateSucceeded)
 	}
-	if s := <-refused; s != heddlev1.ReportStatus_REPORT_STATUS_INVALID.String() {
+	if s := await.Receive(t, "the report is answered", refused); s != heddlev1.ReportStatus_REPORT_STATUS_INVALID.String() {
 		t.Errorf("a graph with a taken name was answered %s", s)
 	}
 	wf, err := c.Get(t.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))
@@ -256,7 +257,7 @@ func TestExpiry(t *testing.T) {
 		return time.Since(begin)
 	}
 	first := expire()
-	eventually(t, "it is counted under its kind", func() bool {
+	await.Until(t, "it is counted under its kind", func() bool {
 		if err := e.tally.Write(t.Context(), e.store.AddMinutes); err != nil {
 			t.Fatal(err)
 		}
@@ -273,7 +274,7 @@ func TestExpiry(t *testing.T) {
 		return Succeed("")
 	}})
 	id := c.Put(Lone("slow", "", &heddlev1.JobOptions{WaitTimeout: durationpb.New(time.Hour)}))[0]
-	<-started
+	await.Receive(t, "it starts", started)
 	// Its time is over only now: on a busy machine a short one would end before a
 	// worker has the job. Another job expires after this one would have.
 	connectHands(t, e.cfg.Postgres).exec(`UPDATE heddle.jobs SET expires_at = now() - interval '1 second'`)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -51,7 +53,7 @@ func TestTwoReports(t *testing.T) {
 	}
 	done := 0
 	for range 3 {
-		if s := <-answers; s == statusDone.String() {
+		if s := await.Receive(t, "an answer comes", answers); s == statusDone.String() {
 			done++
 		} else if s != statusStale.String() {
 			t.Errorf("a repeated report was answered %s", s)
@@ -60,7 +62,7 @@ func TestTwoReports(t *testing.T) {
 	if done == 0 {
 		t.Error("no report was acknowledged")
 	}
-	<-answers
+	await.Receive(t, "an answer comes", answers)
 	if n := w.Starts.Load(); n != 1 {
 		t.Errorf("the job started %d times", n)
 	}
@@ -78,7 +80,7 @@ func TestReportAfterTheLeaseWasLost(t *testing.T) {
 	}})
 	silent.Start()
 	id := c.Put(Lone("k", "", nil))[0]
-	lost := <-leases
+	lost := await.Receive(t, "a job starts", leases)
 	session := silent.Session.Load()
 	silent.Die()
 
@@ -126,7 +128,7 @@ func TestRestartKeepsLeases(t *testing.T) {
 	}
 	ids := c.Put(subs...)
 	for range ids {
-		<-started
+		await.Receive(t, "it starts", started)
 	}
 	restart(t, e, config)
 	close(gate)
@@ -155,7 +157,7 @@ func TestRestartKeepsCancelRequests(t *testing.T) {
 		return Fail("stopped")
 	}})
 	id := c.Put(Lone("k", "", nil))[0]
-	<-started
+	await.Receive(t, "it starts", started)
 	if _, err := c.Cancel(t.Context(), connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id})); err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +192,7 @@ func TestPostgresRestartsUnderLoad(t *testing.T) {
 	}
 	ids := c.Put(subs...)
 	for range 300 {
-		<-begun
+		await.Receive(t, "it begins", begun)
 	}
 	server.Kill()
 	// While it is down, nothing is acknowledged and submits say so.
@@ -232,7 +234,7 @@ func TestPostgresDownAtStart(t *testing.T) {
 	broken := make(chan error, 1)
 	go func() { broken <- e.Start(context.Background()) }()
 	stopEngine(t, e)
-	if err := <-broken; err == nil {
+	if err := await.Receive(t, "the start ends", broken); err == nil {
 		t.Error("an engine that was stopped has started")
 	}
 	e, err = New(testConfig(t, server.DSN()))
@@ -242,7 +244,7 @@ func TestPostgresDownAtStart(t *testing.T) {
 	result := make(chan error, 1)
 	go func() { result <- e.Start(t.Context()) }()
 	relaunch(t, server)
-	if err := <-result; err != nil {
+	if err := await.Receive(t, "the start ends", result); err != nil {
 		t.Fatal(err)
 	}
 	stopEngine(t, e)
@@ -298,7 +300,7 @@ func startsOnceWritable(t *testing.T, config Config) {
 	if _, err := db.Exec(t.Context(), `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', current_database()); END $$`); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-started; err != nil {
+	if err := await.Receive(t, "it starts", started); err != nil {
 		t.Fatal(err)
 	}
 	stopEngine(t, e)
@@ -339,7 +341,7 @@ func TestStartRefusals(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	if err := second.Start(ctx); err == nil || errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a database that does not exist: %v", err)
@@ -374,34 +376,55 @@ func TestClockBackwardsIsHarmless(t *testing.T) {
 	}
 }
 
-// An engine without work asks little of its database: less than one
-// transaction a second.
+// An engine without work asks little of its database: it sends no statement more often than every ten seconds.
 func TestIdleEngineIsQuiet(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Server(t, false, map[string]string{"log_statement": "all"})
-	// Every statement is counted: a transaction has at least one.
-	statements := func() int {
+	logged := regexp.MustCompile(`LOG:  (?:execute[^:]*|statement): (?:-- name: (\w+)|(.*))`)
+	// countStatements counts by the name of the query, or else by the first line.
+	countStatements := func() map[string]int {
 		log, err := os.ReadFile(server.LogFile())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Count(string(log), "LOG:  execute") + strings.Count(string(log), "LOG:  statement")
-	}
-	startEngine(t, testConfig(t, server.DSN()))
-	// What the start has begun may go on for a while. Then it is the passing of time
-	// that is tested.
-	const seconds, tries = 6, 20
-	for try := range tries {
-		before := statements()
-		<-time.After(seconds * time.Second)
-		n := statements() - before
-		t.Logf("%d statements", n)
-		if n < seconds {
-			return
+		counts := map[string]int{}
+		for _, match := range logged.FindAllStringSubmatch(string(log), -1) {
+			counts[match[1]+match[2]]++
 		}
-		if try == tries-1 {
-			log, _ := os.ReadFile(server.LogFile())
-			t.Errorf("%d statements in %d idle seconds:\n%s", n, seconds, log[max(0, len(log)-8000):])
+		return counts
+	}
+	const interval = 10 * time.Second
+	// maxRuns allows for one more, because a statement may reach the server late.
+	maxRuns := func(since time.Time) int { return 2 + int(time.Since(since)/interval) }
+
+	launched := time.Now()
+	startEngine(t, testConfig(t, server.DSN()))
+	// Retention is the last work of a new leader. After this statement, it repeats none.
+	await.Until(t, "retention has run", func() bool { return countStatements()["RemoveOwnersOfRemovedRuns"] > 0 })
+	began := time.Now()
+	before := countStatements()
+	<-time.After(interval - time.Second) // It is the passing of time that is tested.
+	after := countStatements()
+
+	// A new leader reads the inbox and the outbox up to firstReads times, with pauses that grow to the interval. That may
+	// not be over yet, so these reads are counted from the launch.
+	const firstReads = 13
+	for _, name := range []string{"TakeSubmissions", "DueDeliveries"} {
+		if n := after[name]; n == 0 || n > firstReads+maxRuns(launched) {
+			t.Errorf("%s has run %d times in the first %v", name, n, time.Since(launched))
+		}
+	}
+	inboxReads := after["TakeSubmissions"] - before["TakeSubmissions"]
+	for name, total := range after {
+		allowed := maxRuns(began)
+		switch name {
+		case "-- ping": // The pool sends it before another statement.
+			continue
+		case "TakeSubmissions", "DueDeliveries", "begin", "UseIndexes", "SetIdleTimeout", "rollback":
+			allowed += inboxReads
+		}
+		if n := total - before[name]; n > allowed {
+			t.Errorf("%q has run %d times in %v without work", name, n, time.Since(began))
 		}
 	}
 }

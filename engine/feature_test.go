@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -16,7 +17,7 @@ import (
 // uses awaits that the cluster uses a feature at a level.
 func (r *ring) uses(id, feature string, level uint64) {
 	r.t.Helper()
-	eventually(r.t, feature+" is in use", func() bool {
+	await.Until(r.t, feature+" is in use", func() bool {
 		return r.engines[id].cluster.Here().GetFeatures()[feature] == level
 	})
 }
@@ -77,7 +78,7 @@ func TestFeatureLevels(t *testing.T) {
 	back.features, back.Fatal = nil, func(err error) { fatal <- err }
 	r.configs["a"] = back
 	r.start("a", "b")
-	if err := <-fatal; !strings.Contains(err.Error(), "upgrade this node") {
+	if err := await.Receive(t, "the node stops itself", fatal); !strings.Contains(err.Error(), "upgrade this node") {
 		t.Errorf("set back to an older version: %v", err)
 	}
 	r.troubled("a", "upgrade this node")

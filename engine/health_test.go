@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -53,7 +54,7 @@ func metric(t *testing.T, e *Engine, name string) float64 {
 // allWell waits until every engine is ready and has no trouble, and returns the leader.
 func allWell(t *testing.T, all []*Engine) (leader *Engine) {
 	t.Helper()
-	eventually(t, "all are well", func() bool {
+	await.Until(t, "all are well", func() bool {
 		leader = nil
 		for _, e := range all {
 			code, _ := get(t, e.URL()+"/readyz")
@@ -73,7 +74,7 @@ func allWell(t *testing.T, all []*Engine) (leader *Engine) {
 func allAil(t *testing.T, all []*Engine, why string) {
 	t.Helper()
 	for _, e := range all {
-		eventually(t, e.cfg.NodeID+" says: "+why, func() bool {
+		await.Until(t, e.cfg.NodeID+" says: "+why, func() bool {
 			code, body := get(t, e.URL()+"/readyz")
 			s := e.cluster.Status(t.Context())
 			return code == http.StatusServiceUnavailable && strings.Contains(body, why) &&
@@ -99,7 +100,7 @@ func TestHealthWhilePostgresAils(t *testing.T) {
 				t.Helper()
 				allAil(t, all, why)
 				for _, e := range all {
-					eventually(t, "the alarm of "+e.cfg.NodeID, func() bool { return metric(t, e, "heddle_trouble") == 1 })
+					await.Until(t, "the alarm of "+e.cfg.NodeID, func() bool { return metric(t, e, "heddle_trouble") == 1 })
 				}
 			}
 			recovers := func() {
@@ -169,7 +170,7 @@ func TestAlarmsOfLeadership(t *testing.T) {
 			all := threeOf(t, enginetest.Database(t), discover)
 			for range 2 {
 				leader := allWell(t, all)
-				eventually(t, "the leader has heard of the others", func() bool {
+				await.Until(t, "the leader has heard of the others", func() bool {
 					leader = allWell(t, all)
 					return metric(t, leader, "heddle_member_last_contact_seconds") >= 0
 				})
@@ -177,12 +178,12 @@ func TestAlarmsOfLeadership(t *testing.T) {
 				for _, e := range all {
 					terms[e] = metric(t, e, "heddle_terms_total")
 				}
-				eventually(t, "the leadership is handed over", func() bool {
+				await.Until(t, "the leadership is handed over", func() bool {
 					_, err := leader.cluster.Transfer(t.Context(), "")
 					return err == nil || !leader.isDispatching()
 				})
 				for _, e := range all {
-					eventually(t, e.cfg.NodeID+" counts the term", func() bool {
+					await.Until(t, e.cfg.NodeID+" counts the term", func() bool {
 						return metric(t, e, "heddle_terms_total") > terms[e] && metric(t, e, "heddle_leader_known") == 1
 					})
 				}

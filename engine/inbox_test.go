@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -101,7 +102,7 @@ func TestInboxThatAnotherNodeImports(t *testing.T) {
 		_, err := client.Jobs.Get(t.Context(), connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: sub.GetId() + "/1"}))
 		found <- err
 	}()
-	poll(t, "the call waits", func() bool {
+	await.Until(t, "the call waits", func() bool {
 		var n int
 		err := db.QueryRow(t.Context(), "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'").Scan(&n)
 		return err == nil && (n > 0 || len(found) > 0)
@@ -109,7 +110,7 @@ func TestInboxThatAnotherNodeImports(t *testing.T) {
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-found; err != nil {
+	if err := await.Receive(t, "the call ends", found); err != nil {
 		t.Error(err)
 	}
 }

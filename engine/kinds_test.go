@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -18,7 +20,7 @@ import (
 func putDefaultQueue(t *testing.T, e *Engine, queue string) (err error) {
 	t.Helper()
 	client := heddlev1connect.NewKindServiceClient(e.HTTPClient(), "http://engine")
-	eventually(t, "the call is answered", func() bool {
+	await.Until(t, "the call is answered", func() bool {
 		_, err = client.Put(t.Context(), connect.NewRequest(&heddlev1.KindServicePutRequest{Defaults: &heddlev1.KindDefaults{Kind: "charge", Queue: queue}}))
 		return connect.CodeOf(err) != connect.CodeUnavailable
 	})
@@ -27,21 +29,29 @@ func putDefaultQueue(t *testing.T, e *Engine, queue string) (err error) {
 
 func defaultQueueAt(e *Engine) string { return e.wireLimits().Kinds.Get("charge").GetQueue() }
 
-// wantDefaultsAtOnce expects a change to be at all engines when its call returns. A stalled machine may make the leader
-// give up on one of them, so it asks for three changes in a row, which the poll cannot explain.
+// wantDefaultsAtOnce expects a change to be at all engines when its call returns. The poll cannot explain that for three
+// changes in a row. The leader may give up on another engine, but only after it has waited for reloadKindsTimeout.
 func wantDefaultsAtOnce(t *testing.T, engines ...*Engine) {
 	t.Helper()
-	for change, inARow := 0, 0; inARow < 3; change++ {
-		queue := fmt.Sprint("queue-", change)
-		if err := putDefaultQueue(t, engines[change%len(engines)], queue); err != nil || change == 30 {
-			t.Fatalf("change %d: not all engines have the defaults at once: %v", change, err)
+	const changes, reloadKindsTimeout = 3, 5 * time.Second
+	timeouts := 0
+	for change := range changes {
+		queue, began := fmt.Sprint("queue-", change), time.Now()
+		if err := putDefaultQueue(t, engines[change%len(engines)], queue); err != nil {
+			t.Fatal(err)
 		}
-		inARow++
+		if time.Since(began) >= reloadKindsTimeout {
+			timeouts++
+			continue
+		}
 		for _, e := range engines {
-			if defaultQueueAt(e) != queue {
-				inARow = 0
+			if got := defaultQueueAt(e); got != queue {
+				t.Errorf("after the change to %q, %s has the queue %q", queue, e.cfg.NodeID, got)
 			}
 		}
+	}
+	if timeouts == changes {
+		t.Errorf("each change has taken %v or more", reloadKindsTimeout)
 	}
 }
 
@@ -67,7 +77,7 @@ func TestStoredDefaultsReachAllMembers(t *testing.T) {
 func TestStoredDefaultsReachAllReplicas(t *testing.T) {
 	t.Parallel()
 	all := replicas(t, enginetest.Database(t), 2)
-	eventually(t, "the replicas reach each other", func() bool {
+	await.Until(t, "the replicas reach each other", func() bool {
 		return len(all[0].node.Status().Members) == 2 && len(all[1].node.Status().Members) == 2 &&
 			all[0].cluster.Answers(t.Context(), all[1].cfg.NodeID) == nil && all[1].cluster.Answers(t.Context(), all[0].cfg.NodeID) == nil
 	})
@@ -76,7 +86,7 @@ func TestStoredDefaultsReachAllReplicas(t *testing.T) {
 	if _, err := all[0].pg.Main.Exec(t.Context(), "DELETE FROM kinds"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "an engine finds a change that nobody has told it of", func() bool { return defaultQueueAt(all[1]) == "" })
+	await.Until(t, "an engine finds a change that nobody has told it of", func() bool { return defaultQueueAt(all[1]) == "" })
 }
 
 // An engine of an earlier release would take submissions, and ignore the defaults.

@@ -9,6 +9,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -45,7 +46,7 @@ func TestARunningJobThatIsLeftOutNeverStartsAgain(t *testing.T) {
 	for _, end := range ends {
 		id := c.Put(Graph(Batch("stage"), in("stage", withOptions(Job("mail", end.String()), quick(5))), Job("next", "next", After("stage"))))[0]
 		ids = append(ids, id)
-		<-started
+		await.Receive(t, "it starts", started)
 		if res := leaveOut(t, c, &heddlev1.LeaveOutRequest{WorkflowId: id, Nodes: []int32{2}}); !slices.Equal(res.GetRunning(), []int32{2}) {
 			t.Errorf("the answer is %v", res)
 		}
@@ -79,8 +80,8 @@ func TestLeaveOut(t *testing.T) {
 			return nil
 		}})
 		ids := c.Put(Lone("held", "", nil), Lone("held", "", nil))
-		<-started
-		<-started
+		await.Receive(t, "it starts", started)
+		await.Receive(t, "it starts", started)
 		session := first.Session.Load()
 		first.Die()
 		leaveOut(t, c, &heddlev1.LeaveOutRequest{WorkflowId: ids[0], Nodes: []int32{1}})

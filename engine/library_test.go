@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/takeover"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -153,7 +154,7 @@ func TestStopEndsLongCalls(t *testing.T) {
 		t.Errorf("the stop took %s: it waited for the long calls", d)
 	}
 	for range 3 {
-		if err := <-ends; connect.CodeOf(err) != connect.CodeUnavailable {
+		if err := await.Receive(t, "a call ends", ends); connect.CodeOf(err) != connect.CodeUnavailable {
 			t.Errorf("a long call ended with %v, want unavailable", err)
 		}
 	}
@@ -227,7 +228,7 @@ func TestAdoption(t *testing.T) {
 		return nil
 	}})
 	id := c.Put(Lone("k", "", nil))[0]
-	<-started
+	await.Receive(t, "it starts", started)
 	lost.Die()
 	old := sessions(t, c, 10)
 	stopEngine(t, first)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -137,14 +138,14 @@ func TestLimitOfRunningJobs(t *testing.T) {
 		return enginetest.Succeed("1")
 	}}
 	c.Work(10, handlers)
-	<-begun
-	<-begun
+	await.Receive(t, "it begins", begun)
+	await.Receive(t, "it begins", begun)
 	other := c.Put(mail("example.com"))[0] // has a count of its own
-	if to := <-begun; to != `"example.com"` {
+	if to := await.Receive(t, "it begins", begun); to != `"example.com"` {
 		t.Fatalf("a third mail to %s has started", to)
 	}
 	waiting := ""
-	eventually(t, "an explanation", func() bool {
+	await.Until(t, "an explanation", func() bool {
 		for _, id := range ids {
 			res, err := c.Jobs.Explain(t.Context(), connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id}))
 			if err != nil {
@@ -233,13 +234,13 @@ func TestLimitsAreKept(t *testing.T) {
 		}
 		return enginetest.Succeed("1")
 	}})
-	<-begun
+	await.Receive(t, "it begins", begun)
 	found, err := c.Limits.Resources(t.Context(), connect.NewRequest(&heddlev1.LimitServiceResourcesRequest{Prefix: "gpu"}))
 	if err != nil || len(found.Msg.GetResources()) != 1 || !found.Msg.GetResources()[0].GetFull() {
 		t.Errorf("behind a restart: %v, %v", found, err)
 	}
 	limitOf(t, c, &heddlev1.Limit{Match: "gpu", Running: 2}) // lets the second one start
-	<-begun
+	await.Receive(t, "it begins", begun)
 	close(free)
 	for _, id := range ids {
 		c.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
@@ -309,7 +310,7 @@ func TestExpiredAtALimit(t *testing.T) {
 		return enginetest.Succeed("1")
 	}})
 	first := c.Put(gpuJob())[0]
-	<-begun
+	await.Receive(t, "it begins", begun)
 	late := gpuJob()
 	late.GetJob().Options = &heddlev1.JobOptions{WaitTimeout: durationpb.New(50 * time.Millisecond)}
 	end := c.Want(c.Put(late)[0], "", heddlev1.State_STATE_FAILED)

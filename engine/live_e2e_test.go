@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -32,8 +33,8 @@ func TestLiveShowsRunningJobs(t *testing.T) {
 	}
 	nodes = append(nodes, enginetest.Job("after", "hold", enginetest.After("all")))
 	id := c.Put(enginetest.Graph(nodes...))[0]
-	<-started
-	<-started
+	await.Receive(t, "it starts", started)
+	await.Receive(t, "it starts", started)
 
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
@@ -116,7 +117,7 @@ func TestLiveShowsRunningJobs(t *testing.T) {
 	if err := e.tally.Write(ctx, e.store.AddMinutes); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "all six are in the statistics", func() bool { // the engine may be just writing them itself
+	await.Until(t, "all six are in the statistics", func() bool { // the engine may be just writing them itself
 		day, err := e.views.LastDay(ctx)
 		if err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -49,7 +50,7 @@ func TestLogicalReplication(t *testing.T) {
 			pgtest.Exec(t, to, fmt.Sprintf(`CREATE SUBSCRIPTION shop CONNECTION '%s' PUBLICATION shop`, from))
 			arrives := func(what, sql string) {
 				t.Helper()
-				eventually(t, what, func() bool { return len(column(t, to, sql)) > 0 })
+				await.Until(t, what, func() bool { return len(column(t, to, sql)) > 0 })
 			}
 			arrives("the tables are copied", `SELECT '' WHERE NOT EXISTS (SELECT FROM pg_subscription_rel WHERE srsubstate <> 'r')`)
 

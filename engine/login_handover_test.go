@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
@@ -45,14 +46,14 @@ func TestRefusedLeaderHandsOver(t *testing.T) {
 				fault := refusedLogin(t, r.dsn, sql)
 				ids := []string{"a", "b", "c"}
 				r.start(ids...)
-				eventually(t, "one engine leads", func() bool {
+				await.Until(t, "one engine leads", func() bool {
 					ids = append(ids[1:], ids[0])
 					return r.engines[ids[0]].isDispatching()
 				})
 				leader, heir := r.engines[ids[0]], r.engines[ids[2]]
 				faults.Store(ids[1], fault)
 				faults.Store(ids[0], fault)
-				eventually(t, "the engine that can log in leads, and is ready", func() bool {
+				await.Until(t, "the engine that can log in leads, and is ready", func() bool {
 					_ = leader.pg.LogIn(t.Context()) // it notices the refusal when it wants a connection
 					if !heir.isDispatching() {
 						return false

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
@@ -57,9 +58,9 @@ func TestBeforeConnect(t *testing.T) {
 	worker := c.Work(1, map[string]Handler{"k": ok})
 	defer worker.Stop()
 	c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
-	eventually(t, "postgres answers a probe", func() bool { return e.pg.Answers(t.Context()) == nil })
+	await.Until(t, "postgres answers a probe", func() bool { return e.pg.Answers(t.Context()) == nil })
 	for _, sql := range []string{"INSERT INTO schema_migrations", "LISTEN"} {
-		eventually(t, "the tracer has seen "+sql, func() bool { return tracer.saw(sql) })
+		await.Until(t, "the tracer has seen "+sql, func() bool { return tracer.saw(sql) })
 	}
 }
 
@@ -82,20 +83,20 @@ func TestPasswordChanges(t *testing.T) {
 
 	pgtest.Exec(t, dsn, `ALTER ROLE `+role+` PASSWORD 'another'`)
 	pgtest.Exec(t, dsn, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1`, role)
-	eventually(t, "the engine is not ready, and says why", func() bool {
+	await.Until(t, "the engine is not ready, and says why", func() bool {
 		code, body := get(t, e.URL()+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "password authentication failed")
 	})
-	eventually(t, "callers are told to try again", func() bool {
+	await.Until(t, "callers are told to try again", func() bool {
 		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))
 		return connect.CodeOf(err) == connect.CodeUnavailable && strings.Contains(err.Error(), "login")
 	})
 
 	write("another")
-	eventually(t, "the engine listens for submissions", func() bool {
+	await.Until(t, "the engine listens for submissions", func() bool {
 		return len(column(t, dsn, `SELECT query FROM pg_stat_activity WHERE usename = '`+role+`' AND query LIKE 'LISTEN%'`)) > 0
 	})
-	eventually(t, "the engine is ready, and lists jobs", func() bool {
+	await.Until(t, "the engine is ready, and lists jobs", func() bool {
 		code, _ := get(t, e.URL()+"/readyz")
 		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))
 		return code == http.StatusOK && err == nil
@@ -111,7 +112,7 @@ func TestLeaderWithoutNewConnections(t *testing.T) {
 	config := replicaOf(t, address.String())
 	config.Listen = "127.0.0.1:0"
 	e := startEngine(t, config)
-	eventually(t, "the leader has its connections", func() bool {
+	await.Until(t, "the leader has its connections", func() bool {
 		var open int32
 		for _, p := range e.pg.Pools() {
 			open += p.Busy + p.Idle

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -57,7 +58,7 @@ func TestOneWorkerForManyQueues(t *testing.T) {
 	}
 	t.Logf("%d jobs of %d queues in %v", ran.Load(), len(queues), time.Since(start))
 	stop()
-	if err := <-done; err != nil {
+	if err := await.Receive(t, "it ends", done); err != nil {
 		t.Error(err)
 	}
 	if n := ran.Load(); n != each*bounds.Queues {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -24,7 +25,7 @@ func TestMetrics(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	w := c.Work(1, map[string]Handler{"k": ok})
 	c.Put(Lone("k", "", nil))
-	eventually(t, "the report is answered", func() bool { return w.Acked.Load() == 1 }) // and counted, which it need not be when the job has ended
+	await.Until(t, "the report is answered", func() bool { return w.Acked.Load() == 1 }) // and counted, which it need not be when the job has ended
 	code, body := get(t, e.URL()+"/metrics")
 	if code != http.StatusOK {
 		t.Fatalf("%d: %s", code, body)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
@@ -40,7 +41,7 @@ func TestLeaderLooksAgainAfterANotification(t *testing.T) {
 		must(nil, conns[0].QueryRow(ctx, "select obj_description('heddle.submissions'::regclass, 'pg_class')").Scan(&said))
 		return bounds.ReadEngine(said).LooksAgain && bounds.ReadEngine(said).Waits
 	}
-	eventually(t, "the leader says what it does", announced)
+	await.Until(t, "the leader says what it does", announced)
 	must(nil, e.store.PublishLimits(ctx, bounds.DefaultEngine()))
 	if !announced() {
 		t.Error("an engine that starts takes back what the leader has said")
@@ -59,10 +60,10 @@ func TestLeaderLooksAgainAfterANotification(t *testing.T) {
 	var took []time.Duration
 	for range 3 {
 		must(nil, pgx.BeginFunc(ctx, conns[0], submit)) // it has the lock, and notifies
-		eventually(t, "the first is imported", imported)
+		await.Until(t, "the first is imported", imported)
 		began := time.Now()
 		must(nil, pgx.BeginFunc(ctx, conns[1], submit))
-		eventually(t, "the second is imported", imported)
+		await.Until(t, "the second is imported", imported)
 		took = append(took, time.Since(began))
 	}
 	if slices.Min(took) > lead.InboxPoll/2 { // the quickest: the machine does other things too

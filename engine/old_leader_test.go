@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -42,17 +43,17 @@ func TestOldReplicaDoesNotLead(t *testing.T) {
 	if heir, err := first.node.Transfer(t.Context(), ""); err != nil || heir != second.cfg.NodeID {
 		t.Errorf("the heir is %q, %v; want %s", heir, err, second.cfg.NodeID)
 	}
-	eventually(t, "the heir leads", second.isDispatching)
+	await.Until(t, "the heir leads", second.isDispatching)
 	if err := submitFlow(t, second); err != nil {
 		t.Errorf("a flow beside the old replica: %v", err)
 	}
 	stopEngine(t, first)
 	stopEngine(t, second)
-	eventually(t, "the old replica says what to do", func() bool { return strings.Contains(old.cluster.Here().GetTrouble(), "upgrade it") })
+	await.Until(t, "the old replica says what to do", func() bool { return strings.Contains(old.cluster.Here().GetTrouble(), "upgrade it") })
 	if old.isDispatching() {
 		t.Error("the old replica leads")
 	}
-	eventually(t, "a new replica leads", startEngine(t, replicaOf(t, dsn)).isDispatching)
+	await.Until(t, "a new replica leads", startEngine(t, replicaOf(t, dsn)).isDispatching)
 }
 
 // During an upgrade, the level in use is that of the oldest member, whoever leads.
@@ -60,7 +61,7 @@ func TestOldReplicaLeadsDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
 	dsn := enginetest.Database(t)
 	old := startEngine(t, atLevel(replicaOf(t, dsn), fsm.AbilitiesTags))
-	eventually(t, "the old replica leads", old.isDispatching)
+	await.Until(t, "the old replica leads", old.isDispatching)
 	pgtest.Exec(t, dsn, `UPDATE heddle.seat SET features = features - 'abilities'`) // as a release that stores no level leaves it
 	upgraded := startEngine(t, replicaOf(t, dsn))
 	if err := submitFlow(t, upgraded); err != nil {
@@ -70,13 +71,13 @@ func TestOldReplicaLeadsDuringAnUpgrade(t *testing.T) {
 		if _, err := move[0].node.Transfer(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the other one leads", move[1].isDispatching)
+		await.Until(t, "the other one leads", move[1].isDispatching)
 		if level := upgraded.cluster.Abilities().InUse(); level != fsm.AbilitiesTags || upgraded.leader.KeepsFlowNotes() {
 			t.Errorf("level %d is in use", level)
 		}
 	}
 	stopEngine(t, old)
-	eventually(t, "the level rises", upgraded.leader.KeepsFlowNotes)
+	await.Until(t, "the level rises", upgraded.leader.KeepsFlowNotes)
 }
 
 // A member of a configured cluster that is set back to an earlier release does not lead.
@@ -86,14 +87,14 @@ func TestOldMemberDoesNotLead(t *testing.T) {
 	r.start("a", "b", "c")
 	r.voters("a", "b", "c")
 	for id, e := range r.engines {
-		eventually(t, id+" knows the level", e.leader.KeepsFlowNotes)
+		await.Until(t, id+" knows the level", e.leader.KeepsFlowNotes)
 	}
 	r.stop("b")
 	old := atLevel(r.configs["b"], fsm.AbilitiesNow-1)
 	old.Version = "0.9"
 	r.configs["b"] = old
 	r.start("b")
-	eventually(t, "the leader refuses the old member", func() bool {
+	await.Until(t, "the leader refuses the old member", func() bool {
 		leader := r.engines[r.leader()]
 		for _, m := range leader.node.Status().Members {
 			if m.Version == old.Version {

@@ -14,6 +14,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -47,22 +48,16 @@ func (s steer) get(id string) *heddlev1.Operation {
 }
 
 // ended waits for the end of an operation.
-func (s steer) ended(id string) *heddlev1.Operation {
+func (s steer) ended(id string) (op *heddlev1.Operation) {
 	s.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(limit)
-	for {
-		op := s.get(id)
-		if op.GetFinishedAt() != nil {
-			return op
+	await.NoError(s.t, "the operation ends", func() error {
+		op = s.get(id)
+		if op.GetFinishedAt() == nil {
+			return fmt.Errorf("it is %v", op)
 		}
-		select {
-		case <-tick.C:
-		case <-late:
-			s.t.Fatalf("the operation does not end: %v", op)
-		}
-	}
+		return nil
+	})
+	return op
 }
 
 // failing submits a graph of n jobs that fail at their first attempt and succeed
@@ -131,7 +126,7 @@ func TestOperationGoesOnAfterARestart(t *testing.T) {
 	id := failing(t, c, jobs)
 	w.Stop() // a worker that dies may take jobs with it, once the operation makes them available
 	op := s.start(heddlev1.Action_ACTION_RETRY, &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(id)}})
-	eventually(t, "the operation has begun", func() bool { return s.get(op).GetDone() > 0 })
+	await.Until(t, "the operation has begun", func() bool { return s.get(op).GetDone() > 0 })
 	e = restart(t, e, config)
 	s = steers(t, e)
 	if o := s.ended(op); o.GetDone() != int64(jobs) || o.GetChanged() != int64(jobs) || o.GetPassedOver() != 0 {
@@ -209,7 +204,7 @@ func TestOperationCancelsWhatRuns(t *testing.T) {
 		return Fail("told")
 	}})
 	running := c.Put(Lone("hold", "1", nil))[0]
-	eventually(t, "it runs", func() bool { return c.JobOf(running, 1).GetState() == heddlev1.State_STATE_RUNNING })
+	await.Until(t, "it runs", func() bool { return c.JobOf(running, 1).GetState() == heddlev1.State_STATE_RUNNING })
 	var subs []*heddlev1.Submission
 	for range 600 {
 		subs = append(subs, Lone("idle", "1", nil))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -128,12 +129,12 @@ func TestOwnersOutlastTheLeader(t *testing.T) {
 			c.Listen = "127.0.0.1:0"
 			byName(&c)
 			first := startEngine(t, c)
-			eventually(t, "the first one leads", first.isDispatching)
+			await.Until(t, "the first one leads", first.isDispatching)
 			user{t, first, "other"}.hire("keeps the leader")
 			second := startEngine(t, c)
 			return second, func() {
 				stopEngine(t, first)
-				eventually(t, "the second one leads", second.isDispatching)
+				await.Until(t, "the second one leads", second.isDispatching)
 			}
 		},
 		"cluster": func(t *testing.T) (*Engine, func()) {
@@ -142,7 +143,7 @@ func TestOwnersOutlastTheLeader(t *testing.T) {
 			r.start("a", "b", "c")
 			leader, next := r.engines[r.leader()], r.follower()
 			return leader, func() {
-				eventually(t, "another one leads", func() bool {
+				await.Until(t, "another one leads", func() bool {
 					ctx, cancel := context.WithTimeout(t.Context(), limit)
 					defer cancel()
 					_, _ = leader.node.Transfer(ctx, next) // refused until it votes

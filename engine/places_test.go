@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -31,7 +32,7 @@ func serveWith(t *testing.T, e *Engine, slots int, handle func(*heddle.Worker)) 
 // reasonOf waits until a lone job has a reason with a code, and returns its text.
 func reasonOf(t *testing.T, c *heddle.Client, id, code string) (text string) {
 	t.Helper()
-	eventually(t, "the reason "+code, func() bool {
+	await.Until(t, "the reason "+code, func() bool {
 		why, err := c.Run(id).Explain(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
@@ -72,7 +73,7 @@ func TestAHandlerThatOverrunsKeepsItsPlace(t *testing.T) {
 	}
 	placed = append(placed, trigger("skips", heddle.OverlapSkip))
 	for range placed {
-		<-begun
+		await.Receive(t, "it begins", begun)
 	}
 	// These begin later, so the engine has decided about the others when they fail.
 	free := []string{submitted(t, c, stuck.Job("free")), trigger("overlaps", heddle.OverlapAllow)}
@@ -111,9 +112,9 @@ func TestAStopEndsAHandlerThatOverruns(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- w.Run(ctx) }()
 	id := submitted(t, c, stuck.Job(1, heddle.JobOptions{Unique: "once"}))
-	eventually(t, "the engine warns", func() bool { return strings.Contains(log.String(), "a handler has overrun") })
+	await.Until(t, "the engine warns", func() bool { return strings.Contains(log.String(), "a handler has overrun") })
 	stop()
-	t.Log(<-stopped)
+	t.Log(await.Receive(t, "the handler stops", stopped))
 	if _, err := stuck.ResultOf(t.Context(), c.Run(id), ""); err == nil || !strings.Contains(err.Error(), "overran its time limit") {
 		t.Errorf("the job: %v", err)
 	}
@@ -139,7 +140,7 @@ func TestParentsThatFillTheLimitOfTheirChildren(t *testing.T) {
 		})
 	})
 	id := submitted(t, c, parent.Job(1))
-	if text := reasonOf(t, c, <-child, "deadlock"); !strings.Contains(text, id) {
+	if text := reasonOf(t, c, await.Receive(t, "the child is submitted", child), "deadlock"); !strings.Contains(text, id) {
 		t.Errorf("the child says: %s", text)
 	}
 	if err := c.PutLimit(t.Context(), heddle.Limit{Match: "queue/default", Running: 2}); err != nil {
@@ -165,7 +166,8 @@ func TestCountsAddUpWhileJobsRun(t *testing.T) {
 		}
 	}
 	run := c.Run(submitted(t, c, wf))
-	for ended := false; !ended; {
+	deadline := time.Now().Add(limit)
+	for ended := false; !ended; { // It reads without a pause, to see as many states as it can.
 		s, err := run.Get(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -180,5 +182,8 @@ func TestCountsAddUpWhileJobsRun(t *testing.T) {
 			}
 		}
 		ended = s.Outcome() != 0
+		if !ended && time.Now().After(deadline) {
+			t.Fatalf("the workflow has not ended within %v: %+v", limit, s.Jobs)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -41,7 +42,7 @@ func worksThrough(t *testing.T, c *heddle.Client) {
 		t.Errorf("the job: %d, %v", n, err)
 	}
 	stop()
-	if err := <-ended; err != nil {
+	if err := await.Receive(t, "it ends", ended); err != nil {
 		t.Errorf("the worker: %v", err)
 	}
 }
@@ -52,10 +53,10 @@ func TestReplicasWithAPrefix(t *testing.T) {
 	c := replicaOf(t, enginetest.Database(t))
 	c.Prefix, c.Listen = testPrefix, "127.0.0.1:0"
 	leader := startEngine(t, c)
-	eventually(t, "the first one leads", leader.isDispatching)
+	await.Until(t, "the first one leads", leader.isDispatching)
 	// A leader without workers would give way.
 	enginetest.Dial(t, leader.Addr()).Work(1, succeeding("other"))
-	eventually(t, "its worker has a session", func() bool { return leader.node.SessionCount() > 0 })
+	await.Until(t, "its worker has a session", func() bool { return leader.node.SessionCount() > 0 })
 	follower := startEngine(t, c)
 	mounted := httptest.NewServer(follower.Handler())
 	t.Cleanup(mounted.Close)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/internal/problems"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -57,9 +58,9 @@ func TestSomebodyIsTold(t *testing.T) {
 			t.Fatalf("%d messages", n)
 		}
 	}
-	eventually(t, "the jobs have failed", func() bool { return count(`SELECT count(*) FROM heddle_jobs WHERE state = 'failed'`) == jobs })
+	await.Until(t, "the jobs have failed", func() bool { return count(`SELECT count(*) FROM heddle_jobs WHERE state = 'failed'`) == jobs })
 	look()
-	eventually(t, "the message has failed twice", func() bool { return count(`SELECT max(attempt) FROM heddle_jobs WHERE kind = 'alert'`) > 1 })
+	await.Until(t, "the message has failed twice", func() bool { return count(`SELECT max(attempt) FROM heddle_jobs WHERE kind = 'alert'`) > 1 })
 	look()
 	w.Stop()
 	e = restart(t, e, cfg)
@@ -91,7 +92,7 @@ func TestMetricsOfWork(t *testing.T) {
 	}
 	w := c.Work(50, handlers)
 	c.Put(subs...)
-	eventually(t, "the jobs have run", func() bool { return w.Acked.Load() == many })
+	await.Until(t, "the jobs have run", func() bool { return w.Acked.Load() == many })
 	sum := func(body, series string) (lines int, sum float64) {
 		for _, m := range regexp.MustCompile(`(?m)^`+series+` (\S+)$`).FindAllStringSubmatch(body, -1) {
 			var v float64
@@ -103,7 +104,7 @@ func TestMetricsOfWork(t *testing.T) {
 		return lines, sum
 	}
 	var body string
-	eventually(t, "a scrape has what Postgres says", func() bool {
+	await.Until(t, "a scrape has what Postgres says", func() bool {
 		_, body = get(t, e.URL()+"/metrics")
 		return strings.Contains(body, "heddle_problems{") && strings.Contains(body, "heddle_postgres_oldest_transaction_seconds ")
 	})

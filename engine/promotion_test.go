@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -50,19 +51,19 @@ func TestPromotedStandby(t *testing.T) {
 			defer work.Wait()
 			defer stop()
 			works := func(e *Engine, n int) {
-				eventually(t, "jobs run", func() bool {
-					ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-					defer cancel()
-					got, err := quick.Call(ctx, inside(t, e), n)
-					return err == nil && got == n
-				})
+				t.Helper()
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				if got, err := quick.Call(ctx, inside(t, e), n); err != nil || got != n {
+					t.Fatalf("job %d has the result %d: %v", n, got, err)
+				}
 			}
 
 			held, err := inside(t, all[0]).Submit(t.Context(), hold.Job(1))
 			if err != nil {
 				t.Fatal(err)
 			}
-			<-begun
+			await.Receive(t, "it begins", begun)
 			if lacks {
 				if err := a.WaitForNobody(t.Context()); err != nil {
 					t.Fatal(err)
@@ -71,7 +72,7 @@ func TestPromotedStandby(t *testing.T) {
 					t.Fatal(err)
 				}
 				// Another one leads, with other sessions, and works.
-				eventually(t, "another one leads", func() bool {
+				await.Until(t, "another one leads", func() bool {
 					if all[0].isDispatching() {
 						_, _ = all[0].cluster.Transfer(t.Context(), all[2].cfg.NodeID)
 					}

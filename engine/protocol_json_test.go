@@ -11,6 +11,7 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -27,7 +28,7 @@ func newJSONWorker(t *testing.T, e *Engine) *jsonWorker {
 	t.Helper()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	w := &jsonWorker{user: user{t, e, "ada"}, client: enginetest.Dial(t, e.Addr())}
-	eventually(t, "the engine grants a ttl of an hour", func() bool {
+	await.Until(t, "the engine grants a ttl of an hour", func() bool {
 		opened := w.call("WorkerService/OpenSession", `{"worker": "w", "slots": 2000, "ttl": "3600s"}`)
 		w.session = fmt.Sprintf(`"session": %q`, opened["session"])
 		return opened["ttl"] == "3600s"
@@ -89,20 +90,24 @@ const endsWell = `"ending": "ENDING_SUCCEEDED"`
 func TestWorkersThatSpeakJSON(t *testing.T) {
 	t.Parallel()
 	e, _ := newEngine(t, func(c *Config) { c.ReportWait = time.Minute })
-	for name, check := range map[string]func(*jsonWorker){
-		"results":        checkResultsInJSON,
-		"pages":          checkPagesOfResults,
-		"logs":           checkLogsInJSON,
-		"faulty reports": checkFaultyReports,
-		"faulty items":   checkOtherFaultyItems,
-		"printed round":  checkPrintedRound,
-		"any call":       checkWaitForAnyCall,
-		"step delay":     checkDelayOfFailedStep,
-		"repeated calls": checkRepeatedWritesOfRound,
-		"repeated steps": checkRepeatedWritesOfJob,
-		"read order":     checkReadOrder,
+	for _, part := range []struct {
+		name  string
+		check func(*jsonWorker)
+	}{
+		{"results", checkResultsInJSON},
+		{"pages", checkPagesOfResults},
+		{"faulty reports", checkFaultyReports},
+		{"faulty items", checkOtherFaultyItems},
+		{"printed round", checkPrintedRound},
+		{"any call", checkWaitForAnyCall},
+		{"step delay", checkDelayOfFailedStep},
+		{"repeated calls", checkRepeatedWritesOfRound},
+		{"repeated steps", checkRepeatedWritesOfJob},
+		{"read order", checkReadOrder},
+		// This part reads a log, so it comes last. For some seconds after that, every response of Tell names its workflow as followed.
+		{"logs", checkLogsInJSON},
 	} {
-		t.Run(name, func(t *testing.T) { check(newJSONWorker(t, e)) })
+		t.Run(part.name, func(t *testing.T) { part.check(newJSONWorker(t, e)) })
 	}
 }
 
@@ -240,7 +245,7 @@ func TestTheNextLeaderKeepsTheTTLOfASession(t *testing.T) {
 	w := newJSONWorker(t, r.engines[next])
 	r.transfer(next)
 	var answer map[string]any
-	eventually(t, "the next leader answers a heartbeat", func() bool {
+	await.Until(t, "the next leader answers a heartbeat", func() bool {
 		answer = w.call("WorkerService/Heartbeat", `{%s}`, w.session)
 		return answer["code"] == nil
 	})

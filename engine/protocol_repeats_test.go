@@ -42,7 +42,7 @@ func checkRepeatedWritesOfRound(w *jsonWorker) {
 	w.callTwice("map[]", "CancelCalls", `{%s, "lease": {%s}, "nodes": [2]}`, w.session, lease)
 
 	w.call("WorkflowService/Cancel", `{"workflowId": %q, "force": true}`, id)
-	w.expect("outdated|STALE", "StoreCalls", write, w.session, lease, 1, child)
+	wantOutdated(1, child)
 }
 
 func checkRepeatedWritesOfJob(w *jsonWorker) {
@@ -55,11 +55,13 @@ func checkRepeatedWritesOfJob(w *jsonWorker) {
 	}
 	w.callTwice("no room", "StoreSteps", write, w.session, lease, 16, result)
 
+	w.callTwice("map[]", "Tell", `{"news": [{"lease": {%s}, "attempt": 1, "chunks": [{"first": 1, "entries": [{"text": "once"}]}]}]}`, lease)
 	for range 2 {
-		w.expect(`^\{("followed":\[[^]]*\])?\}$`, "Tell", `{"news": [{"lease": {%s}, "attempt": 1, "chunks": [{"first": 1, "entries": [{"text": "once"}]}]}]}`, lease)
 		w.gets(`"firstNode":2`, "WorkflowService/Append", `{"workflowId": %q, "key": "k", "lease": {%s, %s}, "graph": {"nodes": [{"job": {"kind": "added"}}]}}`, id, lease, w.session)
 	}
 	w.report("DONE", lease, endsWell)
+	// The engine answers a report as soon as Postgres has it, and releases the lease in the Raft log afterwards. Until
+	// then it finds the same end in the tables, and answers DONE. Later it finds no lease. Both tell a worker to forget the job.
 	w.report("DONE|STALE", lease, endsWell)
 	w.callTwice("map[]", "CloseSession", `{%s, "pollsClosed": %d}`, w.session, w.polls)
 }

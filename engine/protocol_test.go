@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -40,7 +41,9 @@ func TestWorkerOfTheProtocolGuide(t *testing.T) {
 	}
 	ids := c.Put(subs...)
 
-	node := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e", script)
+	ctx, cancel := context.WithTimeout(t.Context(), limit) // Its end kills the worker, and so ends every wait for it.
+	defer cancel()
+	node := exec.CommandContext(ctx, "node", "--input-type=module", "-e", script)
 	node.Env = append(os.Environ(), "HEDDLE_ENGINE=http://"+e.Addr(), "HEDDLE_TOKEN=")
 	node.Stderr = t.Output()
 	out, err := node.StdoutPipe()

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -74,7 +75,7 @@ func TestClusterTakesCallsEverywhere(t *testing.T) {
 
 	// What runs is known everywhere, and can be steered from anywhere.
 	id := one.Put(enginetest.Lone("hold", "", nil))[0]
-	eventually(t, "the job runs, as every node sees it", func() bool {
+	await.Until(t, "the job runs, as every node sees it", func() bool {
 		for _, c := range []*enginetest.Client{one, other, lead} {
 			if c.JobOf(id, 1).GetState() != heddlev1.State_STATE_RUNNING {
 				return false
@@ -144,12 +145,12 @@ func TestSubmitToAFollowerStartsAtOnce(t *testing.T) {
 	started := starts(r.dial(leader))
 	c := r.dial(followers[0])
 	c.Put(enginetest.Lone("noop", "", nil)) // the worker is there, and the way is known
-	<-started
+	await.Receive(t, "it starts", started)
 	var took []time.Duration
 	for range 20 {
 		began := time.Now()
 		c.Put(enginetest.Lone("noop", "", nil))
-		<-started
+		await.Receive(t, "it starts", started)
 		took = append(took, time.Since(began))
 	}
 	slices.Sort(took)
@@ -199,7 +200,7 @@ func TestWithoutAQuorum(t *testing.T) {
 	r.stop(followers[0])
 	last := r.engines[followers[1]]
 	c := r.dial(followers[1])
-	eventually(t, "the last node knows that nobody leads", func() bool {
+	await.Until(t, "the last node knows that nobody leads", func() bool {
 		place, _ := last.cluster.Leadership().Leader()
 		return !place.Leads && place.API == ""
 	})
@@ -334,13 +335,13 @@ func TestInboxOfACluster(t *testing.T) {
 		return run.ID()
 	}
 	put()
-	<-started
+	await.Receive(t, "it starts", started)
 	// A leader that is not told would find each of them a whole InboxPoll after the one before.
 	var took []time.Duration
 	for range 3 {
 		began := time.Now()
 		put()
-		<-started
+		await.Receive(t, "it starts", started)
 		took = append(took, time.Since(began))
 	}
 	if slices.Min(took) > lead.InboxPoll/2 { // the quickest: the machine does other things too
@@ -348,7 +349,7 @@ func TestInboxOfACluster(t *testing.T) {
 	}
 	began := time.Now()
 	r.dial(followers[0]).JobOf(put(), 1)
-	<-started
+	await.Receive(t, "it starts", started)
 	if d := time.Since(began); d > rounds.Most(time.Second, limit) {
 		t.Errorf("started after %v: a follower took it in and did not tell", d)
 	}

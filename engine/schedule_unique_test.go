@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -23,7 +24,7 @@ func TestKeyForOnePeriodStopsNoTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	fates := map[heddle.Fate]int{}
-	eventually(t, "five runs have started", func() bool {
+	await.Until(t, "five runs have started", func() bool {
 		clear(fates)
 		for s, err := range client.Schedules(t.Context()) {
 			if err != nil {

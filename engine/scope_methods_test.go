@@ -21,6 +21,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -48,7 +49,7 @@ func startTeams(t *testing.T) *teams {
 	}, "a", "b", "c")
 	r.start("a", "b", "c")
 	c.leader, c.follower = r.url(r.leader()), r.url(r.follower())
-	eventually(t, "the engines take the runs of submitters", func() bool {
+	await.Until(t, "the engines take the runs of submitters", func() bool {
 		return !strings.Contains(holder{t, c.follower, "web"}.call("WorkflowService/Submit", `{"submissions": [{"job": {"kind": "k"}}]}`), "code")
 	})
 	return c

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -164,7 +165,7 @@ func testWorkersStayInScope(t *testing.T, url string) {
 
 	// The throttled job waits, but another job of the resource starts.
 	worker.gets("DONE", "WorkerService/Report", report, session, lease, fmt.Sprintf(`"ending": "ENDING_SNOOZED", "after": "3600s", "throttled": %q`, name))
-	eventually(t, "the job waits for its time", func() bool {
+	await.Until(t, "the job waits for its time", func() bool {
 		return strings.Contains(web.call("JobService/Explain", `{"id": %q}`, run), `"code":"time"`)
 	})
 	web.submits(isCreated, `"job": {"kind": %[1]q, "queue": "shop", "uses": [%[1]q]}`, name)
@@ -251,7 +252,7 @@ func testSDKWithRestrictedTokens(t *testing.T, url string) {
 	if _, err := relay.Call(ctx, web, 0, relayKey); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := relay.ResultOf(ctx, ended(web.Run(<-successors)), ""); n != len("detached") {
+	if n, err := relay.ResultOf(ctx, ended(web.Run(await.Receive(t, "the successor is submitted", successors))), ""); n != len("detached") {
 		t.Errorf("the successor: %d, %v", n, err)
 	}
 

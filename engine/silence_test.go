@@ -17,6 +17,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -143,7 +144,7 @@ func TestStopWhilePostgresIsSilent(t *testing.T) {
 		return Succeed(`1`)
 	}})
 	id := c.Put(Lone("k", "", nil))[0]
-	<-started
+	await.Receive(t, "it starts", started)
 	m.set(true)
 	close(gate)
 	again := Lone("k", "", nil)
@@ -153,7 +154,7 @@ func TestStopWhilePostgresIsSilent(t *testing.T) {
 		_, err := c.Submit(t.Context(), connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{again}}))
 		submitted <- err
 	}()
-	eventually(t, "the engine has the report and the submission", func() bool { return reports.Load() > 0 && submits.Load() > 1 })
+	await.Until(t, "the engine has the report and the submission", func() bool { return reports.Load() > 0 && submits.Load() > 1 })
 
 	const patience = 300 * time.Millisecond
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -167,7 +168,7 @@ func TestStopWhilePostgresIsSilent(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "may or may not") {
 		t.Errorf("stop: %v; want it to say that something was left", err)
 	}
-	if err := <-submitted; connect.CodeOf(err) != connect.CodeUnavailable {
+	if err := await.Receive(t, "the submission ends", submitted); connect.CodeOf(err) != connect.CodeUnavailable {
 		t.Errorf("the submission without an answer: %v", err)
 	}
 	if n := w.Acked.Load(); n != 0 {
@@ -228,7 +229,7 @@ func TestCallsWhilePostgresIsSilent(t *testing.T) {
 	}
 	m.set(false)
 	// A connection that was silent may still leave one submission in doubt.
-	eventually(t, "the submission is accepted", func() bool {
+	await.Until(t, "the submission is accepted", func() bool {
 		res, err := c.Submit(ctx, connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{sub}}))
 		return err == nil && res.Msg.GetResults()[0].GetCode() == ""
 	})

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -32,7 +33,7 @@ func TestStepsWithAnOldMember(t *testing.T) {
 	}
 	const says = "engine b (version 0.9) does not support steps; upgrade it"
 	for _, node := range []string{"a", "c"} {
-		eventually(t, "a refusal", func() bool {
+		await.Until(t, "a refusal", func() bool {
 			err := ask(node)
 			if connect.CodeOf(err) == connect.CodeUnavailable {
 				return false
@@ -48,5 +49,5 @@ func TestStepsWithAnOldMember(t *testing.T) {
 	r.configs["b"] = old
 	r.start("b")
 	r.uses("a", fsm.FeatureSteps, 1)
-	eventually(t, "an answer", func() bool { return connect.CodeOf(ask("a")) == connect.CodeAborted }) // there is no such lease
+	await.Until(t, "an answer", func() bool { return connect.CodeOf(ask("a")) == connect.CodeAborted }) // there is no such lease
 }

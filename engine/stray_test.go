@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -63,9 +64,9 @@ func TestAnotherDatabase(t *testing.T) {
 				return Succeed("")
 			}})
 			id := c.Put(Lone("k", "", nil))[0]
-			<-running
+			await.Receive(t, "it runs", running)
 			r.transfer(lost)
-			eventually(t, "a node leads that has the database", func() bool { return r.leader() != lost })
+			await.Until(t, "a node leads that has the database", func() bool { return r.leader() != lost })
 			close(end)
 			c.WantThrough(id, stateSucceeded)
 			if n := w.Starts.Load(); n != 1 {
@@ -86,6 +87,6 @@ func TestFounderOfAnotherDatabase(t *testing.T) {
 	config.Postgres = foreignDatabase(t)
 	r.configs["a"] = config
 	r.start("a", "b", "c")
-	eventually(t, "a node leads that has the database", func() bool { return r.leader() != "a" })
+	await.Until(t, "a node leads that has the database", func() bool { return r.leader() != "a" })
 	r.troubled("a", "--postgres")
 }

@@ -2,12 +2,13 @@ package engine
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -29,18 +30,17 @@ func TestLockedScheduleIsTrouble(t *testing.T) {
 	if _, err := conn.Exec(t.Context(), "BEGIN; SELECT FROM heddle.schedules WHERE name = 'locked' FOR UPDATE"); err != nil {
 		t.Fatal(err)
 	}
-	for late := time.After(5 * time.Minute); !strings.Contains(e.leader.Trouble(), "schedule"); {
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-late:
-			t.Fatalf("the trouble is %q", e.leader.Trouble())
+	await.NoError(t, "the trouble names the schedule", func() error {
+		if trouble := e.leader.Trouble(); !strings.Contains(trouble, "schedule") {
+			return fmt.Errorf("it is %q", trouble)
 		}
-	}
+		return nil
+	})
 	var ahead bool
 	err = conn.QueryRow(t.Context(), `SELECT f.decided_to > l.decided_to FROM heddle.schedules f, heddle.schedules l WHERE f.name = 'free' AND l.name = 'locked'`).Scan(&ahead)
 	if err != nil || !ahead {
 		t.Errorf("the other schedule has not gone on: %v", err)
 	}
 	conn.Close(t.Context())
-	eventually(t, "the trouble is over", func() bool { return e.leader.Trouble() == "" })
+	await.Until(t, "the trouble is over", func() bool { return e.leader.Trouble() == "" })
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -44,7 +45,7 @@ func TestTagsWithAnOldMember(t *testing.T) {
 	if answer := fmt.Sprint(say(t, base, "WorkflowService/Submit", tagged)); !strings.Contains(answer, "engine b (version 0.9) does not support tags of workflows") {
 		t.Errorf("a workflow with a tag: %s", answer)
 	}
-	eventually(t, "the index is not trusted", holds(`node <> 0 FROM heddle.tag_index`))
+	await.Until(t, "the index is not trusted", holds(`node <> 0 FROM heddle.tag_index`))
 	mustSay(t, base, "WorkflowService/Submit", `{"submissions": [{"job": {"kind": "k", "options": {"tags": ["x"]}}}]}`)
 	if _, err := conn.Exec(t.Context(), `DELETE FROM heddle.tags`); err != nil { // b would not have written it
 		t.Fatal(err)
@@ -54,6 +55,6 @@ func TestTagsWithAnOldMember(t *testing.T) {
 	r.stop("b")
 	r.configs["b"] = upgraded
 	r.start("b")
-	eventually(t, "the index is complete", holds(`node = 0 AND (SELECT count(*) FROM heddle.tags) = 1 FROM heddle.tag_index`))
+	await.Until(t, "the index is complete", holds(`node = 0 AND (SELECT count(*) FROM heddle.tags) = 1 FROM heddle.tag_index`))
 	found("after the upgrade")
 }

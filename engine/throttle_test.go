@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -24,7 +25,7 @@ func mailTo(provider string) *heddlev1.Submission {
 // explained waits until a limit keeps one of the jobs back, and gives the words.
 func explained(t *testing.T, c *enginetest.Client, ids ...string) (text string) {
 	t.Helper()
-	eventually(t, "an explanation", func() bool {
+	await.Until(t, "an explanation", func() bool {
 		for _, id := range ids {
 			res, err := c.Jobs.Explain(t.Context(), connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: id}))
 			if err != nil {
@@ -56,8 +57,8 @@ func TestRateOutlivesTheEngine(t *testing.T) {
 	}
 	work(c)
 	ids := c.Put(mailTo("a"), mailTo("a"), mailTo("a"))
-	<-begun
-	<-begun
+	await.Receive(t, "it begins", begun)
+	await.Receive(t, "it begins", begun)
 	const says = `2 jobs that use smtp/a have started, and the limit "smtp/*" is 2 in 1h0m0s; the next one can start at `
 	if text := explained(t, c, ids...); !strings.HasPrefix(text, says) {
 		t.Errorf("explained: %s", text)
@@ -66,7 +67,7 @@ func TestRateOutlivesTheEngine(t *testing.T) {
 	c = enginetest.Dial(t, e.Addr())
 	work(c)
 	c.Put(mailTo("b"))
-	if to := <-begun; to != `"b"` {
+	if to := await.Receive(t, "it begins", begun); to != `"b"` {
 		t.Errorf("a third mail to %s has started", to)
 	}
 	if text := explained(t, c, ids...); !strings.HasPrefix(text, says) {
@@ -103,14 +104,14 @@ func TestThrottled(t *testing.T) {
 	}
 	second := c.Put(mailTo("a"))[0]
 	c.Put(mailTo("b"))
-	if to := <-done; to != `"b"` {
+	if to := await.Receive(t, "it ends", done); to != `"b"` {
 		t.Errorf("a mail to %s has started", to)
 	}
 	refusing <- true
 	alone := c.Put(mailTo("b"))[0] // told of a provider that is not its own
-	eventually(t, "it waits by itself", func() bool { return c.JobOf(alone, 1).GetState() == heddlev1.State_STATE_SCHEDULED })
+	await.Until(t, "it waits by itself", func() bool { return c.JobOf(alone, 1).GetState() == heddlev1.State_STATE_SCHEDULED })
 	c.Put(mailTo("b"))
-	if to := <-done; to != `"b"` {
+	if to := await.Receive(t, "it ends", done); to != `"b"` {
 		t.Errorf("a mail to %s has started", to)
 	}
 
@@ -183,7 +184,7 @@ func TestRateOutlivesTheLog(t *testing.T) {
 	}
 	work(c)
 	c.Put(mailTo("a"))
-	<-begun
+	await.Receive(t, "it begins", begun)
 	for range 2 { // the second loss finds what the first one left
 		if err := e.leader.SaveStarts(t.Context()); err != nil {
 			t.Fatal(err)
@@ -195,7 +196,7 @@ func TestRateOutlivesTheLog(t *testing.T) {
 	}
 	work(c)
 	ids := c.Put(mailTo("a"), mailTo("a"))
-	<-begun
+	await.Receive(t, "it begins", begun)
 	if text := explained(t, c, ids...); !strings.HasPrefix(text, `2 jobs that use smtp/a have started, and the limit "smtp/*" is 2 in 1h0m0s; `) {
 		t.Errorf("explained: %s", text)
 	}
@@ -203,7 +204,7 @@ func TestRateOutlivesTheLog(t *testing.T) {
 		t.Errorf("explained: %s", text)
 	}
 	c.Put(mailTo("b")) // nobody has counted any
-	if to := <-begun; to != `"b"` {
+	if to := await.Receive(t, "it begins", begun); to != `"b"` {
 		t.Errorf("a mail to %s has started", to)
 	}
 }

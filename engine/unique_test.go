@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -26,7 +27,7 @@ func unique(key string, conflict heddlev1.OnConflict) *heddlev1.Submission {
 // sends submits one and returns its answer. While there is no leader, it tries again.
 func sends(t *testing.T, c *enginetest.Client, s *heddlev1.Submission) (r *heddlev1.SubmitResult) {
 	t.Helper()
-	eventually(t, "an answer", func() bool {
+	await.Until(t, "an answer", func() bool {
 		res, err := c.Submit(t.Context(), connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{proto.CloneOf(s)}}))
 		if connect.CodeOf(err) == connect.CodeUnavailable {
 			return false
@@ -114,7 +115,7 @@ func TestOneMoreRun(t *testing.T) {
 	}()
 	work := c.Work(1, map[string]enginetest.Handler{"order": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return enginetest.Succeed(`1`) }})
 	defer work.Stop()
-	if r := <-ended; r.GetState() != heddlev1.State_STATE_SUCCEEDED {
+	if r := await.Receive(t, "it ends", ended); r.GetState() != heddlev1.State_STATE_SUCCEEDED {
 		t.Errorf("the run that waited: %v", r)
 	}
 	c.Want(holder.GetId(), "", heddlev1.State_STATE_SUCCEEDED)
@@ -147,7 +148,7 @@ func TestReplaceOne(t *testing.T) {
 		return enginetest.Succeed(`1`)
 	}})
 	defer work.Stop()
-	<-begun
+	await.Receive(t, "it begins", begun)
 	if next := sends(t, r.dial("b"), unique("report", replace)); next.GetSubmitted() != "joined" || next.GetId() != old.GetId() {
 		t.Errorf("beside one that runs: %v", next)
 	}

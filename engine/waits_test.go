@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -145,7 +146,7 @@ func TestSignalsThroughTransfers(t *testing.T) {
 		ids = append(ids, id)
 		to := r.dial([]string{"a", "b", "c"}[i%3])
 		senders.Go(func() {
-			eventually(t, "an answer to the signal", func() bool {
+			await.Until(t, "an answer to the signal", func() bool {
 				_, err := to.Signal(t.Context(), connect.NewRequest(&heddlev1.SignalRequest{WorkflowId: id, Path: "paid", ValueJson: strconv.Itoa(i)}))
 				if code := connect.CodeOf(err); err != nil && code != connect.CodeUnavailable {
 					t.Errorf("signal %d: %v", i, err)

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // pair is a connection within this machine: the socket of the client, and both
@@ -234,9 +236,7 @@ func TestConnectionsShareASearch(t *testing.T) {
 	if holderSearches.Add(slow) {
 		go runHolderSearches()
 	}
-	for holderSearches.Len() > 0 {
-		runtime.Gosched()
-	}
+	await.Until(t, "the slow pass has begun", func() bool { return holderSearches.Len() == 0 })
 	sockets := []socket{own, unseen, own, other, unseen}
 	errs := make(chan error, len(sockets))
 	for _, s := range sockets {
@@ -248,15 +248,13 @@ func TestConnectionsShareASearch(t *testing.T) {
 			errs <- err
 		}()
 	}
-	for holderSearches.Len()+len(errs) < len(sockets) {
-		runtime.Gosched()
-	}
+	await.Until(t, "all connections have arrived", func() bool { return holderSearches.Len()+len(errs) >= len(sockets) })
 	if len(errs) > 0 {
 		t.Errorf("%d connections have searched by themselves", len(errs))
 	}
-	<-slow.verdict
+	await.Receive(t, "the slow pass ends", slow.verdict)
 	for range sockets {
-		<-errs
+		await.Receive(t, "a call ends", errs)
 	}
 }
 

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/logtest"
 )
 
 // sentinels of the packages whose errors reach the handlers, by name. The test
@@ -168,7 +168,7 @@ func TestRetryDelayTravels(t *testing.T) {
 
 // What nobody foresaw is logged whole and shown as nothing.
 func TestInternalErrorsAreLoggedNotShown(t *testing.T) {
-	var log bytes.Buffer
+	var log logtest.Log
 	f := &fake{err: pgError{"42P01"}}
 	s := serve(t, f, func(c *Config, _ *Deps) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	_, err := dial(t, s.URL).workflows.Get(t.Context(), connect.NewRequest(&heddlev1.GetRequest{WorkflowId: textID}))
@@ -183,7 +183,7 @@ func TestInternalErrorsAreLoggedNotShown(t *testing.T) {
 // A client that goes away in the middle of a message is no error of the engine.
 func TestStreamsCutOffAreNoErrors(t *testing.T) {
 	for level, logged := range map[slog.Level]bool{slog.LevelInfo: false, slog.LevelDebug: true} {
-		var log bytes.Buffer
+		var log logtest.Log
 		s := serve(t, &fake{}, func(c *Config, _ *Deps) {
 			c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: level}))
 		})
@@ -198,14 +198,14 @@ func TestStreamsCutOffAreNoErrors(t *testing.T) {
 				t.Errorf("answered %q, %v", text, err)
 			}
 		}
-		if got := strings.Count(log.String(), "client disconnected"); logged != (got == 2) || strings.Contains(log.String(), "ERROR") || !logged && log.Len() > 0 {
+		if got := strings.Count(log.String(), "client disconnected"); logged != (got == 2) || strings.Contains(log.String(), "ERROR") || !logged && log.String() != "" {
 			t.Errorf("at %v logged %q", level, log.String())
 		}
 	}
 }
 
 func TestPanicsBecomeInternalErrors(t *testing.T) {
-	var log bytes.Buffer
+	var log logtest.Log
 	f := &fake{workflow: func() *heddlev1.Workflow { panic("boom") }}
 	s := serve(t, f, func(c *Config, _ *Deps) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c := dial(t, s.URL)

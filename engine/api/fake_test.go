@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"go.uber.org/goleak"
@@ -22,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -426,7 +426,7 @@ func dial(t testing.TB, url string, opts ...connect.ClientOption) clients {
 	transport := &http.Transport{Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(transport.CloseIdleConnections)
-	c := &http.Client{Transport: transport, Timeout: 20 * time.Second}
+	c := &http.Client{Transport: transport, Timeout: await.Patience}
 	return clients{
 		workflows: heddlev1connect.NewWorkflowServiceClient(c, url, opts...),
 		jobs:      heddlev1connect.NewJobServiceClient(c, url, opts...),

@@ -17,6 +17,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // direct answers requests by a handler, without a network.
@@ -153,9 +154,9 @@ func TestNextLeaderGetsWhatTheDeadOneDidNot(t *testing.T) {
 		_, err := dial(t, follower.URL).workflows.Cancel(t.Context(), connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: textID}))
 		answer <- err
 	}()
-	<-follower.leads.asked
+	await.Receive(t, "the question arrives", follower.leads.asked)
 	follower.set(LeaderLocation{API: leader.URL})
-	if err := <-answer; err != nil {
+	if err := await.Receive(t, "the answer comes", answer); err != nil {
 		t.Error(err)
 	}
 	if got := leader.last(t); got != (command{"cancel", dag.Root, false, ""}) {
@@ -184,8 +185,8 @@ func TestDeposedLeaderIsLeft(t *testing.T) {
 		_, err := c.workflows.Cancel(t.Context(), connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: textID}))
 		cancelled <- err
 	}()
-	<-arrived
-	<-arrived
+	await.Receive(t, "a call arrives", arrived)
+	await.Receive(t, "a call arrives", arrived)
 	follower.set(LeaderLocation{}) // it may be the same again
 	select {
 	case err := <-polled:
@@ -193,11 +194,11 @@ func TestDeposedLeaderIsLeft(t *testing.T) {
 	case <-time.After(50 * time.Millisecond):
 	}
 	follower.set(LeaderLocation{API: leader.URL})
-	if err := <-polled; connect.CodeOf(err) != connect.CodeUnavailable {
+	if err := await.Receive(t, "the poll ends", polled); connect.CodeOf(err) != connect.CodeUnavailable {
 		t.Errorf("poll: %v", err)
 	}
 	close(release)
-	if err := <-cancelled; err != nil {
+	if err := await.Receive(t, "the cancel ends", cancelled); err != nil {
 		t.Errorf("cancel: %v", err)
 	}
 	if len(leader.seen) != 0 {

@@ -8,6 +8,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // During an upgrade, the leader may not know what a new node is asked. If the node can answer
@@ -29,5 +30,5 @@ func TestLeaderOfAnEarlierRelease(t *testing.T) {
 	if err != nil || len(res.Msg.GetQueues()) != 1 {
 		t.Errorf("%v, %v", res, err)
 	}
-	<-asked
+	await.Receive(t, "the question arrives", asked)
 }

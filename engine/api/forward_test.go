@@ -22,6 +22,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -227,12 +228,12 @@ func TestCancellationAndDeadlinesTravel(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			answer := make(chan error, 1)
 			go func() { _, err := c.workers.Poll(ctx, poll()); answer <- err }()
-			<-begun
+			await.Receive(t, "it begins", begun)
 			cancel()
-			if err := <-answer; connect.CodeOf(err) != connect.CodeCanceled {
+			if err := await.Receive(t, "the answer comes", answer); connect.CodeOf(err) != connect.CodeCanceled {
 				t.Errorf("answer: %v", err)
 			}
-			if err := <-ended; !errors.Is(err, context.Canceled) {
+			if err := await.Receive(t, "it ends", ended); !errors.Is(err, context.Canceled) {
 				t.Errorf("at the leader: %v", err)
 			}
 			// The leader keeps the time itself: it would hear of the caller's
@@ -250,7 +251,7 @@ func TestCancellationAndDeadlinesTravel(t *testing.T) {
 			if _, err := c.workers.Poll(ctx, poll()); err != nil {
 				t.Error(err)
 			}
-			if err := <-ended; err != nil {
+			if err := await.Receive(t, "it ends", ended); err != nil {
 				t.Error(err)
 			}
 		})
@@ -269,7 +270,7 @@ func TestLeaderDiesInTheMiddle(t *testing.T) {
 			c := dial(t, follower.URL, opts...)
 			answer := make(chan error, 1)
 			go func() { _, err := c.workers.Poll(t.Context(), poll()); answer <- err }()
-			<-begun
+			await.Receive(t, "it begins", begun)
 			watch, err := c.workflows.Watch(t.Context(), connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: textID}))
 			if err != nil {
 				t.Fatal(err)
@@ -280,7 +281,7 @@ func TestLeaderDiesInTheMiddle(t *testing.T) {
 			}
 			leader.CloseClientConnections()
 			var e *connect.Error
-			if err := <-answer; !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || !connect.IsWireError(err) || e.Meta().Get(header.Doubt) == "" {
+			if err := await.Receive(t, "the answer comes", answer); !errors.As(err, &e) || e.Code() != connect.CodeUnavailable || !connect.IsWireError(err) || e.Meta().Get(header.Doubt) == "" {
 				t.Errorf("poll: %v", err)
 			}
 			if watch.Receive() {
@@ -357,11 +358,7 @@ func TestThousandsOfPolls(t *testing.T) {
 		wg.Go(func() { _, _ = c.workers.Poll(ctx, poll()) })
 	}
 	for i := range n {
-		select {
-		case <-begun:
-		case <-time.After(20 * time.Second):
-			t.Fatalf("only %d polls arrived", i)
-		}
+		await.Receive(t, fmt.Sprintf("poll %d arrives", i+1), begun)
 	}
 	cancel()
 	wg.Wait()

@@ -20,6 +20,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -190,16 +191,17 @@ func TestSlowTransaction(t *testing.T) {
 	}
 	second := make(chan error, 1)
 	go func() { second <- p.Tell(t.Context(), []model.News{p.news(2, chunk(1, 1))}) }()
-	for waits := false; !waits && len(second) == 0; {
+	await.Until(t, "the second write waits or has ended", func() (waits bool) {
 		if err := p.cfg.ReadPool.QueryRow(t.Context(), "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database())").Scan(&waits); err != nil {
 			t.Fatal(err)
 		}
-	}
+		return waits || len(second) > 0
+	})
 	before, next := p.lines(0, 0)
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-second; err != nil {
+	if err := await.Receive(t, "the second write ends", second); err != nil {
 		t.Fatal(err)
 	}
 	if after, _ := p.lines(0, next); len(before)+len(after) != 2 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
@@ -86,11 +87,8 @@ func TestSilence(t *testing.T) {
 	}
 	say(t, a, farA) // a question that takes long
 	asked := time.Now()
-	for line.silence() < 20*time.Millisecond {
-		if time.Since(asked) > 10*time.Second {
-			t.Fatalf("no answer, and it is silent for %v", line.silence())
-		}
-	}
+	isSilent := func() bool { return line.silence() >= 20*time.Millisecond }
+	await.Until(t, "a question without an answer counts as silence", isSilent)
 	say(t, b, farB)
 	say(t, farB, b)
 	if s, most := line.silence(), time.Since(asked); s >= most {
@@ -107,14 +105,9 @@ func TestSilence(t *testing.T) {
 		_, err := a.Read(make([]byte, 1))
 		rest <- err
 	}()
-	asked = time.Now()
-	for line.silence() < 20*time.Millisecond {
-		if time.Since(asked) > 10*time.Second {
-			t.Fatalf("half an answer, and it is silent for %v", line.silence())
-		}
-	}
+	await.Until(t, "half an answer counts as silence", isSilent)
 	a.Close()
-	if err := <-rest; err == nil {
+	if err := await.Receive(t, "the read ends", rest); err == nil {
 		t.Error("read from a closed connection")
 	}
 	if s := line.silence(); s != 0 {
@@ -150,7 +143,7 @@ func TestReadingAheadIsNoSilence(t *testing.T) {
 		t.Error("a new question does not count")
 	}
 	a.Close()
-	<-ahead
+	await.Receive(t, "the read ends", ahead)
 }
 
 // Of several hosts one is enough, also if those before it are dead, and a server
@@ -173,13 +166,13 @@ func TestAnyAnswers(t *testing.T) {
 		defer cancel()
 		return anyAnswers(ctx, config)
 	}
-	if err := ask(dead+","+alive, "sslmode=prefer", 10*time.Second); err != nil {
+	if err := ask(dead+","+alive, "sslmode=prefer", await.Patience); err != nil {
 		t.Errorf("a dead host and one that answers: %v", err)
 	}
 	if err := ask(dead, "sslmode=disable", 50*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a dead host: %v", err)
 	}
-	if err := ask(alive, "target_session_attrs=standby", 10*time.Second); err == nil {
+	if err := ask(alive, "target_session_attrs=standby", await.Patience); err == nil {
 		t.Error("a host that would not serve")
 	}
 	conn, err := pgx.ConnectConfig(t.Context(), real)
@@ -212,7 +205,7 @@ func TestBreakAndCut(t *testing.T) {
 		read <- err
 	}()
 	line.end(errBroken, false)
-	if err := <-read; !errors.Is(err, net.ErrClosed) {
+	if err := await.Receive(t, "the read ends", read); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("what waited for an answer: %v", err)
 	}
 	if !line.isGone() {

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
@@ -24,23 +24,9 @@ func untended(t *testing.T, config Config) *Server {
 	return s
 }
 
-// await waits for what the pools do in the background.
-func await(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for late := time.After(time.Minute); !holds(); {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
-
 func wantOpen(t *testing.T, s *Server, main, flush, read int32) {
 	t.Helper()
-	await(t, "the pools have their sizes", func() bool {
+	await.Until(t, "the pools have their sizes", func() bool {
 		return s.Main.Stat().TotalConns() == main && s.Flush.Stat().TotalConns() == flush && s.Read.Stat().TotalConns() == read
 	})
 }
@@ -156,7 +142,7 @@ func TestRefusedLogin(t *testing.T) {
 			}
 			harmed.Store(false)
 			pgtest.Exec(t, dsn, names.Replace(c.mend))
-			await(t, "the trouble is over", func() bool { return s.Ping(t.Context()) == nil && s.Trouble() == "" })
+			await.Until(t, "the trouble is over", func() bool { return s.Ping(t.Context()) == nil && s.Trouble() == "" })
 			s.complaint.mu.Lock()
 			defer s.complaint.mu.Unlock()
 			if s.complaint.login.err != nil {

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/raftsched"
@@ -104,13 +105,7 @@ func (r *replica) leads() bool {
 // ends waits for the end of the reign that a look has found to be over.
 func (r *replica) ends() {
 	r.t.Helper()
-	for late := time.After(time.Minute); r.leads(); {
-		select {
-		case <-time.After(time.Millisecond):
-		case <-late:
-			r.t.Fatal("it goes on leading")
-		}
-	}
+	await.Until(r.t, "it no longer leads", func() bool { return !r.leads() })
 }
 
 func entry(index uint64, text string) *raft.Log {
@@ -207,15 +202,16 @@ func TestFirstTheSeatThenTheLog(t *testing.T) {
 	b.cut["a"] = true
 	taken := make(chan struct{})
 	go func() { defer close(taken); b.looks(staleLooks + 1) }()
-	for waits := false; !waits; {
+	await.Until(t, "the other replica waits for the lock", func() (waits bool) {
 		if err := server.Read.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND NOT granted)`).Scan(&waits); err != nil {
 			t.Fatal(err)
 		}
-	}
+		return waits
+	})
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	<-taken
+	await.Receive(t, "the other replica has looked", taken)
 	if got := texts(t, b.begins()); got != "g" {
 		t.Errorf("the new holder reads %q", got)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -169,7 +170,7 @@ func TestStepMeetsTheEndOfItsAttempt(t *testing.T) {
 			l.before = func() { close(reached); <-gate; l.before = func() {} }
 			answer := make(chan model.StoredStep, 1)
 			go func() { answer <- l.stores(a, "charge", "A") }()
-			<-reached
+			await.Receive(t, "the write is held up", reached)
 			turn := int32(0)
 			if lost {
 				f := ended(job, 0, model.EndLost, true)
@@ -182,7 +183,7 @@ func TestStepMeetsTheEndOfItsAttempt(t *testing.T) {
 				t.Fatalf("the next attempt finds %v", found)
 			}
 			close(gate)
-			if got := <-answer; got.Verdict != model.Stale {
+			if got := await.Receive(t, "the answer comes", answer); got.Verdict != model.Stale {
 				t.Fatalf("the step of the old attempt: %+v, want stale", got)
 			}
 			// What has been written first counts, and stays.
@@ -211,7 +212,7 @@ func TestSettle(t *testing.T) {
 	l.before = func() { close(reached); <-gate; l.before = func() {} }
 	answer := make(chan model.StoredStep, 1)
 	go func() { answer <- l.stores(a, "charge", "A") }()
-	<-reached
+	await.Receive(t, "the write is held up", reached)
 	short, cancel := context.WithCancel(t.Context())
 	cancel()
 	l.WaitForPending(short) // no longer than it may
@@ -222,10 +223,10 @@ func TestSettle(t *testing.T) {
 		settled <- l.finds(l.grant(job, 0))
 	}()
 	close(gate)
-	if found := <-settled; found["charge"] != "A" {
+	if found := await.Receive(t, "the read ends", settled); found["charge"] != "A" {
 		t.Errorf("the next attempt finds %v", found)
 	}
-	<-answer
+	await.Receive(t, "the answer comes", answer)
 }
 
 // history is what the handlers of a job have had, and what the newest attempt has found.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"io"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 )
@@ -44,7 +44,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		until(t, "the setting to be read", func() bool {
+		await.Until(t, "the setting to be read", func() bool {
 			var now string
 			if err := admin.QueryRow(ctx, "SHOW synchronous_standby_names").Scan(&now); err != nil {
 				t.Fatal(err)
@@ -53,7 +53,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 		})
 	}
 	waiting := func() (pid int32) {
-		until(t, "a COMMIT to wait for the standby", func() bool {
+		await.Until(t, "a COMMIT to wait for the standby", func() bool {
 			err := admin.QueryRow(ctx, `SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'`).Scan(&pid)
 			return err == nil
 		})
@@ -63,7 +63,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 		if _, err := admin.Exec(ctx, query, pid); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "that wait to end", func() bool {
+		await.Until(t, "that wait to end", func() bool {
 			var n int
 			err := admin.QueryRow(ctx, `SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND pid = $1`, pid).Scan(&n)
 			return err == nil && n == 0
@@ -73,7 +73,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 	// tells.
 	standbyAway := func() {
 		standby("nobody")
-		until(t, "the server to want a standby", func() bool {
+		await.Until(t, "the server to want a standby", func() bool {
 			probe, err := pgx.Connect(ctx, server.DSN())
 			if err != nil {
 				t.Fatal(err)
@@ -84,7 +84,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 				ended <- err
 			}()
 			waits := false
-			until(t, "the probe", func() bool {
+			await.Until(t, "the probe", func() bool {
 				var pid int32
 				waits = admin.QueryRow(ctx, `SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'`).Scan(&pid) == nil
 				if waits {
@@ -116,7 +116,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 		default:
 		}
 		standby("")
-		out := <-done
+		out := await.Receive(t, "it ends", done)
 		if out.Err != nil || !out.Created || len(out.Lanes) == 0 {
 			t.Errorf("%s: %+v", c.name, out)
 		}
@@ -134,21 +134,9 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 	gone(`SELECT pg_terminate_backend($1)`, waiting())
 	waiting()
 	standby("")
-	if err := <-streamed; err != nil {
+	if err := await.Receive(t, "the stream ends", streamed); err != nil {
 		t.Errorf("stream: %v", err)
 	}
-}
-
-// until polls a condition of another process.
-func until(t testing.TB, what string, condition func() bool) {
-	t.Helper()
-	tick := time.Tick(5 * time.Millisecond)
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-tick {
-		if condition() {
-			return
-		}
-	}
-	t.Fatalf("waited in vain for %s", what)
 }
 
 // TestSubmitAfterItsConnectionsWereKilled: what was certainly not written is

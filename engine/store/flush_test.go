@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
@@ -420,7 +421,7 @@ func TestFlushLastMembersSideBySide(t *testing.T) {
 				effs <- eff
 			}()
 		}
-		a, b := <-effs, <-effs
+		a, b := await.Receive(t, "a flush ends", effs), await.Receive(t, "a flush ends", effs)
 		if len(a.Ready)+len(b.Ready) != 1 {
 			t.Fatalf("the continuation was released %d times", len(a.Ready)+len(b.Ready))
 		}

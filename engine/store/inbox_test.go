@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -193,7 +194,7 @@ func TestImportOfANodeThatHasGone(t *testing.T) {
 	waiting(t, s, 1)
 	way.cut()
 	g.open()
-	until(t, "another node to import it", func() bool {
+	await.Until(t, "another node to import it", func() bool {
 		out, err := s.Import(t.Context(), decodeJSON, 10)
 		return err == nil && len(out) == 1 && out[0].Err == nil
 	})
@@ -222,7 +223,7 @@ func TestListen(t *testing.T) {
 	exec(t, s, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%' AND datname = current_database()`)
 	wait("after the connection was lost")
 	cancel()
-	if err := <-ended; err != nil {
+	if err := await.Receive(t, "it ends", ended); err != nil {
 		t.Error(err)
 	}
 }

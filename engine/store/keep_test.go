@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // A sender may be slower than the time after which the server ends what a node
@@ -48,13 +49,13 @@ BEGIN WHILE NOT EXISTS (SELECT FROM go) LOOP PERFORM pg_sleep(0.02); END LOOP; R
 		_, err := s.SubmitStream(context.Background(), model.Submission{ID: newID(), Name: "graph"}, next)
 		told <- err
 	}()
-	until(t, "routes to be added", func() bool {
+	await.Until(t, "routes to be added", func() bool {
 		return lastSign(t, s) > 0 && queryInt(t, s, `SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND datname = current_database()`) > 0
 	})
 	begun := lastSign(t, s)
-	until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
+	await.Until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
 	exec(t, s, `INSERT INTO go DEFAULT VALUES`)
-	if err := <-told; err != nil {
+	if err := await.Receive(t, "the outcome is known", told); err != nil {
 		t.Error(err)
 	}
 }
@@ -79,7 +80,7 @@ func TestStreamOfANodeThatHasGone(t *testing.T) {
 		})
 		told <- err
 	}()
-	<-asked
+	await.Receive(t, "the question arrives", asked)
 	way.cut()
 	got, err := s.SubmitStream(t.Context(), sub, chunks(announced(nodes, edges), edges, len(nodes), io.EOF))
 	if err != nil || !got.Created {
@@ -88,7 +89,7 @@ func TestStreamOfANodeThatHasGone(t *testing.T) {
 	lost := errors.New("the sender has gone too")
 	answer <- lost
 	way.close()
-	if err := <-told; !errors.Is(err, lost) {
+	if err := await.Receive(t, "the outcome is known", told); !errors.Is(err, lost) {
 		t.Errorf("the first sending: %v", err)
 	}
 	gone.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/unique"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -205,13 +206,13 @@ func TestNextWhileHolderEnds(t *testing.T) {
 		_, _, err := s.Flush(context.Background(), reign, []model.Finish{finish(holder.Ready[0], model.EndSucceeded)})
 		ended <- err
 	}()
-	until(t, "the end to wait for the key", func() bool {
+	await.Until(t, "the end to wait for the key", func() bool {
 		return queryInt(t, s, `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) == 1
 	})
 	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil {
+	if err := await.Receive(t, "it ends", ended); err != nil {
 		t.Fatal(err)
 	}
 	if done := importAll(t, s); len(done) != 1 || done[0].ID != waits.Run || !done[0].Created {

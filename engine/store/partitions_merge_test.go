@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -393,13 +394,6 @@ func TestMergeIsReplicated(t *testing.T) {
 	tidy(t, from, keep)
 	wantOld(t, from, 1)
 	finishAll(t, from, reign)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for want, limit := contents(t, from), time.After(time.Minute); !maps.Equal(contents(t, to), want); {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatal("the subscriber does not have the same rows")
-		}
-	}
+	want := contents(t, from)
+	await.Until(t, "the subscriber has the same rows", func() bool { return maps.Equal(contents(t, to), want) })
 }

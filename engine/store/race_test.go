@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -61,12 +62,9 @@ func (g *gate) open() {
 // waiting blocks until n sessions of the database wait for a lock.
 func waiting(t testing.TB, s *opened, n int64) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
-	for queryInt(t, s, `SELECT count(DISTINCT l.pid) FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT l.granted AND a.datname = current_database()`) < n {
-		if time.Now().After(deadline) {
-			t.Fatalf("no %d sessions that wait for a lock", n)
-		}
-	}
+	await.Until(t, fmt.Sprintf("%d sessions wait for a lock", n), func() bool {
+		return queryInt(t, s, `SELECT count(DISTINCT l.pid) FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT l.granted AND a.datname = current_database()`) >= n
+	})
 }
 
 // C7: a repeated Submit of a lone job while a flush moves it.
@@ -425,12 +423,9 @@ func TestCommitWithoutTheStandby(t *testing.T) {
 					t.Errorf("round %d, %s: %v", round, end, err)
 				}
 			})
-			deadline := time.Now().Add(patience)
-			for queryInt(t, local, `SELECT count(*) FROM (SELECT `+end+`(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query <> '') x`) == 0 {
-				if time.Now().After(deadline) {
-					t.Fatal("no COMMIT waits for the standby")
-				}
-			}
+			await.Until(t, "a COMMIT waits for the standby", func() bool {
+				return queryInt(t, local, `SELECT count(*) FROM (SELECT `+end+`(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query <> '') x`) > 0
+			})
 			wg.Wait()
 		}
 	}
@@ -451,7 +446,7 @@ func TestCommitWithoutTheStandby(t *testing.T) {
 			t.Errorf("the repeated stream: %+v, %v", out, err)
 		}
 	})
-	until(t, "the repeated stream to wait for the standby", func() bool {
+	await.Until(t, "the repeated stream to wait for the standby", func() bool {
 		return queryInt(t, local, `SELECT count(*) FROM (SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query <> '') x`) > 0
 	})
 	wg.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -191,7 +192,7 @@ func TestStreamsLeaveConnections(t *testing.T) {
 			}
 		})
 	}
-	until(t, "streams to begin", func() bool { return begun.Load() >= s.mainPool.Config().MaxConns-connsReservedFromStreams })
+	await.Until(t, "streams to begin", func() bool { return begun.Load() >= s.mainPool.Config().MaxConns-connsReservedFromStreams })
 	for range 20 {
 		if err := s.server.Ping(ctx); err != nil {
 			t.Errorf("ping: %v", err)

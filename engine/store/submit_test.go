@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/schema"
@@ -406,17 +407,14 @@ func TestSubmitWhileItFinishes(t *testing.T) {
 // waitForLock returns once a statement waits for a lock, or done is closed.
 func waitForLock(t testing.TB, s *opened, done <-chan struct{}) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+	await.Until(t, "a statement waits for a lock", func() bool {
 		select {
 		case <-done:
-			return
+			return true
 		default:
+			return queryInt(t, s, `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) > 0
 		}
-		if queryInt(t, s, `SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`) > 0 {
-			return
-		}
-	}
-	t.Fatal("nothing waits")
+	})
 }
 
 var benchID uint64

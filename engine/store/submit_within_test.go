@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // All other connections of the leader may be waiting for a lock of the transaction, as when a schedule is paused while it starts a run.
@@ -15,7 +16,7 @@ func TestCreateWithinReadsTheClockOnItsOwnConnection(t *testing.T) {
 	s := openStore(t)
 	reign := newReign(t, s)
 	submitOne(t, s, lone("mail")) // creates the route and the partitions
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
 	for range s.flushPool.Stat().MaxConns() - 1 {
 		conn, err := s.flushPool.Acquire(ctx)

@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -44,7 +45,7 @@ func TestTimeToThink(t *testing.T) {
 	readMuch(t, tx, out.ID)
 	for range 2 {
 		begun := lastSign(t, s)
-		until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
+		await.Until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
 		most := ""
 		const setting db.Query[db.TakenNamesView] = `SELECT current_setting('idle_in_transaction_session_timeout')`
 		queueQuery(tx, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -226,7 +227,7 @@ func TestReadsWhileDaysAreDropped(t *testing.T) {
 		})
 	}
 	for range 3 {
-		<-begun
+		await.Receive(t, "it begins", begun)
 	}
 	removed, err := s.Retain(ctx, 2*24*time.Hour)
 	cancel()
