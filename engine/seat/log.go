@@ -148,7 +148,7 @@ func (l *log) DeleteRange(first, last uint64) error {
 func (l *log) keep(write func(context.Context, *db.Queries) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), appendTime)
 	defer cancel()
-	tx, err := l.server.Flush.Begin(ctx)
+	tx, err := pg.Begin(ctx, l.server.Flush)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (l *log) keep(write func(context.Context, *db.Queries) error) error {
 	if err := write(ctx, q); err != nil {
 		return err
 	}
-	return pg.Commit(ctx, tx)
+	return tx.Commit(ctx)
 }
 
 func encodeEntry(e *raft.Log) []byte {

@@ -176,7 +176,7 @@ func advanceParams(op *model.Operation, step *OperationStep, changed, passedOver
 // operateDelete deletes the whole runs that the jobs of a step belong to, and passes over those that have not ended.
 // All jobs of a deleted run count as changed, also those that were not selected.
 func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
-	tx, err := s.mainPool.Begin(ctx)
+	tx, err := pg.Begin(ctx, s.mainPool)
 	if err != nil {
 		return effects, err
 	}
@@ -220,7 +220,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 			return effects, err
 		}
 	}
-	return effects, pg.Commit(ctx, tx)
+	return effects, tx.Commit(ctx)
 }
 
 // EndOperation marks an operation as finished, without changing its counters or any job.

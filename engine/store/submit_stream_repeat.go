@@ -70,7 +70,7 @@ func (s *Store) resolveDoubtfulStream(ctx context.Context, id uid.Workflow, dige
 // hasDurableGraph reports whether a graph with this id and digest is stored. Its transaction writes a commit record, so
 // its COMMIT waits for the standby, which may not have confirmed the graph's own COMMIT yet.
 func (s *Store) hasDurableGraph(ctx context.Context, id uid.Workflow, digest []byte) (bool, error) {
-	tx, err := s.mainPool.Begin(ctx)
+	tx, err := pg.Begin(ctx, s.mainPool)
 	if err != nil {
 		return false, err
 	}
@@ -83,7 +83,7 @@ func (s *Store) hasDurableGraph(ctx context.Context, id uid.Workflow, digest []b
 	if err := q.WriteCommitRecord(ctx); err != nil {
 		return false, err
 	}
-	if err := pg.Commit(ctx, tx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		return false, err
 	}
 	return len(rows) == 1 && bytes.Equal(rows[0].Digest, digest), nil

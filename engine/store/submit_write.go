@@ -29,7 +29,7 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if len(lone) == 0 && fitOneRoundTrip(graphs) {
 		return s.writeSmallGraphs(ctx, graphs)
 	}
-	tx, err := s.flushPool.Begin(ctx)
+	tx, err := pg.Begin(ctx, s.flushPool)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if len(duplicates) > 0 {
 		return errRepeated
 	}
-	if err := pg.Commit(ctx, tx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		return err
 	}
 	for _, p := range group {
@@ -182,7 +182,7 @@ func (s *Store) writeIdempotently(ctx context.Context, group []*create.Plan) err
 
 // writeInTx calls write in a transaction, commits, and marks the plans that write has returned as created.
 func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(context.Context, pgx.Tx, []*create.Plan) ([]*create.Plan, []settleEffects, error)) error {
-	tx, err := s.flushPool.Begin(ctx)
+	tx, err := pg.Begin(ctx, s.flushPool)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 			return err
 		}
 	}
-	if err := pg.Commit(ctx, tx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		return err
 	}
 	for _, p := range created {

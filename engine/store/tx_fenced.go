@@ -13,18 +13,12 @@ import (
 // InFencedTx calls do in a transaction that begins with the fence, and commits. After model.ErrDoubt, the transaction may be
 // durable or not. After any other error, nothing has been written.
 func (s *Store) InFencedTx(ctx context.Context, reign model.Reign, do func(tx pgx.Tx) error) error {
-	tx, err := s.flushPool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback(context.WithoutCancel(ctx))
-	if _, err := tx.Exec(ctx, db.FenceSQL, int64(reign.Epoch), reign.Timeline); err != nil {
-		return wrapIfFenced(err)
-	}
-	if err := do(tx); err != nil {
-		return err
-	}
-	return pg.Commit(ctx, tx)
+	return pg.InTx(ctx, s.flushPool, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, db.FenceSQL, int64(reign.Epoch), reign.Timeline); err != nil {
+			return wrapIfFenced(err)
+		}
+		return do(tx)
+	})
 }
 
 // Pipeline sends the fence, the statements that queue adds, and the COMMIT in one round trip. So the statements cannot

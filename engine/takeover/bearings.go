@@ -91,7 +91,7 @@ func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Cloc
 }
 
 func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted ClockTracker) (Bearings, error) {
-	tx, err := r.pool.Begin(ctx)
+	tx, err := pg.Begin(ctx, r.pool)
 	if err != nil {
 		return Bearings{}, err
 	}
@@ -140,7 +140,7 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Cloc
 		return bearings, err
 	}
 	bearings.Now = seen.Time
-	if err := pg.Commit(ctx, tx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		return bearings, err
 	}
 	if moved != "" {

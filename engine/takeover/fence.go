@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -113,7 +111,7 @@ func (r *Reader) Takeover(ctx context.Context, cluster uid.Workflow, epoch uint6
 
 // tryTakeover is one transaction of Takeover. It waits for the fence's lock no longer than wait.
 func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch uint64, wait time.Duration) (floor uint64, err error) {
-	tx, err := r.pool.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	tx, err := pg.Begin(ctx, r.pool)
 	if err != nil {
 		return 0, err
 	}
@@ -155,7 +153,7 @@ func (r *Reader) tryTakeover(ctx context.Context, cluster uid.Workflow, epoch ui
 	if err := q.SetFence(ctx, db.SetFenceParams{Cluster: &cluster, Epoch: int64(epoch)}); err != nil {
 		return 0, err
 	}
-	return 0, pg.Commit(ctx, tx)
+	return 0, tx.Commit(ctx)
 }
 
 // checkOwner refuses a database that another cluster owns.

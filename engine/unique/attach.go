@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
@@ -17,7 +18,7 @@ import (
 
 // Join calls Wait in a transaction of its own.
 func (k *Keys) Join(ctx context.Context, sub *model.Submission, holder uid.Workflow) (result model.Submitted, err error) {
-	err = pgx.BeginFunc(ctx, k.pool, func(tx pgx.Tx) (err error) {
+	err = pg.InTx(ctx, k.pool, func(tx pgx.Tx) (err error) {
 		result, err = Wait(ctx, tx, sub, holder)
 		return err
 	})

@@ -136,7 +136,7 @@ func (k *Keys) replaceInInbox(ctx context.Context, subs []model.Submission, hold
 	if err != nil {
 		return false, err
 	}
-	err = pgx.BeginFunc(ctx, k.pool, func(tx pgx.Tx) error {
+	err = pg.InTx(ctx, k.pool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		locked, err := q.LockKey(ctx, db.LockKeyParams{Key: u.Key, Holder: holder})
 		if err != nil || len(locked) == 0 {
