@@ -26,6 +26,8 @@ func (r *reader) target(n *yaml.Node) *heddlev1.Target {
 		t.Id = r.withInputs(at["id"], "id")
 		t.Unique = r.withInputs(at["unique"], "unique")
 		t.Path = r.withInputs(at["path"], "path")
+		r.checkNoZeroByte(at["unique"], "unique", t.Unique)
+		r.checkNoZeroByte(at["path"], "path", t.Path)
 	}
 	if len(r.mistakes) == before {
 		r.checkTarget(n, t)

@@ -127,13 +127,22 @@ func (r *reader) entry(p pair) *Entry {
 	case "ask":
 		r.ask(e, at)
 	case "signal":
-		e.Wait = &heddlev1.WaitSpec{Signal: r.withInputs(at["signal"], "signal"), For: r.duration(at["within"], "within")}
+		e.Wait = &heddlev1.WaitSpec{Signal: r.signal(at["signal"]), For: r.duration(at["within"], "within")}
 	case "ended":
 		e.Wait = &heddlev1.WaitSpec{Ended: r.target(at["ended"]), For: r.duration(at["within"], "within")}
 	default:
 		r.sleep(e, at["sleep"])
 	}
 	return e
+}
+
+func (r *reader) signal(n *yaml.Node) string {
+	name := r.withInputs(n, "signal")
+	r.checkNoZeroByte(n, "signal", name)
+	if len(name) > bounds.Text {
+		r.fault(n, "signal has %d bytes; the limit is %d", len(name), bounds.Text)
+	}
+	return name
 }
 
 func (r *reader) after(e *Entry, n, need *yaml.Node) {
@@ -193,6 +202,7 @@ func (r *reader) ask(e *Entry, at map[string]*yaml.Node) {
 
 func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	e.Kind = r.name(at["kind"], "kind")
+	r.checkNoZeroByte(at["kind"], "kind", e.Kind)
 	if e.Kind == placeholder.Kind {
 		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a kind of your own", e.Kind)
 	}

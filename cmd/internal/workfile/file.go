@@ -90,6 +90,9 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	if strings.Contains(f.Name, "${") {
 		r.fault(at["name"], "name cannot have placeholders")
 	}
+	if !r.byJob { // only the file that is submitted gives its name to the run
+		r.checkNameOfRun(at["name"])
+	}
 	r.inputs(root, at["inputs"], inputs)
 	f.Limits, f.Schedule = r.limits(at["limits"]), r.schedule(at["schedule"])
 	for _, p := range r.pairs(at["jobs"], "jobs") {
@@ -107,6 +110,13 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.warnOfEarlyLists()
 	if r.byJob && at["schedule"] != nil {
 		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move it to the file that has the job")
+	}
+}
+
+func (r *reader) checkNameOfRun(n *yaml.Node) {
+	r.checkNoZeroByte(n, "name", r.file.Name)
+	if strings.Contains(r.file.Name, "/") {
+		r.fault(n, "name: %q contains a slash, which separates the names of a path; use another character, such as -", r.file.Name)
 	}
 }
 
@@ -143,6 +153,7 @@ func (r *reader) once(n *yaml.Node) {
 		r.fault(n, "set once or schedule, not both")
 	default:
 		f.Once = r.withInputs(n, "once")
+		r.checkNoZeroByte(n, "once", f.Once)
 		if len(f.Once) > bounds.Text {
 			r.fault(n, "once has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}

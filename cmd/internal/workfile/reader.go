@@ -231,6 +231,13 @@ func (r *reader) name(n *yaml.Node, what string) string {
 	return s
 }
 
+// checkNoZeroByte refuses a value that an engine cannot store. In double quotes, YAML reads \0 as such a byte.
+func (r *reader) checkNoZeroByte(n *yaml.Node, what, value string) {
+	if strings.ContainsRune(value, 0) {
+		r.fault(n, `%s: %q contains a zero byte; inside double quotes, \ is special, so use single quotes`, what, value)
+	}
+}
+
 func (r *reader) number(n *yaml.Node, what string, least, most int) int32 {
 	s, ok := r.needed(n, what)
 	if !ok {

@@ -24,6 +24,8 @@ func (r *reader) sleep(e *Entry, n *yaml.Node) {
 	switch {
 	case err != nil:
 		r.fault(n, "sleep: %q is not a duration such as 90s, 1h30m or 3d, or a time such as %s", text, r.now.AddDate(0, 0, 1).Format(time.DateOnly)+"T09:00")
+	case until.Unix() < 0 || until.UTC().Year() > 9999:
+		r.fault(n, "sleep: %q is not a time from 1970 to 9999; check the year", text)
 	case r.file.Schedule != nil:
 		r.fault(n, "sleep: in a file with a schedule it needs a duration such as 10m, because all runs would share one time")
 	case when.HasPassed(until, r.now):
