@@ -54,9 +54,18 @@ func (t Token) Line() string {
 		line += " " + t.Scope.String()
 	}
 	if !t.Expires.IsZero() {
-		line += " expires=" + t.Expires.UTC().Format(time.RFC3339)
+		line += " expires=" + formatExpiry(t.Expires)
 	}
 	return line
+}
+
+// formatExpiry writes a time in UTC and in whole seconds. At the ends of the calendar, that could give a year of five digits
+// or the zero time, which parseExpiry refuses. Such a time is written as it was given.
+func formatExpiry(at time.Time) string {
+	if year := at.UTC().Year(); year <= 1 || year > 9999 {
+		return at.Format(time.RFC3339Nano)
+	}
+	return at.UTC().Format(time.RFC3339)
 }
 
 // HasExpired reports whether the token is refused at the time now.
