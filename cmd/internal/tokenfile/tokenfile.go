@@ -43,7 +43,7 @@ func Read(path string) (*File, error) {
 
 // isUTF16 reports whether the file was saved as UTF-16. A change writes such a file anew, as UTF-8.
 func (f *File) isUTF16() bool {
-	return strings.Contains(f.saved, "\x00") || f.saved == "\xff\xfe" || f.saved == "\xfe\xff"
+	return strings.Contains(f.saved, "\x00") || strings.HasPrefix(f.saved, "\xff\xfe") || strings.HasPrefix(f.saved, "\xfe\xff")
 }
 
 // Newest returns the last token with a name.
