@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -74,6 +75,9 @@ func Read(words []string, now time.Time) (*heddlev1.JobFilter, error) {
 		}
 		if strings.TrimSpace(value) == "" {
 			return nil, fmt.Errorf("%s: is empty; write %s", name, examples[name])
+		}
+		if !utf8.ValidString(value) {
+			return nil, fmt.Errorf("%s: %q is not text in UTF-8; set the terminal or the script to that encoding", name, value)
 		}
 		if first, twice := seen[name]; twice {
 			return nil, fmt.Errorf("%q and %q both set %s:, but a job has to match all words; use one of them, and put a value with spaces in quotes", first, word, name)
