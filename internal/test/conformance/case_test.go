@@ -47,8 +47,6 @@ type testCase struct {
 
 	group string
 	text  string // the whole case as JSON
-	// countsSlowStop lets a play go on to its checks, however long the stop of the actor has taken.
-	countsSlowStop bool
 }
 
 // setup is what a case needs of its stage.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // journal gathers what the actors and their proxies do during one play, and holds what the case has planned for them.
@@ -129,14 +130,10 @@ func (j *journal) await(condition func() bool) error {
 	})
 }
 
-// poll checks a condition at growing intervals, until it is true or the play has ended.
+// poll waits until a condition is true or the play has ended.
 func (j *journal) poll(condition func() bool) error {
-	for pause := time.Millisecond; !condition(); pause = min(2*pause, 50*time.Millisecond) {
-		select {
-		case <-time.After(pause):
-		case <-j.ctx.Done():
-			return context.Cause(j.ctx)
-		}
+	if await.Poll(j.ctx, await.True(condition)) != nil {
+		return context.Cause(j.ctx)
 	}
 	return nil
 }

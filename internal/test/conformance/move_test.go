@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"syscall"
-	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/conformance/goactor"
@@ -60,12 +59,10 @@ func (p *play) act(action string) (err error) {
 	case "take-leases": // the engine takes them back, since this heartbeat names none
 		_, err = p.stage.callEngine("WorkerService/Heartbeat", object{"session": tested.session.Load(), "pollsClosed": tested.lastGrant.Load()})
 	case "drain":
-		p.stopAskedAt = time.Now()
-		actor.mayExit.Store(true)
+		actor.expectStop()
 		_, err = p.stage.callEngine("SessionService/Drain", object{"session": tested.session.Load()})
 	case "terminate":
-		p.stopAskedAt = time.Now()
-		actor.mayExit.Store(true)
+		actor.expectStop()
 		err = actor.command.Process.Signal(syscall.SIGTERM)
 	case "await-exit":
 		err = p.awaitExit(actor)
@@ -88,9 +85,6 @@ func (p *play) awaitExit(actor *process) error {
 	case <-actor.ended:
 	case <-p.ctx.Done():
 		return context.Cause(p.ctx)
-	}
-	if time.Since(p.stopAskedAt) > maxStop && !p.testCase.countsSlowStop {
-		return errSlowStop
 	}
 	if !actor.command.ProcessState.Success() {
 		return fmt.Errorf("the actor has ended with %v, want 0", actor.command.ProcessState)

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -25,18 +24,10 @@ type play struct {
 	stage     *stage
 	testCase  *testCase
 	variables map[string]string
-
-	stopAskedAt time.Time // when a move has asked the actor to stop
 }
 
 // errFaultNotReached means that a play has ended as it should, but before one of its faults was due.
 var errFaultNotReached = errors.New("the actor has not made the call at which a fault was to happen")
-
-// maxStop is how long a stopping worker waits for the engine before it may exit without its last calls.
-const maxStop = 5 * time.Second
-
-// errSlowStop means that a play shows nothing, because the stop has taken so long that the worker was free to give up.
-var errSlowStop = fmt.Errorf("the actor's stop has taken more than %v", maxStop)
 
 func (p *play) run() error {
 	copies, err := p.submit()

@@ -9,6 +9,9 @@ import (
 	"os/exec"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/test/await"
 )
 
 // checkout is the root of the repository, from the folder of this package.
@@ -38,6 +41,8 @@ type process struct {
 	lacks   chan []string // gets its first line
 	ended   chan struct{} // closed once it has exited, and its output is read
 	mayExit atomic.Bool
+	// stopAskedAt is when a move has asked the actor to stop, or nil.
+	stopAskedAt atomic.Pointer[time.Time]
 
 	inputMu sync.Mutex
 	input   io.WriteCloser
@@ -47,6 +52,7 @@ type process struct {
 func startProcess(actor program, env []string, current func() *journal) (*process, error) {
 	command := exec.Command("sh", "-c", "exec "+actor.command)
 	command.Dir = checkout
+	command.WaitDelay = await.Patience // A child of the actor may keep its standard error open.
 	command.Env = append(os.Environ(), env...)
 	command.Stderr = writerFunc(func(text []byte) { current().note("%s logs: %s", actor.name, text) })
 	input, err := command.StdinPipe()
@@ -101,6 +107,21 @@ func (p *process) send(command any) {
 	p.inputMu.Lock()
 	defer p.inputMu.Unlock()
 	_, _ = fmt.Fprintf(p.input, "%s\n", toJSON(command)) // readUntilExit reports an actor that has ended
+}
+
+// expectStop is called before the actor is asked to stop.
+func (p *process) expectStop() {
+	p.stopAskedAt.Store(new(time.Now()))
+	p.mayExit.Store(true)
+}
+
+// reportsAtStop is how long a stopping worker waits for the answers to its last reports.
+const reportsAtStop = 5 * time.Second
+
+// mayHaveGivenUp reports whether the actor has been stopping for so long that it need not wait for its reports any longer.
+func (p *process) mayHaveGivenUp() bool {
+	asked := p.stopAskedAt.Load()
+	return asked != nil && time.Since(*asked) >= reportsAtStop
 }
 
 // kill ends the process as a crash does. Closing its input also ends an actor that a wrapper has started.

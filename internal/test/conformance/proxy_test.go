@@ -35,6 +35,7 @@ type proxy struct {
 	session   atomic.Uint64 // that of the actor's newest poll
 	lastGrant atomic.Uint64 // the number of the last poll that has got jobs
 	polls     sync.Map      // has the session and the number of every poll
+	reports   atomic.Int64  // the calls of Report that the engine has not yet answered
 	crashing  sync.Mutex    // held while a fault replaces the actor
 }
 
@@ -112,7 +113,7 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, engine string) {
 		panic(http.ErrAbortHandler)
 	}
 	p.observeRequest(c)
-	res, err := p.exchange(c)
+	res, err := p.exchangeInOrder(c)
 	if err == nil {
 		p.observeResponse(c, res)
 		res, err = p.withShortLimits(c, res)
@@ -123,6 +124,23 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request, engine string) {
 	maps.Copy(w.Header(), res.header)
 	w.WriteHeader(res.status)
 	_, _ = w.Write(res.body) // the actor may have given up
+}
+
+// exchangeInOrder keeps a slow engine from changing the outcome of a stop. A worker that has waited long enough for its
+// reports closes its session. If that call overtook them, the engine would put the finished jobs back into their queue.
+func (p *proxy) exchangeInOrder(c *call) (*response, error) {
+	switch c.name() {
+	case "Report":
+		p.reports.Add(1)
+		defer p.reports.Add(-1)
+	case "CloseSession":
+		if actor := p.actor.Load(); actor != nil && actor.mayHaveGivenUp() {
+			if err := p.stage.journal.Load().poll(func() bool { return p.reports.Load() == 0 }); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return p.exchange(c)
 }
 
 // observeRequest records a request, and checks the rules that hold in every case.

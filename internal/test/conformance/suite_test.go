@@ -94,17 +94,8 @@ func (s *suite) addSubtests(t *testing.T, c *testCase) {
 	}
 }
 
-// playAlone plays a case with the suite's actor. A play with a slow stop is discarded before its checks, unless that keeps happening.
 func (s *suite) playAlone(t *testing.T, c *testCase) error {
-	const maxDiscarded = 4
-	played := *c
-	for discarded := 0; ; discarded++ {
-		played.countsSlowStop = discarded == maxDiscarded
-		if err := s.play(t, &played, cast{actors: [2]program{s.actor}}, nil); !errors.Is(err, errSlowStop) {
-			return err
-		}
-		t.Logf("%v, so the play begins anew", errSlowStop)
-	}
+	return s.play(t, c, cast{actors: [2]program{s.actor}}, nil)
 }
 
 func (s *suite) playAtEveryWrite(t *testing.T, c *testCase, action string) error {

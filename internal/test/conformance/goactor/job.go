@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -51,9 +51,9 @@ func (a *actor) runInJob(ctx context.Context, in *instruction) (any, error) {
 }
 
 func awaitFile(path string) {
-	for range time.Tick(10 * time.Millisecond) {
-		if _, err := os.Stat(path); err == nil {
-			return
-		}
-	}
+	// The wait cannot fail. The suite ends the actor if the file does not come.
+	_ = await.Poll(context.Background(), func() error {
+		_, err := os.Stat(path)
+		return err
+	})
 }
