@@ -16,7 +16,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -30,10 +31,7 @@ func TestLogin(t *testing.T) {
 	var lines []byte
 	secrets := map[engine.Role]string{}
 	for _, role := range []engine.Role{engine.RoleViewer, engine.RoleOperator, engine.RoleWorker} {
-		secret, line, err := engine.NewToken("the "+role.String(), role)
-		if err != nil {
-			secret, line, err = engine.NewToken(role.String()+"-1", role)
-		}
+		secret, line, err := engine.NewToken(role.String()+"-1", role)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -278,7 +276,11 @@ func (p *page) pressesAll(but string) (n int) {
 		if !ask[bool](p, fmt.Sprintf(`(() => { const b = %s[%d]; b?.click(); return b !== undefined; })()`, buttons, i)) {
 			return i
 		}
-		p.until(`document.querySelector("dialog[open]") === null || (document.querySelector("dialog[open] button[type=button]").click(), false)`)
+		p.idle() // A question may open only after a call.
+		if ask[bool](p, `document.querySelector("dialog[open]") !== null`) {
+			p.press(`dialog[open] button[type=button]`)
+			p.until(`document.querySelector("dialog[open]") === null`)
+		}
 	}
 }
 
@@ -319,7 +321,7 @@ func TestRestartForReadingOnly(t *testing.T) {
 	rounds.Long(t)
 	t.Parallel()
 	c := engine.DefaultConfig()
-	c.Postgres, c.DataDir, c.Listen, c.Version = pgtest.DSN(t), t.TempDir(), porttest.Addrs(t, 1)[0], "1.0.0"
+	c.Postgres, c.DataDir, c.Listen, c.Version = enginetest.Database(t), t.TempDir(), porttest.Addrs(t, 1)[0], "1.0.0"
 	c.Logger = slog.New(slog.DiscardHandler)
 	start := func() *engine.Engine {
 		t.Helper()
@@ -327,7 +329,7 @@ func TestRestartForReadingOnly(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 		defer cancel()
 		if err := e.Start(ctx); err != nil {
 			t.Fatal(err)

@@ -9,12 +9,13 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// agree answers the question on the screen with yes.
+// agree answers the question on the screen with yes, and waits for the call that follows.
 func (p *page) agree(question string) {
 	p.t.Helper()
 	p.sees(question)
 	p.press(`dialog[open] button[type=submit]:enabled`)
 	p.until(`document.querySelector("dialog[open]") === null`)
+	p.idle()
 }
 
 // failOne has one mail of a campaign fail.

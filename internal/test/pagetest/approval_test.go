@@ -16,11 +16,12 @@ import (
 // picks chooses an entry of the list with the label.
 func (p *page) picks(label, entry string) {
 	p.t.Helper()
+	p.until(labelOf(label))
 	ask[bool](p, fmt.Sprintf(`(() => {
-		const list = [...document.querySelectorAll(".field label")].find((l) => l.innerText === %q).control;
+		const list = %s.control;
 		list.value = %q;
 		return list.dispatchEvent(new Event("change", { bubbles: true }));
-	})()`, label, entry))
+	})()`, labelOf(label), entry))
 }
 
 // Before a campaign goes out, somebody with an account decides on the page, and somebody

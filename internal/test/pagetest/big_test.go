@@ -1,7 +1,6 @@
 package pagetest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -36,7 +36,8 @@ func TestHundredThousand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := http.Post(s.url+"/heddle.v1.WorkflowService/Graph", "application/json", strings.NewReader(string(body)))
+	client := http.Client{Timeout: await.Patience}
+	res, err := client.Post(s.url+"/heddle.v1.WorkflowService/Graph", "application/json", strings.NewReader(string(body)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +60,7 @@ func TestHundredThousand(t *testing.T) {
 		}
 	}
 	t.Logf("first picture after %v, answer %d bytes", first.Round(time.Millisecond), len(answer))
-	if most := rounds.Most(1500*time.Millisecond, 30*time.Second); first > most {
+	if most := rounds.Most(1500*time.Millisecond, await.Patience); first > most {
 		t.Errorf("the first picture came after %v, want %v", first, most)
 	}
 	p.sees(fmt.Sprintf("×%dK", thousands))
@@ -70,11 +71,7 @@ func TestHundredThousand(t *testing.T) {
 
 	s.crew("mailer", 500)
 	p.sees(fmt.Sprintf("of %d,002 jobs", thousands))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	if outcome, err := r.Wait(ctx); err != nil || outcome != heddle.Succeeded {
-		t.Fatal(outcome, err)
-	}
+	s.ended(r, heddle.Succeeded)
 	p.sees(fmt.Sprintf("%d,002 of %[1]d,002 jobs", thousands), "succeeded")
 	p.click("Timeline")
 	p.sees("mail.send")
@@ -100,16 +97,14 @@ func (p *page) zoomsIn() {
 			p.until(`new URLSearchParams(location.search).get("time") === null`)
 		}
 		before := ask[int](p, reads+`.length`)
-		for range deep {
-			p.types("+")
-		}
+		p.types(strings.Repeat("+", deep))
 		p.until(fmt.Sprintf(`%s.length > %d`, reads, before))
 		took := ask[float64](p, reads+`.at(-1).duration`)
 		p.t.Logf("strips of %s after %.0f ms", ask[string](p, `document.querySelector(".wf-tools .num").innerText`), took)
 		all = append(all, took)
 	}
 	// The machine has other things to do as well: the best of them tells.
-	most := rounds.Most(300*time.Millisecond, 10*time.Second)
+	most := rounds.Most(300*time.Millisecond, await.Patience)
 	if best := slices.Min(all); best > 1000*most.Seconds() {
 		p.t.Errorf("finer strips came after %.0f ms at best, want %v", best, most)
 	}
@@ -169,8 +164,7 @@ func TestKeyboardWalk(t *testing.T) {
 	p.sees("Keyboard shortcuts")
 	p.picture("keys")
 	p.types(escape)
-	p.types("g")
-	p.types("q")
+	p.types("gq")
 	p.until(`location.pathname.endsWith("/queues")`)
 	p.types("/")
 	p.until(`document.activeElement?.tagName === "INPUT"`)

@@ -1,144 +1,79 @@
 package pagetest
 
 import (
-	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 )
 
 // click clicks what bears the name, with the mouse.
 func (p *page) click(name string) {
 	p.t.Helper()
-	p.until(fmt.Sprintf(`%s(%q).length > 0`, found, name))
 	p.clickAt(fmt.Sprintf(`%s(%q)[0]`, found, name))
 }
 
-// act clicks the button of the page that has exactly this text. It waits for that button, since those of a flow appear
-// only when the engine has said which commands it would carry out.
+// act clicks the button of the page that has exactly this text.
 func (p *page) act(text string) {
 	p.t.Helper()
-	button := fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text)
-	p.until(button)
-	p.clickAt(button)
+	p.clickAt(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text))
 }
 
 // press clicks the first element that a CSS selector finds.
 func (p *page) press(selector string) {
 	p.t.Helper()
-	p.until(fmt.Sprintf(`document.querySelector(%q) !== null`, selector))
 	p.clickAt(fmt.Sprintf(`document.querySelector(%q)`, selector))
 }
 
-// clickAt clicks an element once nothing lies over it and it stays where it is:
-// what is being read may still move it. A click that came to nothing, because the
-// browser heeded no input yet or drew the element anew under the pointer, is
-// clicked again, as a person would. So is one that missed because the element has
-// moved at the last moment; the page does not get that click.
+// clickAt clicks an element once, and fails the test if the click misses.
+//
+// The page is live, so news may move an element at any moment, however long it has been at
+// rest. Finding it, pressing the button and releasing it are three messages to the browser.
+// The page is therefore held still from the first to the last.
 func (p *page) clickAt(element string) {
 	p.t.Helper()
-	late := time.After(patience)
-	for {
-		x, y := p.rest(element, late)
-		ask[bool](p, fmt.Sprintf(`(() => {
-			const e = %s, named = (n) => n.nodeName + " " + (n.getAttribute?.("aria-label") ?? n.textContent.slice(0, 60));
-			window.clicked = "nothing";
-			window.addEventListener("click", (click) => {
-				const box = e.getBoundingClientRect();
-				const hasMoved = click.x < box.left || click.x > box.right || click.y < box.top || click.y > box.bottom;
-				if (e.isConnected && hasMoved && !e.contains(click.target)) {
-					click.preventDefault();
-					click.stopPropagation();
-					return;
-				}
-				window.clicked = e.contains(click.target) ? "" : click.target.contains(e) || !e.isConnected ? "nothing" : named(click.target);
-			}, {capture: true, once: true});
-			return true;
-		})()`, element))
-		p.run(chromedp.MouseClickXY(x, y))
-		switch hit := p.clicked(); hit {
-		case "":
-			return
-		case "nothing":
-			p.t.Logf("a click on %s at %v, %v came to nothing", element, x, y)
-		default:
-			p.fail(fmt.Errorf("a click on %s at %v, %v hit %s", element, x, y, hit))
-		}
-		select {
-		case <-late:
-			p.fail(fmt.Errorf("clicks on %s come to nothing", element))
-		default:
-		}
+	x, y := p.aim(element)
+	p.run(chromedp.MouseClickXY(x, y))
+	if miss := ask[string](p, `probe.endClick()`); miss != "" {
+		p.fail(fmt.Errorf("a click on %s at %v, %v has missed: %s", element, x, y, miss))
 	}
 }
 
-// clicked is what the last click has hit instead of what it was meant for,
-// "nothing" if it is not heard of within 3 s. Another document in the place of
-// the one that was clicked was its effect.
-func (p *page) clicked() string {
-	late := time.After(3 * time.Second)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		ctx, cancel := context.WithTimeout(p.ctx, patience)
-		hit, err := chromedp.Run(ctx, chromedp.Evaluate[string](`window.clicked ?? ""`))
-		cancel()
-		if err == nil && hit != "nothing" {
-			return hit
-		}
-		select {
-		case <-tick.C:
-		case <-late:
-			return "nothing"
-		}
-	}
-}
-
-// rest waits until an element can be clicked and stays where it is, and tells
-// where its middle is.
-func (p *page) rest(element string, late <-chan time.Time) (x, y float64) {
+// aim waits until the page has settled and an element can be clicked, and returns its
+// middle. It leaves the page held.
+func (p *page) aim(element string) (x, y float64) {
 	p.t.Helper()
-	tick := time.NewTicker(30 * time.Millisecond)
-	defer tick.Stop()
-	at, free := p.middle(element)
-	for {
-		select {
-		case <-tick.C:
-		case <-late:
-			p.fail(fmt.Errorf("%s does not come to rest where it can be clicked (%v, free: %t)", element, at, free))
-		}
-		before := at
-		at, free = p.middle(element)
-		if free && slices.Equal(at, before) {
-			return at[0], at[1]
-		}
+	p.until(element)
+	type spot struct {
+		X, Y     float64
+		Obstacle string
 	}
+	p.await("cannot click "+element, func() error {
+		at, err := evaluate[spot](p, `probe.aim(() => `+element+`)`)
+		if at.Obstacle != "" {
+			return errors.New(at.Obstacle)
+		}
+		x, y = at.X, at.Y
+		return err
+	})
+	return x, y
 }
 
-// middle brings an element into view and tells where its middle is, and whether
-// it is what is seen there.
-func (p *page) middle(element string) (at []float64, free bool) {
-	p.t.Helper()
-	found := ask[[]float64](p, fmt.Sprintf(`(() => {
-		const e = %s;
-		e.scrollIntoView({block: "center", inline: "nearest"});
-		const r = e.getBoundingClientRect(), x = r.x + r.width / 2, y = r.y + r.height / 2;
-		const hit = document.elementFromPoint(x, y);
-		return [x, y, hit !== null && (e.contains(hit) || hit.contains(e)) ? 1 : 0];
-	})()`, element))
-	return found[:2], found[2] == 1
-}
-
-// offers tells whether something can be clicked that bears the name.
+// offers reports whether the settled page has something to click that bears the name.
 func (p *page) offers(name string) bool {
 	p.t.Helper()
+	p.settled()
 	return ask[bool](p, fmt.Sprintf(`%s(%q).length > 0`, found, name))
 }
 
-// types types text and keys (kb.Enter and such) at the focus.
+// types types text and keys (kb.Enter and such) at the focus. It lets the page settle first,
+// because the page binds keys and moves the focus only after it has been drawn. All keys
+// have the same time, so a slow machine cannot tear a shortcut such as "g q" apart.
 func (p *page) types(keys string) {
 	p.t.Helper()
-	p.run(chromedp.KeyEvent(keys))
+	p.idle()
+	now := input.TimeSinceEpoch(float64(time.Now().UnixMicro()) / 1e6)
+	p.run(chromedp.KeyEvent(keys, func(key *input.DispatchKeyEventParams) { key.Timestamp = now }))
 }

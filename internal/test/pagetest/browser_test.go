@@ -2,7 +2,7 @@ package pagetest
 
 import (
 	"context"
-	"errors"
+	_ "embed"
 	"flag"
 	"fmt"
 	"net/http"
@@ -17,13 +17,17 @@ import (
 	"time"
 
 	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/css"
+	"github.com/chromedp/cdproto/dom"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
+	cdppage "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -31,11 +35,14 @@ import (
 const (
 	// required in HEDDLE_BROWSER: a machine without a browser fails.
 	required = "required"
-	// patience is far beyond what a page takes on a busy machine.
-	patience = 3 * time.Minute
 	// outside is a name of this machine that the browser does not know as one.
 	outside = "heddle.example.com"
 )
+
+// probe lets the tests wait for the page and hold it still.
+//
+//go:embed testdata/probe.js
+var probe string
 
 var chromium struct {
 	once  sync.Once
@@ -73,6 +80,9 @@ func browser(t *testing.T) context.Context {
 		}
 		options := append(chromedp.DefaultExecAllocatorOptions[:],
 			chromedp.ExecPath(path), chromedp.Flag("host-resolver-rules", "MAP "+outside+" 127.0.0.1"), chromedp.Flag("disable-dev-shm-usage", true), chromedp.Flag("force-color-profile", "srgb"),
+			// Without a graphics card, it is much cheaper to draw in software than to imitate one.
+			chromedp.Flag("disable-gpu", true), chromedp.Flag("disable-software-rasterizer", true),
+			chromedp.WSURLReadTimeout(await.Patience),
 			chromedp.Flag("renderer-process-limit", "1"),  // per profile: to start one takes longer than most pages
 			chromedp.Flag("allow-pre-commit-input", true)) // else it drops clicks on a page whose first picture it has not shown yet
 		if os.Geteuid() == 0 {
@@ -81,7 +91,7 @@ func browser(t *testing.T) context.Context {
 		allocated, stopAllocator := chromedp.NewExecAllocator(context.Background(), options...)
 		ctx, stop := chromedp.NewContext(allocated)
 		chromium.ctx, chromium.close = ctx, func() { stop(); stopAllocator() }
-		chromium.err = chromedp.Do(ctx)
+		chromium.err = attach(ctx)
 	})
 	if chromium.err != nil {
 		if os.Getenv("HEDDLE_BROWSER") != required && chromium.ctx == nil {
@@ -92,25 +102,62 @@ func browser(t *testing.T) context.Context {
 	return chromium.ctx
 }
 
-// profiles are the tests', each with its own. Cookies do not know ports: in one profile,
-// who logs in at one engine would be logged out of another on this machine.
-var profiles sync.Map // of *testing.T: context.Context
+// profiles are lent to one test at a time. Cookies do not know ports: in a shared profile,
+// whoever logs in at one engine would be logged out of another on this machine. A profile
+// outlives its test, because its processes take longer to start than most pages.
+var profiles = struct {
+	mu   sync.Mutex
+	free []context.Context
+	lent map[*testing.T]context.Context
+}{lent: map[*testing.T]context.Context{}}
 
+// profile returns the profile of a test. It starts without cookies.
 func profile(t *testing.T) context.Context {
 	t.Helper()
-	if ctx, ok := profiles.Load(t); ok {
-		return ctx.(context.Context)
+	parent := browser(t)
+	profiles.mu.Lock()
+	defer profiles.mu.Unlock()
+	if ctx, ok := profiles.lent[t]; ok {
+		return ctx
 	}
-	ctx, cancel := chromedp.NewContext(browser(t), chromedp.WithNewBrowserContext())
-	t.Cleanup(func() {
-		cancel()
-		profiles.Delete(t)
-	})
-	if err := chromedp.Do(ctx); err != nil {
-		t.Fatal(err)
+	if len(profiles.free) == 0 {
+		ctx, _ := chromedp.NewContext(parent, chromedp.WithNewBrowserContext()) // It ends with the browser.
+		if err := attach(ctx); err != nil {
+			t.Fatal(err)
+		}
+		profiles.free = append(profiles.free, ctx)
 	}
-	profiles.Store(t, ctx)
+	ctx := profiles.free[0]
+	profiles.free = profiles.free[1:]
+	profiles.lent[t] = ctx
+	t.Cleanup(func() { returnProfile(t, ctx) })
 	return ctx
+}
+
+func returnProfile(t *testing.T, profile context.Context) {
+	ctx, cancel := context.WithTimeout(profile, await.Patience)
+	defer cancel()
+	if err := chromedp.Do(ctx, command(network.ClearBrowserCookies, cdp.Empty{})); err != nil {
+		t.Error(err)
+		return
+	}
+	profiles.mu.Lock()
+	defer profiles.mu.Unlock()
+	delete(profiles.lent, t)
+	profiles.free = append(profiles.free, profile)
+}
+
+// attach starts the browser or the tab of a new context. That lives as long as the context of
+// its first action, so the limit cannot be a deadline of the context.
+func attach(ctx context.Context) error {
+	done := make(chan error, 1)
+	go func() { done <- chromedp.Do(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(await.Patience):
+		return fmt.Errorf("the browser has not answered within %v", await.Patience)
+	}
 }
 
 // page is a tab, with what went wrong in it.
@@ -163,6 +210,9 @@ func newTab(t *testing.T, base string, l look) *page {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := attach(ctx); err != nil {
+		t.Fatal(err)
+	}
 	if err := chromedp.Listen(ctx, func(event any) { p.heed(event, own.Host) }); err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +223,9 @@ func newTab(t *testing.T, base string, l look) *page {
 			t.Error(f)
 		}
 	})
-	p.run(command(network.Enable, network.EnableParams{}), command(log.Enable, cdp.Empty{}))
+	// chromedp has the browser report on nodes and style sheets, which no test asks for.
+	p.run(command(css.Disable, cdp.Empty{}), command(dom.Disable, cdp.Empty{}))
+	p.run(command(cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: probe, RunImmediately: new(true)}))
 	p.dress(l)
 	return p
 }
@@ -189,12 +241,6 @@ func (p *page) dress(l look) {
 		command(emulation.SetTouchEmulationEnabled, emulation.SetTouchEmulationEnabledParams{Enabled: l.touch}),
 		command(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
 			{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"}}}))
-}
-
-// drawn waits until the page has been drawn as it is now.
-func (p *page) drawn() {
-	p.t.Helper()
-	ask[bool](p, `new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(() => drawn(true))))`)
 }
 
 // command is an action that sends one command of the browser's protocol.
@@ -253,10 +299,12 @@ func (p *page) refusals() []string {
 	return slices.Clone(p.refused)
 }
 
-// visit goes to a path of the page. Before a page is painted for the first time
-// the browser drops what is typed and clicked.
+// visit goes to a path of the page. It first waits for the calls of the page that it leaves,
+// since the browser would abort them. It then waits for the first paint, before which the
+// browser drops what is typed and clicked.
 func (p *page) visit(path string) {
 	p.t.Helper()
+	p.idle()
 	p.mu.Lock()
 	p.visited = path
 	p.mu.Unlock()
@@ -264,10 +312,10 @@ func (p *page) visit(path string) {
 	p.until(`performance.getEntriesByName("first-contentful-paint").length > 0`)
 }
 
-// run carries actions out within patience.
+// run carries actions out within await.Patience.
 func (p *page) run(actions ...chromedp.Action[chromedp.Void]) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	ctx, cancel := context.WithTimeout(p.ctx, await.Patience)
 	defer cancel()
 	if err := chromedp.Do(ctx, actions...); err != nil {
 		p.fail(err)
@@ -278,7 +326,7 @@ func (p *page) run(actions ...chromedp.Action[chromedp.Void]) {
 // without what stands between its first and last 1,500 characters.
 func (p *page) fail(err error) {
 	p.t.Helper()
-	p.screenshot("failure-" + strings.ReplaceAll(p.t.Name(), "/", "-"))
+	p.screenshot("failure-"+strings.ReplaceAll(p.t.Name(), "/", "-"), fastPNG)
 	const end = 1500
 	text := []rune(p.text())
 	if len(text) > 2*end {
@@ -301,37 +349,44 @@ func (p *page) told(js string) string {
 	return s
 }
 
-// ask evaluates an expression; a promise is awaited.
+// evaluate returns the value of an expression; a promise is awaited.
+func evaluate[T any](p *page, js string) (T, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, await.Patience)
+	defer cancel()
+	return chromedp.Run(ctx, chromedp.Evaluate[T](js, chromedp.EvalAwaitPromise))
+}
+
+// ask is evaluate for an expression that must not fail.
 func ask[T any](p *page, js string) T {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
-	defer cancel()
-	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](js, chromedp.EvalAwaitPromise))
+	v, err := evaluate[T](p, js)
 	if err != nil {
-		p.fail(fmt.Errorf("%s: %w", js, err))
+		p.fail(fmt.Errorf("%.500s: %w", js, err))
 	}
 	return v
 }
 
-// until waits for an expression to hold. It asks again and again from here: the
-// page's policy lets no script be made of text.
+// await is await.NoError with a failure that shows the page.
+func (p *page) await(failure string, try func() error) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.ctx, await.Patience)
+	defer cancel()
+	if err := await.Poll(ctx, try); err != nil {
+		p.fail(fmt.Errorf("%s (%w)", failure, err))
+	}
+}
+
+// until waits for an expression to hold. The expression is evaluated many times, so it must
+// not act on the page.
 func (p *page) until(js string) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
-	defer cancel()
-	tick := time.NewTicker(50 * time.Millisecond) // each question costs the page a layout
-	defer tick.Stop()
-	for {
-		holds, err := chromedp.Run(ctx, chromedp.Evaluate[bool]("!!("+js+")"))
-		if err == nil && holds {
-			return
+	p.await("never holds: "+js, func() error {
+		holds, err := evaluate[bool](p, `probe.holds(() => (`+js+`))`)
+		if err == nil && !holds {
+			return await.ErrNotYet
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			p.fail(fmt.Errorf("never holds: %s (%w)", js, errors.Join(err, ctx.Err())))
-		}
-	}
+		return err
+	})
 }
 
 // sees waits until each of the texts can be read, letter case and space aside.
@@ -342,11 +397,13 @@ func (p *page) sees(texts ...string) {
 	}
 }
 
-// misses waits until none of the texts can be read.
+// misses waits until none of the texts can be read. It lets the page settle first, because
+// a page that is still loading lacks every text.
 func (p *page) misses(texts ...string) {
 	p.t.Helper()
+	p.settled()
 	for _, s := range texts {
-		p.until(fmt.Sprintf(`!document.body.innerText.replace(/\s+/g, " ").toLowerCase().includes(%q)`, strings.ToLower(s)))
+		p.until(fmt.Sprintf(`probe.closeOverdueToasts(), !document.body.innerText.replace(/\s+/g, " ").toLowerCase().includes(%q)`, strings.ToLower(s)))
 	}
 }
 
@@ -362,12 +419,17 @@ const found = `((name) => {
     .sort((a, b) => label(a).length - label(b).length);
 })`
 
-// settled waits until nothing is being loaded, for the sake of pictures and of
-// clicks on what rows would move.
+// idle waits until no call is under way, and the page has drawn and acted on all answers.
+func (p *page) idle() {
+	p.t.Helper()
+	ask[chromedp.Void](p, `probe.settle()`)
+}
+
+// settled also waits for what the page loads in other ways: its own files, and live data.
 func (p *page) settled() {
 	p.t.Helper()
-	p.misses("Loading…")
-	p.until(`document.querySelector("[aria-busy=true]") === null`)
+	p.until(`!document.body.innerText.includes("Loading…") && document.querySelector("[aria-busy=true]") === null`)
+	p.idle()
 }
 
 // address is the page's address below its base.
@@ -392,19 +454,27 @@ func screenshots() string {
 
 // picture writes what the tab shows. Small rounds leave it out.
 func (p *page) picture(name string) {
+	p.t.Helper()
 	if rounds.All() {
-		p.screenshot(name)
+		p.idle()
+		p.screenshot(name, fastPNG)
 	}
 }
 
-func (p *page) screenshot(name string) {
-	ctx, cancel := context.WithTimeout(p.ctx, patience)
+// How a screenshot is compressed.
+var (
+	fastPNG  = cdppage.CaptureScreenshotParams{OptimizeForSpeed: new(true)}
+	smallPNG = cdppage.CaptureScreenshotParams{}
+)
+
+func (p *page) screenshot(name string, format cdppage.CaptureScreenshotParams) {
+	ctx, cancel := context.WithTimeout(p.ctx, await.Patience)
 	defer cancel()
-	png, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
+	png, err := cdp.Call(ctx, chromedp.FromContext(ctx).Target, cdppage.CaptureScreenshot, format)
 	if err == nil {
 		err = os.MkdirAll(screenshots(), 0o755)
 		if err == nil {
-			err = os.WriteFile(filepath.Join(screenshots(), name+".png"), png, 0o644)
+			err = os.WriteFile(filepath.Join(screenshots(), name+".png"), png.Data, 0o644)
 		}
 	}
 	if err != nil {

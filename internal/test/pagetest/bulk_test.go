@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -25,8 +26,7 @@ func (p *page) tick(text string) {
 func (p *page) bulk(action, question string) {
 	p.t.Helper()
 	button := fmt.Sprintf(`[...document.querySelectorAll('[aria-label="Selected jobs"] button')].find((b) => b.innerText === %q)`, action)
-	p.until(button)
-	p.settled() // rows that come in move it
+	p.settled()
 	p.clickAt(button)
 	p.agree(question)
 	p.until(`document.querySelector('[aria-label="Selected jobs"]') === null`)
@@ -68,7 +68,7 @@ func TestBulkActions(t *testing.T) {
 	p.visit("/jobs?state=failed")
 	p.tick(runs[1].ID()[28:])
 	p.bulk("Dismiss", "Dismiss 1 job?")
-	s.eventually("the job counts as succeeded", func() bool { return outcome(1) == 1 })
+	await.Until(t, "the job counts as succeeded", func() bool { return outcome(1) == 1 })
 	if n := outcome(2); n != 2 {
 		t.Errorf("the failed job that was not chosen is %d", n)
 	}
@@ -76,12 +76,15 @@ func TestBulkActions(t *testing.T) {
 	p.visit("/jobs?state=cancelled")
 	p.tick(runs[0].ID()[28:])
 	p.bulk("Delete", "Delete 1 job?")
-	s.eventually("the job is deleted", func() bool {
+	await.Until(t, "the job is deleted", func() bool {
 		return s.count(`select count(*) from heddle.finished_jobs where workflow_id = $1`, runs[0].ID()) == 0
 	})
 	if n := s.count(`select count(*) from heddle.audit where author = 'anonymous'`); n == 0 {
 		t.Error("nothing of it is in the audit")
 	}
+	await.Until(t, "the operations have ended", func() bool {
+		return s.count(`select count(*) from heddle.operations where finished_at is null`) == 0
+	})
 	if n := s.count(`select count(*) from heddle.operations where finished_at is not null and failed = 0 and author = 'anonymous'`); n != 4 {
 		t.Errorf("%d operations are on record, want 4", n)
 	}
@@ -105,12 +108,12 @@ func TestBatchCancel(t *testing.T) {
 	p.sees("0 of 5")
 	p.press(`tbody tr:first-child input[type=checkbox]`)
 	p.bulk("Cancel", "Cancel 1 job?")
-	s.eventually("one job is cancelled", func() bool { return cancelled() == 1 })
+	await.Until(t, "one job is cancelled", func() bool { return cancelled() == 1 })
 	p.visit("/batches/" + r.ID() + "/1")
 	p.sees("1 of 5")
 	p.click("Cancel")
 	p.agree("Cancel the batch mails?")
-	s.eventually("all are cancelled", func() bool { return cancelled() == 5 })
+	await.Until(t, "all are cancelled", func() bool { return cancelled() == 5 })
 	s.ended(r, heddle.Cancelled)
 	p.sees("5 of 5", "cancelled")
 }
@@ -143,21 +146,21 @@ func TestOperationStop(t *testing.T) {
 	p := open(t, s.url, "/jobs?state=scheduled&ticks=all", wide)
 	p.sees("All matching jobs are selected")
 	p.bulk("Cancel", "Cancel 3,200 jobs?")
-	s.eventually("the operation waits for the workflow", func() bool {
+	await.Until(t, "the operation waits for the workflow", func() bool {
 		return s.count(`select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`) > 0
 	})
 	var id string
 	if err := s.db.QueryRow(t.Context(), `select id from heddle.operations`).Scan(&id); err != nil {
 		t.Fatal(err)
 	}
-	p.visit("/operations/" + id) // "Show progress" leads there, above a list that still moves
+	p.visit("/operations/" + id)
 	p.click("Stop")
 	p.agree("Stop this operation?")
 	p.sees("stopping")
 	if err := held.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s.eventually("the operation has ended", func() bool {
+	await.Until(t, "the operation has ended", func() bool {
 		return s.count(`select count(*) from heddle.operations where stop and finished_at is not null`) == 1
 	})
 	p.sees("Stopped by anonymous", "Ended")
@@ -257,7 +260,7 @@ func TestAllOfAnUnknownBatch(t *testing.T) {
 	path := "/workflows/" + r.ID() + "?view=table&ticks=all&batch="
 	p := open(t, s.url, path+"mails", wide)
 	p.bulk("Cancel", "Cancel 1 job?")
-	s.eventually("the job of the batch is cancelled", func() bool {
+	await.Until(t, "the job of the batch is cancelled", func() bool {
 		return s.count(`select count(*) from heddle.finished_jobs where workflow_id = $1 and outcome = 4 and batch <> 0`, r.ID()) == 1
 	})
 	p.visit(path + "letters")

@@ -29,10 +29,11 @@ func TestLongLists(t *testing.T) {
 
 	p.visit("/jobs?state=scheduled")
 	p.sees("after-45")
-	p.until(`(() => { scrollTo(0, 900); [...document.querySelectorAll("tbody a")].find((a) => a.innerText.includes("after-30")).click(); return true })()`)
+	p.settled()
+	ask[bool](p, `(() => { scrollTo(0, 900); [...document.querySelectorAll("tbody a")].find((a) => a.innerText.includes("after-30")).click(); return true })()`)
 	p.sees("Why it is not running")
 	p.until(`/^\d{4}-\d\d-\d\d [\d:.]+ \S+ \(/.test(document.querySelector("dl.facts time").innerText)`) // with its zone
-	p.until(`(history.back(), true)`)
+	ask[bool](p, `(history.back(), true)`)
 	p.until(`scrollY === 900`)
 
 	p.tick("after-30")

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -52,6 +53,7 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 	} {
 		p.visit(address)
 		p.sees(want)
+		p.idle()
 		if ask[bool](p, `document.querySelector("tbody tr, .bulk") !== null`) {
 			t.Errorf("%s shows rows, or offers to change them", address)
 		}
@@ -60,7 +62,7 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 	// All jobs are changed only by a selection that says so.
 	p.visit("/jobs?ticks=all")
 	p.bulk("Cancel", "Cancel 4 jobs?")
-	s.eventually("all are cancelled", func() bool { return s.count(`select count(*) from heddle.finished_jobs where outcome = 4`) == 4 })
+	await.Until(t, "all are cancelled", func() bool { return s.count(`select count(*) from heddle.finished_jobs where outcome = 4`) == 4 })
 	p.visit("/operations")
 	p.click("Cancel")
 	p.sees("all jobs")
@@ -160,7 +162,7 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	p.visit("/workflows/" + r.ID() + "?view=table")
 	p.sees(why)
 	p.click("Pause")
-	s.eventually("the workflow is paused", func() bool { // leaving the page earlier would abort the call
+	await.Until(t, "the workflow is paused", func() bool {
 		return s.count(`select count(*) from heddle.workflows where flags & 1 <> 0`) == 1
 	})
 	p.visit("/batches")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -79,32 +80,28 @@ func TestHostileNames(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i, path := range []string{
+	p := newTab(t, s.url, wide)
+	for _, path := range []string{
 		"/", "/jobs", "/jobs?by=error", "/jobs/" + lone.ID(), "/batches", "/batches/" + named.ID() + "/2", "/workflows",
 		"/workflows/" + named.ID() + "?sel=1", "/workflows/" + named.ID() + "?view=table", "/workflows/" + named.ID() + "?view=events",
 		"/workflows/" + named.ID() + "?view=timeline", "/queues", "/workers",
 		"/recurring", "/recurring?view=calendar", "/recurring/schedule?name=" + unbroken, "/recurring/edit?name=" + unbroken, "/limits",
 	} {
-		p := open(t, s.url, path, wide)
+		p.visit(path)
 		p.until(`document.querySelector("main h1") !== null`)
-		looks := []look{wide, medium, tablet, narrow}
-		if !rounds.All() {
-			looks = looks[i%len(looks):][:1]
-		}
-		for _, l := range looks {
+		for _, l := range []look{wide, medium, tablet, narrow} {
 			p.dress(l)
 			p.sees("Donaudampf")
 			p.settled()
-			p.drawn()
 			if out := ask[[]string](p, spill); len(out) > 0 {
 				t.Errorf("%s, %d px: %s", path, l.width, strings.Join(out, "; "))
 				p.picture(fmt.Sprintf("hostile%s-%d", strings.NewReplacer("/", "-", "?", "-", "=", "-", unbroken, "long", named.ID(), "named", lone.ID(), "lone").Replace(path), l.width))
 			}
 		}
-		p.close()
+		p.dress(wide)
 	}
 	for _, link := range []string{markup, unbroken} { // of its kind and its queue
-		p := open(t, s.url, "/jobs/"+lone.ID(), wide)
+		p.visit("/jobs/" + lone.ID())
 		p.sees("priority")
 		p.clickAt(fmt.Sprintf(`[...document.querySelectorAll("dd a")].find((a) => a.innerText === %q)`, link))
 		p.until(`location.pathname.endsWith("/jobs")`)
@@ -160,20 +157,25 @@ func TestRowsHoldStill(t *testing.T) {
 	p.until(top + `?.innerText.startsWith("first")`)
 	p.sees("jobs ended per second", "Queue second has no worker") // which moves the table down
 	p.settled()
-	at, _ := p.middle(top)
-	if err := first.Cancel(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	x, y := p.aim(top)
+	p.run(chromedp.MouseEvent("mouseMoved", x, y))
+	ask[chromedp.Void](p, `probe.release()`)
+	// The pointer moves from before the cancel until after it, since rows only hold still for seconds.
+	cancelled := make(chan error, 1)
+	go func() { cancelled <- first.Cancel(t.Context()) }()
 	// The news has come once the row says that it is of the past.
 	n := 0
-	s.eventually("the row is shown as gone", func() bool {
+	await.Until(t, "the row is shown as gone", func() bool {
 		n++
-		p.run(chromedp.MouseEvent("mouseMoved", at[0]+float64(n%2), at[1]))
+		p.run(chromedp.MouseEvent("mouseMoved", x+float64(n%2), y))
 		if !ask[bool](p, top+`.innerText.startsWith("first")`) {
 			t.Fatal("the row has moved away below the pointer")
 		}
 		return ask[bool](p, top+`.classList.contains("gone")`)
 	})
+	if err := await.Receive(t, "the cancel returns", cancelled); err != nil {
+		t.Fatal(err)
+	}
 	p.run(chromedp.MouseEvent("mouseMoved", 5.0, 5.0))
 	p.until(top + `.innerText.startsWith("second")`)
 }
@@ -193,15 +195,11 @@ func TestCameraInAddress(t *testing.T) {
 	if a := p.address(); strings.Contains(a, "cam") {
 		t.Errorf("the address is %s before anybody has moved the graph", a)
 	}
-	p.types("+")
-	p.types("+")
-	before := ""
-	p.until(`location.hash.includes("cam=")`)
-	s.eventually("the graph rests", func() bool {
-		now := fmt.Sprint(ask[[]float64](p, card), p.address())
-		defer func() { before = now }()
-		return now == before
-	})
+	for range 2 { // The address follows each move after a while.
+		before := ask[string](p, `location.hash`)
+		p.types("+")
+		p.until(fmt.Sprintf(`location.hash.includes("cam=") && location.hash !== %q`, before))
+	}
 	there, address := ask[[]float64](p, card), p.address()
 	same := fmt.Sprintf(`document.querySelector("svg .card") !== null && %s.every((v, i) => Math.abs(v - [%v, %v, %v][i]) < 2)`, card, there[0], there[1], there[2])
 	again := open(t, s.url, address, wide)

@@ -46,7 +46,6 @@ func rowOf(table, name string) string {
 func (p *page) acts(table, name, button string) {
 	p.t.Helper()
 	b := fmt.Sprintf(`[...(%s)?.querySelectorAll("button") ?? []].find((b) => b.innerText === %q)`, rowOf(table, name), button)
-	p.until(b)
 	p.clickAt(b)
 }
 

@@ -28,7 +28,11 @@ func TestLogs(t *testing.T) {
 	})
 	load := heddle.NewKind[int, heddle.None]("load", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 2, Delays: []time.Duration{time.Millisecond}}})
 	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
-	halfway, end := make(chan struct{}), make(chan struct{})
+	// Both also end with the test, so that a failure does not leave the handler waiting.
+	halfway, passHalfway := context.WithCancel(t.Context())
+	defer passHalfway()
+	end, finish := context.WithCancel(t.Context())
+	defer finish()
 	load.Do(w, func(ctx context.Context, rows int) error {
 		if heddle.JobInfo(ctx).Attempt == 1 {
 			heddle.Logger(ctx).Error("cannot read <b>the file</b>", "name", "customers 7.csv")
@@ -36,10 +40,10 @@ func TestLogs(t *testing.T) {
 		}
 		heddle.Logger(ctx).Info("the file is there")
 		heddle.Progress(ctx, 1204, int64(rows), "customers 7.csv")
-		<-halfway
+		<-halfway.Done()
 		heddle.Progress(ctx, int64(rows), int64(rows), "customers 7.csv")
 		heddle.Logger(ctx).Info("all rows are loaded")
-		<-end
+		<-end.Done()
 		return nil
 	})
 	s.works(w)
@@ -53,7 +57,7 @@ func TestLogs(t *testing.T) {
 	p.settled()
 	p.accessible()
 	p.picture("job-log")
-	close(halfway)
+	passHalfway()
 	p.sees("5,000 of 5,000", "all rows are loaded")
 	p.visit("/batches/" + r.ID() + "/1")
 	p.sees("8,000 of 8,000")
@@ -61,7 +65,7 @@ func TestLogs(t *testing.T) {
 	p.sees("5,000 of 5,000", "all rows are loaded")
 	p.settled()
 	p.picture("inspector-log")
-	close(end)
+	finish()
 	s.ended(r, heddle.Succeeded)
 	hidden.Store(true)
 	p.visit("/jobs/" + r.ID() + "/2")

@@ -40,11 +40,13 @@ func TestWhatOpens(t *testing.T) {
 		{name: "bulk", path: "/jobs?state=failed", open: `tbody input[type=checkbox]`, inside: `[aria-label="Selected jobs"]`},
 	} {
 		t.Run(o.name, func(t *testing.T) {
+			p := newTab(t, s.url, wide)
 			for _, l := range []look{wide, wide.inTheDark()} {
 				if o.narrow {
 					l.width, l.height, l.scale, l.touch = narrow.width, narrow.height, narrow.scale, narrow.touch
 				}
-				p := open(t, s.url, o.path, l)
+				p.dress(l)
+				p.visit(o.path)
 				p.until(`document.querySelector(` + fmt.Sprintf("%q", o.open) + `) !== null`)
 				p.settled()
 				ask[bool](p, fmt.Sprintf(`document.querySelector(%q).focus(), true`, o.open))
@@ -73,7 +75,6 @@ func TestWhatOpens(t *testing.T) {
 				p.types(escape)
 				p.until(fmt.Sprintf(`document.querySelector(%q) === null`, o.inside))
 				p.until(fmt.Sprintf(`document.activeElement === document.querySelector(%q)`, o.open))
-				p.close()
 			}
 		})
 	}

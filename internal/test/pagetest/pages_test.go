@@ -78,7 +78,7 @@ func TestEveryPage(t *testing.T) {
 	}
 	for i, view := range looks {
 		t.Run(view.name, func(t *testing.T) {
-			t.Parallel()
+			// The looks do not run in parallel. They would queue behind all other tests, while the site grows old.
 			tab := newTab(t, s.url, view.look) // one for all: a tab takes as long as a page
 			for n, p := range pages {
 				if !rounds.All() && i != n%len(looks) {
@@ -87,10 +87,8 @@ func TestEveryPage(t *testing.T) {
 				tab.visit(p.path)
 				tab.sees(p.sees...)
 				tab.settled()
-				if rounds.All() {
-					tab.picture(p.name + "-" + view.name)
-					tab.accessible()
-				}
+				tab.picture(p.name + "-" + view.name)
+				tab.accessible()
 				if over := ask[float64](tab, `document.documentElement.scrollWidth - innerWidth`); over > 0 {
 					t.Errorf("%s is %v px wider than the screen", p.path, over)
 				}

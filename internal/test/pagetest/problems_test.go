@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -61,6 +62,9 @@ func TestWhatBroke(t *testing.T) {
 	}
 	p.visit("/jobs?by=error&state=retryable")
 	p.sees("capture …: 401 Unauthorized")
+	await.Until(t, "both payments wait for their second attempt", func() bool {
+		return s.count(`SELECT count(*) FROM heddle.jobs WHERE attempt = 1 AND run_at > now()`) == 2
+	})
 	check(s.db.Exec(ctx, `UPDATE heddle.jobs SET attempt = 2 WHERE attempt = 1`))
 	p.visit("/")
 	const first = `document.querySelector("table[aria-label=Problems] tbody tr")`

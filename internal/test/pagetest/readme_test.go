@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -72,7 +73,7 @@ func TestReadmePictures(t *testing.T) {
 		s.submit(charge.Job(n))
 	}
 	s.ended(done, heddle.Succeeded)
-	s.eventually("the charges have ended", func() bool {
+	await.Until(t, "the charges have ended", func() bool {
 		return s.count(`select count(*) from heddle.jobs`) == 0
 	})
 	s.submit(render.Job("the evening edition", heddle.JobOptions{RunAt: time.Now().Add(time.Hour)}))
@@ -90,7 +91,7 @@ func TestReadmePictures(t *testing.T) {
 	})
 	t.Cleanup(func() { close(gate) })
 	s.submit(campaign(400, 20))
-	s.eventually("the campaign is under way", func() bool {
+	await.Until(t, "the campaign is under way", func() bool {
 		return s.count(`select count(*) from heddle.finished_jobs f join heddle.workflows w on w.id = f.workflow_id where w.state = 1 and f.outcome = 1`) > 100
 	})
 	s.history()
@@ -107,7 +108,7 @@ func TestReadmePictures(t *testing.T) {
 		p := open(t, s.url, at.path, at.look)
 		p.sees(at.sees...)
 		p.settled()
-		p.picture("readme-" + name)
+		p.screenshot("readme-"+name, smallPNG)
 		if i, err := os.Stat(filepath.Join(screenshots(), "readme-"+name+".png")); err != nil || i.Size() > 200_000 {
 			t.Errorf("the picture %s: %v, %v, must be at most 200 kB", name, i, err)
 		}

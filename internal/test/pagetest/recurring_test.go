@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -38,16 +39,20 @@ func (s *site) recurs() {
 	if n, err := s.client.Backfill(ctx, "close-books", now.AddDate(0, 0, -3), now, heddle.OverlapAllow); err != nil || n < 2 {
 		s.t.Fatalf("%d times are made up for, %v", n, err)
 	}
-	s.eventually("past times have started", func() bool {
+	await.Until(s.t, "past times have started", func() bool {
 		return s.count(`select count(*) from heddle.schedule_fires where fate = 2`) == 0
 	})
+}
+
+// labelOf is a script that finds the label of a field by its text.
+func labelOf(text string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll(".field label")].find((l) => l.innerText === %q)`, text)
 }
 
 // writes puts a text into the field with the label, in place of what is there.
 func (p *page) writes(label, text string) {
 	p.t.Helper()
-	field := fmt.Sprintf(`[...document.querySelectorAll(".field label")].find((l) => l.innerText === %q)`, label)
-	p.until(field)
+	field := labelOf(label)
 	p.clickAt(field)
 	p.until(fmt.Sprintf(`document.activeElement === %s.control`, field))
 	ask[bool](p, `document.activeElement.select?.(), true`)
@@ -102,7 +107,7 @@ func TestSchedule(t *testing.T) {
 	p.click("Run now")
 	p.agree("Run close-books now?")
 	p.sees("Started a run of close-books", "by hand")
-	s.eventually("the run has ended", func() bool {
+	await.Until(t, "the run has ended", func() bool {
 		return s.count(`select count(*) from heddle.finished_jobs where outcome = 1`) == 1
 	})
 
@@ -111,12 +116,12 @@ func TestSchedule(t *testing.T) {
 	p.types("until the audit is over")
 	p.agree("Pause close-books?")
 	p.sees("nothing starts until it is resumed", "until the audit is over")
-	s.eventually("it is paused", row(`paused_at is not null`))
+	await.Until(t, "it is paused", row(`paused_at is not null`))
 	p.picture("recurring-paused")
 	p.click("Resume")
 	p.agree("Resume close-books?")
 	p.misses("nothing starts until it is resumed")
-	s.eventually("it goes on", row(`paused_at is null`))
+	await.Until(t, "it goes on", row(`paused_at is null`))
 
 	p.click("Backfill")
 	p.sees("will start.")
@@ -160,9 +165,7 @@ func TestHowRunsWent(t *testing.T) {
 	p := open(t, s.url, "/recurring", wide)
 	p.until(`document.querySelector("tbody .badge")?.innerText === "failed"`)
 	strip := `[...document.querySelectorAll(".fates a")].map((a) => a.getAttribute("aria-label").replace(/.*: /, "")).join("; ")`
-	if got, want := p.told(strip), "succeeded, started by hand; failed, started by hand"; got != want {
-		t.Errorf("the strip says %q, want %q", got, want)
-	}
+	p.until(strip + ` === "succeeded, started by hand; failed, started by hand"`)
 	if ask[bool](p, `new Set([...document.querySelectorAll(".fates path")].map((i) => i.getAttribute("d"))).size !== 2`) {
 		t.Error("only colours tell a failed run from one that succeeded")
 	}

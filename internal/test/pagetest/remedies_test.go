@@ -11,7 +11,6 @@ import (
 func (p *page) remedy(title, text string) {
 	p.t.Helper()
 	button := fmt.Sprintf(`[...document.querySelectorAll("table[aria-label=Problems] button")].find((b) => b.innerText === %q && b.closest("tr").innerText.includes(%q))`, text, title)
-	p.until(button)
 	p.clickAt(button)
 }
 

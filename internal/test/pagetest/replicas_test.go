@@ -1,11 +1,13 @@
 package pagetest
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -26,13 +28,16 @@ func TestReplicas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := e.Start(t.Context()); err != nil {
+		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
+		err = e.Start(ctx)
+		cancel()
+		if err != nil {
 			t.Fatal(err)
 		}
 		s.nodes[addr], s.url = e, "http://"+addr
 		t.Cleanup(func() { s.stop(addr) })
 	}
-	s.eventually("both are known", func() bool { c := s.cluster(); return c.GetDispatching() && len(c.GetMembers()) == 2 })
+	await.Until(t, "both are known", func() bool { c := s.cluster(); return c.GetDispatching() && len(c.GetMembers()) == 2 })
 	p := open(t, s.url, "/cluster", wide)
 	p.sees("they find each other in the database", "leads", "answered", "1.0.0")
 	p.settled()
@@ -40,6 +45,6 @@ func TestReplicas(t *testing.T) {
 	to := s.followers()[0]
 	p.press(`[aria-label="Actions on ` + to + `"] button`)
 	p.agree("Make " + to + " the leader?")
-	s.eventually(to+" leads", func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
+	await.Until(t, to+" leads", func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
 	p.until(`[...document.querySelectorAll("tbody tr")].some((r) => r.innerText.startsWith("` + to + `") && /\bleads\b/.test(r.innerText))`)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -16,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -45,7 +45,7 @@ func newRing(t *testing.T) *site {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	for _, id := range ids {
 		e := s.nodes[id]
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 		err := e.Start(ctx)
 		cancel()
 		if err != nil {
@@ -64,7 +64,7 @@ func newRing(t *testing.T) *site {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.db.Close)
-	s.eventually("the three nodes have a leader", func() bool {
+	await.Until(t, "the three nodes have a leader", func() bool {
 		c := s.cluster()
 		return c.GetDispatching() && len(c.GetMembers()) == len(ids)
 	})
@@ -88,7 +88,9 @@ func (s *site) stop(id string) {
 func (s *site) cluster() *heddlev1.ClusterServiceStatusResponse {
 	s.t.Helper()
 	client := heddlev1connect.NewClusterServiceClient(http.DefaultClient, s.url)
-	res, err := client.Status(s.t.Context(), connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
+	ctx, cancel := context.WithTimeout(s.t.Context(), await.Patience)
+	defer cancel()
+	res, err := client.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
 	if err != nil {
 		if connect.CodeOf(err) == connect.CodeUnavailable {
 			return nil // between two leaders
@@ -98,30 +100,20 @@ func (s *site) cluster() *heddlev1.ClusterServiceStatusResponse {
 	return res.Msg
 }
 
-// followers are the members that do not lead.
+// followers returns the members that do not lead, once there is a leader.
 func (s *site) followers() (ids []string) {
 	s.t.Helper()
-	for _, m := range s.cluster().GetMembers() {
+	var status *heddlev1.ClusterServiceStatusResponse
+	await.Until(s.t, "the cluster has a leader", func() bool {
+		status = s.cluster()
+		return status.GetLeader() != ""
+	})
+	for _, m := range status.GetMembers() {
 		if !m.GetLeader() {
 			ids = append(ids, m.GetId())
 		}
 	}
 	return slices.Sorted(slices.Values(ids))
-}
-
-// eventually polls what other processes and goroutines bring about.
-func (s *site) eventually(what string, is func() bool) {
-	s.t.Helper()
-	late := time.After(patience)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-late:
-			s.t.Fatalf("not within %v: %s", patience, what)
-		}
-	}
 }
 
 // The leadership is handed over, and a node is removed, on the page of a node.
@@ -139,14 +131,14 @@ func TestClusterActions(t *testing.T) {
 	p.press(`[aria-label="Actions on ` + to + `"] button`)
 	p.agree("Make " + to + " the leader?")
 	p.sees(to + " leads")
-	s.eventually(to+" leads", func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
+	await.Until(t, to+" leads", func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
 	p.until(`[...document.querySelectorAll("tbody tr")].some((r) => r.innerText.startsWith("` + to + `") && /\bleader\b/.test(r.innerText))`)
 
 	p.sees("Live") // behind the change of leaders as before it
 
 	// A node other than the one whose page this is.
 	gone := s.followers()[1]
-	p.until(`!document.querySelector("main .notice, .warnings")`) // what they say of the change moves the table when they go
+	p.until(`!document.querySelector("main .notice, .warnings")`) // what they say of the change goes away
 	p.press(`[aria-label="Actions on ` + gone + `"] button.danger`)
 	p.agree("Remove " + gone + " from the cluster?")
 	p.sees("Removed "+gone, "With two voters, both must be running")
@@ -227,14 +219,14 @@ func TestOperationThroughTransfer(t *testing.T) {
 	p.agree("Retry 3,000 jobs?")
 	p.click("Show progress")
 	p.sees("Retry 3,000 jobs", "running")
-	s.eventually("the operation waits for the workflow that is held", func() bool {
+	await.Until(t, "the operation waits for the workflow that is held", func() bool {
 		return s.count(`select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`) > 0
 	})
 	before, to := s.cluster().GetLeader(), s.followers()[0]
 	second := open(t, s.url, "/cluster", wide)
 	second.press(`[aria-label="Actions on ` + to + `"] button`)
 	second.agree("Make " + to + " the leader?")
-	s.eventually(to+" leads instead of "+before, func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
+	await.Until(t, to+" leads instead of "+before, func() bool { c := s.cluster(); return c.GetLeader() == to && c.GetDispatching() })
 	if n := s.count(`select count(*) from heddle.operations where finished_at is null`); n != 1 {
 		t.Fatalf("%d operations are under way behind the change of leaders, want 1", n)
 	}

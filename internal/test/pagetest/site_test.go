@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -42,7 +43,7 @@ func newSite(t testing.TB, change ...func(*engine.Config)) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 	defer cancel()
 	if err := e.Start(ctx); err != nil {
 		t.Fatal(err)
@@ -148,7 +149,7 @@ func (s *site) works(w *heddle.Worker) {
 	go func() { done <- w.Run(ctx) }()
 	s.t.Cleanup(func() {
 		stop()
-		if err := <-done; err != nil {
+		if err := await.Receive(s.t, "the worker stops", done); err != nil {
 			s.t.Error(err)
 		}
 	})
@@ -183,7 +184,7 @@ func (s *site) submit(w heddle.Work) *heddle.Run {
 // ended waits for the outcome of a run.
 func (s *site) ended(r *heddle.Run, want heddle.Outcome) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(s.t.Context(), await.Patience)
 	defer cancel()
 	got, err := r.Wait(ctx)
 	if err != nil || got != want {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -31,7 +32,7 @@ func TestRepairAndStartByHand(t *testing.T) {
 	s.works(w)
 	ships := func(want order) {
 		t.Helper()
-		if got := <-shipped; got != want {
+		if got := await.Receive(t, "the order is shipped", shipped); got != want {
 			t.Errorf("shipped %+v, want %+v", got, want)
 		}
 	}
@@ -41,7 +42,9 @@ func TestRepairAndStartByHand(t *testing.T) {
 	p := open(t, s.url, "/jobs/"+r.ID(), wide)
 	p.click("Retry with other arguments")
 	p.sees("Retry order.ship with other arguments")
-	p.until(`(() => { const t = document.querySelector("textarea"), at = t.value.indexOf("5O"); t.focus(); t.setSelectionRange(at, at + 2); return at > 0 })()`)
+	p.until(`document.querySelector("textarea").value.includes("5O")`)
+	p.settled()
+	ask[bool](p, `(() => { const t = document.querySelector("textarea"), at = t.value.indexOf("5O"); t.focus(); t.setSelectionRange(at, at + 2); return true })()`)
 	p.types("50")
 	p.accessible()
 	p.picture("retry-with")

@@ -79,7 +79,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.sees("Undo skipped:")
 
 	p.visit("/workflows/" + invoice.ID())
-	p.sees("late", "since survey", "Run now") // the button comes last, and moves the calls down
+	p.sees("late", "since survey", "Run now")
 	p.press(callRow("invoice"))
 	p.picture("stuck-answer")
 	p.click("Replace answer")

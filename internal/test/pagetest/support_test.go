@@ -220,7 +220,7 @@ func TestUnreadMessages(t *testing.T) {
 	p.click("Drop spam")
 	p.agree("Drop all unread messages of spam?")
 	p.sees("Dropped 2 messages of order-7")
-	p.until(`document.querySelectorAll(".flow-unread li").length === 1`) // the next row has moved up
+	p.until(`document.querySelectorAll(".flow-unread li").length === 1`)
 	p.click("Redirect pakced")
 	p.press(`dialog[open] input[name=signal]`)
 	ask[bool](p, `(document.activeElement.select(), true)`)

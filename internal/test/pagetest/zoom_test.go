@@ -25,7 +25,9 @@ func TestWholeTimeRightAfterZooming(t *testing.T) {
 			press("+");
 			await rest(%d);
 			press("f");
-			await rest(400);
+			await probe.settle();
+			await rest(120); // Timers fire in order, so the page's own has fired by then.
+			await probe.settle();
 			return new URLSearchParams(location.search).get("time") ?? "";
 		})()`, after))
 		if lost != "" {
