@@ -18,6 +18,7 @@ func FuzzChange(f *testing.F) {
 		"", "# no line break", "\xff\xfe", "\xff\xfe#\x00\n\x00", "\xff\xfe\x28\x20",
 		"\ufeffada admin $ # Ada's\r\n\r\nweb submitter $ queues=shop\t# the shop\r\n",
 		"web viewer $ expires=2020-01-01 # old\nweb viewer $ expires=2026-12-18T12:30:00Z\nada admin $\nweb viewer $",
+		"web viewer $ expires=2020-01-01 #\x00\nada admin $\nweb viewer $",
 	} {
 		saved := []byte(strings.ReplaceAll(text, "$", "sha256:"+strings.Repeat("ab", 32)))
 		f.Add(saved, false)

@@ -133,5 +133,8 @@ func (f *File) Rotate(next access.Token, now time.Time, overlap time.Duration) (
 }
 
 func (f *File) replace(text string) error {
+	if strings.IndexByte(text, 0) == 1 { // a comment with a zero byte has come first, and would make the file look like UTF-16
+		text = "\ufeff" + text
+	}
 	return atomicfile.Replace(f.path, []byte(f.saved), []byte(text))
 }
