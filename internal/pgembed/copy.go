@@ -2,6 +2,11 @@ package pgembed
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -20,12 +25,12 @@ func (s *Server) copyCached(ctx context.Context, fresh, pwfile string) error {
 	if err != nil {
 		return err
 	}
-	from := filepath.Join(s.cache, "initdb", strconv.Itoa(major))
+	from := filepath.Join(s.cache, "clusters", strconv.Itoa(major))
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		if err := s.initdb(ctx, fresh, pwfile, "--wal-segsize=1"); err != nil { // less to copy
 			return err
 		}
-		if err := s.createDatabase(ctx, fresh); err != nil {
+		if err := s.prepareForCopies(ctx, fresh); err != nil {
 			return err
 		}
 		return s.leaveCached(from, fresh)
@@ -44,15 +49,39 @@ func (s *Server) copyCached(ctx context.Context, fresh, pwfile string) error {
 	return s.own(fresh)
 }
 
-// createDatabase creates the database before the first start: each copy then has it.
-func (s *Server) createDatabase(ctx context.Context, data string) error {
+// prepareForCopies creates the database, and makes logins cheap, before the first start. Each copy then has both.
+func (s *Server) prepareForCopies(ctx context.Context, data string) error {
+	secret, err := quickSecret(s.password)
+	if err != nil {
+		return err
+	}
+	statements := fmt.Sprintf("create database %s\nalter role %s password '%s'\n", database, role, secret)
 	cmd := exec.CommandContext(ctx, filepath.Join(s.bin, "postgres"+exe()), "--single", "-D", data, "postgres")
 	cmd.SysProcAttr = childAttr(s.cred)
-	cmd.Dir, cmd.Stdin = data, strings.NewReader("create database "+database+"\n")
+	cmd.Dir, cmd.Stdin = data, strings.NewReader(statements)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("create database: %w: %s", err, lastLine(out))
 	}
 	return nil
+}
+
+// quickSecret returns a password in the form in which Postgres stores it for SCRAM (RFC 5803), with fewer than
+// the usual 4,096 iterations. A client repeats them at each login, and a random password gains nothing by them.
+func quickSecret(password string) (string, error) {
+	const iterations = 1000 // lib/pq refuses fewer
+	salt := []byte(rand.Text())
+	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
+	if err != nil {
+		return "", err
+	}
+	sign := func(text string) []byte {
+		mac := hmac.New(sha256.New, salted)
+		mac.Write([]byte(text))
+		return mac.Sum(nil)
+	}
+	storedKey := sha256.Sum256(sign("Client Key"))
+	encode := base64.StdEncoding.EncodeToString
+	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", iterations, encode(salt), encode(storedKey[:]), encode(sign("Server Key"))), nil
 }
 
 // leaveCached copies new data for later starts. Of several that do so at once,
