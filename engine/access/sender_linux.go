@@ -233,7 +233,7 @@ func searchProcess(pid string, wanted map[string][]holderSearch) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range files {
+	for _, f := range slices.Backward(files) { // a new socket mostly has one of the highest numbers
 		link, _ := os.Readlink(filepath.Join(dir, f)) // it is empty for a file that was closed meanwhile
 		for _, search := range wanted[link] {
 			search.verdict <- refuseRelay(pid)
