@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -19,8 +21,8 @@ import (
 // start runs an engine on the database and gives a client of it.
 func start(t *testing.T, dsn string, change func(*engine.Config)) *heddle.Client {
 	t.Helper()
-	cfg := engine.DefaultConfig()
-	cfg.Postgres, cfg.Ephemeral, cfg.Listen, cfg.Logger = dsn, true, "127.0.0.1:0", slog.New(slog.DiscardHandler)
+	cfg := embedded.Config(dsn)
+	cfg.Logger = slog.New(slog.DiscardHandler)
 	change(&cfg)
 	e, err := engine.New(cfg)
 	if err != nil {
@@ -158,7 +160,7 @@ func TestRefusedAfterTheCommit(t *testing.T) {
 		t.Errorf("the order that was mended: %v, %v", outcome, err)
 	}
 	stop()
-	if err := <-done; err != nil {
+	if err := await.Receive(t, "it ends", done); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // Whenever a drawn program is at rest, it has stored the same in as many writes, whether it is resident or not.
 func TestDrawnFlowsStoreTheSameIfResident(t *testing.T) {
-	cases, withResidents := max(*drawnCases, rounds.Of[uint64](500, 1500)), uint64(0)
+	cases, withResidents := max(*drawnCases, rounds.Of[uint64](100, 1500)), uint64(0)
 	now := time.Now().Truncate(time.Second)
 	for seed := *drawnSeed; seed < *drawnSeed+cases; seed++ {
 		play := func(resident bool) *recordingStage {

@@ -20,6 +20,8 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 )
@@ -33,8 +35,7 @@ type curl struct {
 // startEngine runs an engine on a database of its own until the test ends.
 func startEngine(t *testing.T, changes ...func(*engine.Config)) curl {
 	t.Helper()
-	cfg := engine.DefaultConfig()
-	cfg.Postgres, cfg.DataDir, cfg.Listen = enginetest.Database(t), t.TempDir(), "127.0.0.1:0"
+	cfg := embedded.Config(enginetest.Database(t))
 	cfg.Logger = slog.New(slog.DiscardHandler)
 	for _, change := range changes {
 		change(&cfg)
@@ -323,7 +324,7 @@ func TestMailForLater(t *testing.T) {
 	})
 	w := startWorker(t, c, "--smtp-addr", mail.addr, "--smtp-security", "none", "--smtp-from", "shop@example.com")
 	id := c.submit(`{"job": {"kind": "smtp", "argsJson": "{\"to\": [\"ann@b.c\", \"full@b.c\"], \"text\": \"<hello>\"}"}}`)
-	until(t, "the first job has ended", func() bool { return c.job(id, 1).State == "STATE_SUCCEEDED" })
+	await.Until(t, "the first job has ended", func() bool { return c.job(id, 1).State == "STATE_SUCCEEDED" })
 	var first sent
 	c.job(id, 1).result(t, &first)
 	if first.Recipients != 1 || first.Later["full@b.c"] != "452 4.0.0 mailbox full" {
@@ -343,20 +344,5 @@ func TestMailForLater(t *testing.T) {
 // appears waits for a file that another process makes.
 func appears(t *testing.T, path string) {
 	t.Helper()
-	until(t, path+" has appeared", func() bool { _, err := os.Stat(path); return err == nil })
-}
-
-// until waits for what another process does.
-func until(t *testing.T, what string, so func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	late := time.After(20 * time.Second)
-	for !so() {
-		select {
-		case <-tick.C:
-		case <-late:
-			t.Fatalf("still not so: %s", what)
-		}
-	}
+	await.Until(t, path+" has appeared", func() bool { _, err := os.Stat(path); return err == nil })
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/test/conformance/goactor"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rig"
 	"github.com/heddle-io/heddle/schema"
@@ -31,10 +32,7 @@ func newDatabase(t *testing.T) string {
 
 func startEngine(t *testing.T, sessionTTL time.Duration, changes ...func(*engine.Config)) engines {
 	t.Helper()
-	config := engine.DefaultConfig()
-	config.Postgres = newDatabase(t)
-	config.Listen = "127.0.0.1:0"
-	config.Ephemeral = true
+	config := embedded.Config(newDatabase(t))
 	config.SessionTTL = sessionTTL
 	config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	for _, change := range changes {

@@ -33,8 +33,9 @@ func Most(promised, patience time.Duration) time.Duration {
 	return patience
 }
 
-// atOnce is how many parallel tests of a package run at once.
-const atOnce = 8
+// atOnce is how many parallel tests of a package run at once. With more, each test lives longer
+// on a small machine, and the background work of its engine costs more than the waiting saves.
+const atOnce = 4
 
 // AtOnce lets more parallel tests run at once than there are processors, unless
 // -parallel says how many. A TestMain calls it if the tests mostly wait.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -116,9 +117,8 @@ func startOnRecording(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := engine.DefaultConfig()
-	config.Postgres, config.Listen = pgtest.DSN(t), "127.0.0.1:0"
-	config.Ephemeral, config.Adopt = true, true
+	config := embedded.Config(pgtest.DSN(t))
+	config.Adopt = true
 	config.Retention = 100 * 365 * 24 * time.Hour // the recording gets older every day
 	config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	pgtest.Exec(t, config.Postgres, string(statements))

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/drawn"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -164,13 +165,10 @@ func (s *engineStage) lastRun() *heddle.Run {
 // Settle waits until no job is due, no timer is running, all that was sent has arrived, and each stuck flow has had two more rounds.
 func (s *engineStage) Settle() {
 	firstTurn := map[string]int{}
-	tick := time.NewTicker(25 * time.Millisecond)
-	defer tick.Stop()
-	for busy := true; busy; {
+	s.check(await.Poll(s.ctx, func() error {
 		if s.paused.Swap(false) {
 			s.check(s.run.Resume(s.ctx))
 		}
-		<-tick.C
 		rows, _ := s.db.Query(s.ctx, `SELECT workflow_id || '/' || node, turn, stuck_at IS NOT NULL FROM jobs
 			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at IS DISTINCT FROM deadline_at OR expires_at < now())
 			  AND position($3::bytea IN coalesce(args, '')) = 0
@@ -179,7 +177,7 @@ func (s *engineStage) Settle() {
 		var job string
 		var turn int
 		var stuck bool
-		busy = s.paused.Load()
+		busy := s.paused.Load()
 		_, err := pgx.ForEachRow(rows, []any{&job, &turn, &stuck}, func() error {
 			if _, seen := firstTurn[job]; !seen || !stuck {
 				firstTurn[job] = turn
@@ -187,10 +185,11 @@ func (s *engineStage) Settle() {
 			busy = busy || turn < firstTurn[job]+2
 			return nil
 		})
-		if !s.check(err) {
-			return
+		if s.check(err) && busy {
+			return errors.New("the flow is not at rest")
 		}
-	}
+		return nil
+	}))
 }
 
 func (s *engineStage) Post(path, signal string, number int, value any) {

@@ -24,9 +24,6 @@ func (p *place) exported(filter *heddlev1.JobFilter) (all []*heddlev1.OpenFlow, 
 	err = openflows.Each(func(req *heddlev1.FlowServiceExportRequest) (*heddlev1.FlowServiceExportResponse, error) {
 		pages++
 		res, err := flows.Export(p.ctx, connect.NewRequest(req))
-		if connect.CodeOf(err) == connect.CodeUnavailable { // the engine asks for a repeat, as it may on a machine that stalls
-			res, err = flows.Export(p.ctx, connect.NewRequest(req))
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -161,15 +161,11 @@ func TestMailboxBelongsToTheFlow(t *testing.T) {
 			}
 			answered := make(chan error, 1)
 			go func() { answered <- post(locked) }()
-			for waiting := true; waiting; {
+			s.until("the post to the locked flow is answered", func() bool {
 				s.ok(post(other))
-				select {
-				case err := <-answered:
-					s.hasCode(connect.CodeUnavailable, "has locked the flow", err)
-					waiting = false
-				case <-time.After(100 * time.Millisecond):
-				}
-			}
+				return len(answered) > 0
+			})
+			s.hasCode(connect.CodeUnavailable, "has locked the flow", <-answered)
 			s.ok(tx.Rollback(s.ctx))
 			s.ok(post(locked))
 		},

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/oracle"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -188,15 +189,7 @@ func (p *place) refuses(want, err error) {
 
 func (p *place) until(what string, holds func() bool) {
 	p.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-p.ctx.Done():
-			p.t.Fatalf("still waiting for %s", what)
-		}
-	}
+	await.Until(p.t, what, holds)
 }
 
 func (s *scene) count(sql string, args ...any) (n int) {

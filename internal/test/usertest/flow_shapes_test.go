@@ -19,6 +19,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -153,15 +154,7 @@ func (e *flowEngine) count(t *testing.T, query string, args ...any) (n int) {
 // until waits until a query counts something.
 func (e *flowEngine) until(t *testing.T, what, query string, args ...any) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for e.count(t, query, args...) == 0 {
-		select {
-		case <-tick.C:
-		case <-e.ctx.Done():
-			t.Fatalf("still waiting for %s", what)
-		}
-	}
+	await.Until(t, what, func() bool { return e.count(t, query, args...) > 0 })
 }
 
 // call sends JSON to a method, and returns its answer, or the first message of its stream, without spaces.

@@ -86,6 +86,11 @@ func TestAFlowMakesEveryKindOfCall(t *testing.T) {
 	inner := heddle.NewFlowKind[int, int]("inner")
 	outer := heddle.NewFlowKind[int, []int]("outer", quickly)
 	tries := 0
+	// On the one slot of the flows, the large batch would take 4,500 commits in a row.
+	member := heddle.NewKind[int, int]("member")
+	p.work(heddle.WorkerConfig{Slots: 500}, func(w *heddle.Worker) {
+		member.Handle(w, func(_ context.Context, n int) (int, error) { return 2 * n, nil })
+	})
 	p.flows(func(w *heddle.Worker) {
 		inner.Handle(w, func(f *heddle.Flow, n int) (int, error) {
 			if n < 10 {
@@ -112,14 +117,14 @@ func TestAFlowMakesEveryKindOfCall(t *testing.T) {
 			many := f.Batch("many", func(_ context.Context, g *heddle.Group) {
 				first := g.Add(double.Job(0))
 				g.Batch("rest").After(first).AddAll(func(yield func(heddle.Job) bool) {
-					for i := 0; i < 4500 && yield(double.Job(i)); i++ {
+					for i := 0; i < 4500 && yield(member.Job(i)); i++ {
 					}
 				})
 			})
 			out = append(out, int(must(many.Get()).Succeeded))
 			path := many.Path() + "/rest"
 			out = append(out, must(heddle.RunStep(f, "sum", func(ctx context.Context) (sum int, err error) {
-				for m, err := range double.Results(ctx, path) {
+				for m, err := range member.Results(ctx, path) {
 					if err != nil {
 						return 0, err
 					}

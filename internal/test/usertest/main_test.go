@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
@@ -74,8 +75,8 @@ func openWith(t *testing.T, change func(*engine.Config)) *place {
 			t.Logf("the engine's complaints:\n%s", strings.Join(append(p.his.with("level=WARN"), p.his.with("level=ERROR")...), ""))
 		}
 	})
-	cfg := engine.DefaultConfig()
-	cfg.Postgres, cfg.Ephemeral, cfg.Listen, cfg.Logger = enginetest.Database(t), true, "127.0.0.1:0", p.his.logger()
+	cfg := embedded.Config(enginetest.Database(t))
+	cfg.Logger = p.his.logger()
 	change(&cfg)
 	e, err := engine.New(cfg)
 	if err != nil {

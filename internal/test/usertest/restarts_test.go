@@ -55,13 +55,14 @@ func TestStartWithinWithoutWorkers(t *testing.T) {
 		t.Fatal(err)
 	}
 	var late string
-	for tick := time.Tick(100 * time.Millisecond); late == ""; <-tick {
+	p.until("a time is missed", func() bool {
 		for _, f := range p.statusOf("night").Fires {
 			if f.Fate == heddle.FateMissed && f.Run != "" {
 				late = f.Run
 			}
 		}
-	}
+		return late != ""
+	})
 	p.ends(p.c.Run(late), heddle.Cancelled)
 	ran := make(chan struct{}, 1000)
 	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
@@ -138,15 +139,16 @@ func TestProgressIsNeitherOldNorEarly(t *testing.T) {
 	s := openScripts(t)
 	reaches := func(run *heddle.Run, path string, want heddle.JobProgress) {
 		s.t.Helper()
-		tick := time.NewTicker(20 * time.Millisecond)
-		defer tick.Stop()
-		for got := (heddle.JobProgress{Done: -1}); got != want; <-tick.C {
-			now, err := run.Progress(s.ctx, path)
+		await.NoError(s.t, "the progress of "+path, func() error {
+			got, err := run.Progress(s.ctx, path)
 			if err != nil {
-				s.t.Fatalf("progress of %q is %+v, want %+v: %v", path, got, want, err)
+				s.t.Fatal(err)
 			}
-			got = now
-		}
+			if got != want {
+				return fmt.Errorf("it is %+v, want %+v", got, want)
+			}
+			return nil
+		})
 	}
 	s.run("early", func(*testing.T) {
 		work := s.job("", func(ctx context.Context) (int, error) { heddle.Progress(ctx, 100, 100, ""); return 0, nil })

@@ -1,0 +1,25 @@
+// Package embedded configures the engine that a test runs inside its own process, if the test is
+// not about the configuration. It starts no goroutines.
+package embedded
+
+import (
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// fewestConns is the smallest number of connections that an engine uses.
+const fewestConns = 6
+
+// Config returns the configuration of an engine on a database and a free port, with its log in memory.
+func Config(dsn string) engine.Config {
+	config := engine.DefaultConfig()
+	config.Postgres = dsn
+	config.Ephemeral = true
+	config.Listen = "127.0.0.1:0"
+	// Postgres plans each statement anew on each connection, which costs more than the work of most tests.
+	config.MaxConns = rounds.Of(fewestConns, config.MaxConns)
+	// By default, an engine gives up a Postgres that is silent for three seconds, and fails the calls
+	// that wait for it. A machine that runs many tests can stall for that long.
+	config.RaftProfile = "wan"
+	return config
+}
