@@ -40,6 +40,7 @@ func tablesWith(t *testing.T, dsn, text string) []string {
 
 // The commands of SECURITY.md leave nothing of a person, and the audit still says who did what.
 func TestErasingAPersonKeepsTheAudit(t *testing.T) {
+	t.Parallel()
 	const person = "ada@example.com"
 	var dsn string
 	var log logtest.Log

@@ -13,6 +13,7 @@ import (
 )
 
 func TestCodecKeysAreMadeAndRotated(t *testing.T) {
+	t.Parallel()
 	o := &office{t: t, dir: t.TempDir()}
 	path := filepath.Join(o.dir, "heddle.keys")
 	wantInUse := func(name string) {
@@ -51,6 +52,7 @@ func encryptedOffice(t *testing.T) (o *office, keys string, withKeys func(args .
 }
 
 func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
+	t.Parallel()
 	o, keys, withKeys := encryptedOffice(t)
 	const list = "n,email,illness\n1,ann@example.com,measles\n"
 	o.write("people.csv", list)
@@ -87,6 +89,7 @@ func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
 }
 
 func TestCodecKeysInOtherCommands(t *testing.T) {
+	t.Parallel()
 	o, keys, withKeys := encryptedOffice(t)
 	id := strings.TrimSpace(withKeys("run", "--no-wait", o.write("visit.json", `{"submissions": [{"flow": {"kind": "visit", "argsJson": "{\"illness\": \"measles\"}"}}]}`)).out)
 	o.want(withKeys("post", id, "note", "illness=measles"), exitDone)

@@ -15,8 +15,8 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// completeTime is how long somebody who pressed the tab key waits.
-const completeTime = time.Second
+// completeTime is how long somebody who pressed the tab key waits. The tests have more patience.
+var completeTime = time.Second
 
 func (p *program) completion() *cobra.Command {
 	shells := map[string]func(*cobra.Command, io.Writer) error{

@@ -8,14 +8,17 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/mailcatch"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -36,7 +39,12 @@ func startDev(t *testing.T, dir string, flags ...string) *devProcess {
 	d := &devProcess{transcript: newTranscript(), cmd: exec.Command(self, append([]string{"dev", "--data-dir", dir, "--listen", "127.0.0.1:0"}, flags...)...)}
 	d.cmd.Args[0], d.cmd.Stdout, d.cmd.Stderr = "heddle", d.transcript, d.transcript
 	d.cmd.Env = append(os.Environ(), "HEDDLE_ENGINE=prod", "HEDDLE_TOKEN=for-prod") // neither is meant for it
-	if err := d.cmd.Start(); err != nil {
+	// A program inherits the signals that its parent ignores, as under nohup, but not those that its parent handles.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	err = d.cmd.Start()
+	signal.Stop(hangups)
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -58,6 +66,8 @@ func (d *devProcess) stop(t *testing.T, with syscall.Signal) {
 	if err := d.cmd.Process.Signal(with); err != nil {
 		t.Error(err)
 	}
+	giveUp := time.AfterFunc(await.Patience, func() { _ = d.cmd.Process.Kill() }) // Wait then returns an error
+	defer giveUp.Stop()
 	if err := d.cmd.Wait(); err != nil && with != syscall.SIGKILL {
 		t.Errorf("%v\n%s", err, d)
 	}
@@ -93,6 +103,7 @@ func provider(t *testing.T) (addr string, mails *mailcatch.Store) {
 }
 
 func TestDev(t *testing.T) {
+	t.Parallel()
 	rounds.Usual(t)
 	dir, err := os.MkdirTemp("", "heddle-dev-test-")
 	if err != nil {
@@ -148,7 +159,7 @@ func TestDev(t *testing.T) {
 	d = startDev(t, dir, append(realFlags, "--catch-mail", "--listen", strings.TrimPrefix(caughtURL, "http://"))...)
 	wantSaid(t, d.url, "show "+halfSent, exitRefused, "not found")
 	wantSaid(t, d.url, "trigger "+trial, exitDone)
-	if code := <-watched; code != exitDone || sent.Count() != 1 {
+	if code := await.Receive(t, "the end of watch", watched); code != exitDone || sent.Count() != 1 {
 		t.Errorf("%d mails were sent; exit code of watch: %d\n%s", sent.Count(), code, watching)
 	}
 	d.wantCaught(t, "2 mails caught")
@@ -156,6 +167,7 @@ func TestDev(t *testing.T) {
 
 // A wrong command line starts nothing.
 func TestDevRefuses(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	for flags, says := range map[string]string{
 		"--smtp-user shop":             "--smtp-user shop needs --smtp-addr",

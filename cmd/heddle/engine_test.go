@@ -15,6 +15,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
@@ -22,20 +24,20 @@ import (
 // startEngine starts an engine, and returns its address with a client of it.
 func startEngine(t *testing.T, change func(*engine.Config)) (string, *Client) {
 	t.Helper()
-	c := engine.DefaultConfig()
-	c.Postgres, c.DataDir, c.Listen, c.Version = Database(t), t.TempDir(), "127.0.0.1:0", "9.9.9"
+	c := embedded.Config(Database(t))
+	c.Version = "9.9.9"
 	change(&c)
 	e, err := engine.New(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	defer cancel()
 	if err := e.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), await.Patience)
 		defer cancel()
 		if err := e.Stop(ctx); err != nil {
 			t.Error(err)
@@ -58,6 +60,7 @@ func letters(c *Client, emails int, more ...*heddlev1.NodeSpec) string {
 }
 
 func TestShowAndExplain(t *testing.T) {
+	t.Parallel()
 	url, c := startEngine(t, func(*engine.Config) {})
 	env := []string{"HEDDLE_ENGINE=" + url}
 	id := letters(c, 2)
@@ -111,6 +114,7 @@ func TestShowAndExplain(t *testing.T) {
 }
 
 func TestSignal(t *testing.T) {
+	t.Parallel()
 	url, c := startEngine(t, func(*engine.Config) {})
 	wait := func(name, signal string, after ...*heddlev1.ParentRef) *heddlev1.NodeSpec {
 		return &heddlev1.NodeSpec{Name: name, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Signal: signal, For: durationpb.New(time.Hour)}}, After: after}
@@ -159,6 +163,7 @@ func newToken(t *testing.T) (secret, file string) {
 }
 
 func TestTokens(t *testing.T) {
+	t.Parallel()
 	secret, tokens := newToken(t)
 	url, _ := startEngine(t, func(c *engine.Config) { c.Tokens = tokens })
 	for _, c := range []struct {
@@ -266,6 +271,7 @@ func TestExamples(t *testing.T) {
 
 // The script completes in a bash that has nothing else.
 func TestCompletionInBash(t *testing.T) {
+	t.Parallel()
 	rounds.Usual(t)
 	dir := t.TempDir()
 	self, err := os.Executable()

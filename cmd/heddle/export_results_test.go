@@ -31,6 +31,7 @@ func coupons(url, more string) string {
 }
 
 func TestExportedResultsFeedTheNextFile(t *testing.T) {
+	t.Parallel()
 	o, url := newOffice(t), couponServer(t)
 	o.write("people.csv", people("plain", "ada", "nobody"))
 	file := o.write("coupons.yaml", "name: coupons\nonce: coupons\njobs:\n"+coupons(url, ""))

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	c := sdkClient(t, url)
 	plan, trip, next := heddle.NewFlowKind[int, int]("plan"), heddle.NewFlowKind[int, int]("trip"), heddle.NewSignal[heddle.None]("next")

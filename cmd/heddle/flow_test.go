@@ -51,6 +51,7 @@ func exampleCart(t *testing.T, url string) string {
 }
 
 func TestPostToAFlowAndShowIt(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	c := sdkClient(t, url)
 	cart, item := heddle.NewFlowKind[heddle.None, heddle.None]("cart"), heddle.NewSignal[map[string]string]("item")
@@ -123,6 +124,7 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 }
 
 func TestExportFlows(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	id := exampleCart(t, url)
 	if _, err := sdkClient(t, url).Submit(t.Context(), heddle.NewFlowKind[int, int]("other").Job(1)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -63,15 +64,17 @@ func newSales(t *testing.T, url string) *sales {
 // start starts a flow, and waits until its explanation has a text.
 func (s *sales) start(trouble, text string) *heddle.Run {
 	run, err := s.c.Submit(s.t.Context(), s.sell.Job(sale{trouble, time.Now().UnixNano()}))
-	for tick := time.Tick(20 * time.Millisecond); err == nil; <-tick {
-		var why []heddle.Reason
-		why, err = run.Explain(s.t.Context(), "")
-		if strings.Contains(fmt.Sprint(why), text) {
-			return run
-		}
+	if err != nil {
+		s.t.Fatal(err)
 	}
-	s.t.Fatal(err)
-	return nil
+	await.Until(s.t, "the explanation says: "+text, func() bool {
+		why, err := run.Explain(s.t.Context(), "")
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		return strings.Contains(fmt.Sprint(why), text)
+	})
+	return run
 }
 
 func (s *sales) stuck(trouble string) string { return s.start(trouble, "its next round is due").ID() }
@@ -86,6 +89,7 @@ func (s *sales) refundFailed() string {
 }
 
 func TestStuckFlowsAndMarks(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	s := newSales(t, url)
 	invoice, resize, check := s.stuck("invoice"), s.stuck("resize"), s.stuck("check")

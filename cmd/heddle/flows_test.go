@@ -7,6 +7,7 @@ import (
 
 // A name from data reaches the command as it was, and nothing in it runs.
 func TestWordsOfARowSurviveAShell(t *testing.T) {
+	t.Parallel()
 	for _, call := range []string{"label", "wait for it", "it's", `$(echo x) "y" \ *`, "größe"} {
 		out, err := exec.CommandContext(t.Context(), "sh", "-c", "printf %s "+shellWord("at", call)).Output()
 		if err != nil || string(out) != "at:"+call {

@@ -22,6 +22,7 @@ func (c ctrlC) Read([]byte) (int, error) {
 }
 
 func TestInterruptEndsARead(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	url := s.start(t)
 	for _, line := range []string{"schedule delete ping", "schedule apply billing -"} {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestRepairsAndTheirRecord(t *testing.T) {
+	t.Parallel()
 	at, c := startEngine(t, func(*engine.Config) {})
 	c.Work(4, map[string]Handler{"bad": refuse("no such user"), "ship": func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
 		if strings.Contains(string(l.GetArgs()), "5O") {

@@ -46,6 +46,7 @@ func typed(at, input string, terminal bool, line string) said {
 }
 
 func TestChanges(t *testing.T) {
+	t.Parallel()
 	at, c := startEngine(t, func(*engine.Config) {})
 	mails := &failsOnce{runs: map[string]int{}}
 	c.Work(4, map[string]Handler{

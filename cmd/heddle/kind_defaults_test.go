@@ -25,6 +25,7 @@ func storeChargeDefaults(t *testing.T, url string) {
 }
 
 func TestKindDefaults(t *testing.T) {
+	t.Parallel()
 	url, c := startEngine(t, func(*engine.Config) {})
 	want := func(code int, text string, args ...string) string {
 		t.Helper()

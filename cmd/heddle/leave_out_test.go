@@ -19,6 +19,7 @@ func staged(once, each, args string) string {
 const byEmail = "{file: people.csv, id: email}"
 
 func TestLeaveOut(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 
 	t.Run("rows cost no tolerance, and no retry sends them", func(t *testing.T) {
@@ -220,6 +221,7 @@ func TestLeaveOut(t *testing.T) {
 }
 
 func TestDropRows(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 
 	t.Run("unsent rows follow the files", func(t *testing.T) {

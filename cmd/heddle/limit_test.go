@@ -12,6 +12,7 @@ import (
 )
 
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	url, c := startEngine(t, func(*engine.Config) {})
 	env := []string{"HEDDLE_ENGINE=" + url}
 	job := Lone("mail", "1", nil)

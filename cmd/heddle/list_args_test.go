@@ -8,6 +8,7 @@ import (
 )
 
 func TestArgumentsAsColumns(t *testing.T) {
+	t.Parallel()
 	var jobs []*heddlev1.Job
 	for _, args := range []string{`{"to": "a\u0026b", "n": 12345678901234567890}`, `{"row": {"email": "c"}, "to": null, "list": [1, 2]}`, `"text"`, "\xff", ""} {
 		jobs = append(jobs, &heddlev1.Job{Args: []byte(args)})

@@ -41,6 +41,7 @@ func logged(t *testing.T, c *enginetest.Client, workflow string, nodes ...int32)
 }
 
 func TestLogs(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(c *engine.Config) { c.HidePayloads = true })
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{url}})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 )
 
 func TestMailbox(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	id := exampleCart(t, url)
 	for _, s := range []struct {
@@ -48,6 +49,7 @@ func TestMailbox(t *testing.T) {
 }
 
 func TestDeleteNamesOtherRunsOfAKey(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	run := func(args string) said { return call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(args)...) }
 	for runs := 1; runs <= 2; runs++ {

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
 // TestMain is also the command, when it is called by its name.
 func TestMain(m *testing.M) {
+	completeTime = await.Patience
 	if filepath.Base(os.Args[0]) == "heddle" {
 		main()
 		return
@@ -54,6 +56,7 @@ func callWith(vars []string, change func(*program), args ...string) said {
 
 // A wrong command line gets an error that says what to type, and nothing is sent.
 func TestUsage(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	engine := []string{"HEDDLE_ENGINE=" + s.start(t), "HOME=" + t.TempDir()}
 	for _, c := range []struct{ args, says string }{
@@ -102,6 +105,7 @@ func TestUsage(t *testing.T) {
 
 // Each way to fail has its exit code.
 func TestFailures(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	s.token = "secret"
 	url := s.start(t)

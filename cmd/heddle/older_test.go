@@ -11,6 +11,7 @@ import (
 
 // An engine of the last release refuses fields and methods that it does not know, in these words.
 func TestAnEngineOfTheLastRelease(t *testing.T) {
+	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/json")

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // A job, a file and a flow wait for an import, and the terminal shows that from both sides.
 func TestRunsFollowEachOther(t *testing.T) {
+	t.Parallel()
 	o := newOffice(t)
 	c := sdkClient(t, o.url)
 	type imported struct{ Rows int }
@@ -25,7 +27,7 @@ func TestRunsFollowEachOther(t *testing.T) {
 	run := func(line string) said { return o.heddle("", strings.Fields(line)...) }
 	until := func(line, part string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 		defer cancel()
 		for got := run(line); !strings.Contains(got.out, part); got = run(line) {
 			if pace.Sleep(ctx, 20*time.Millisecond) != nil {

@@ -23,6 +23,7 @@ type line struct {
 }
 
 func TestRepairsOfFlows(t *testing.T) {
+	t.Parallel()
 	s := newShop(t)
 	for name, c := range map[string]struct {
 		story string
@@ -194,6 +195,7 @@ func (s *scene) changes(want int64) func(*heddle.Operation, error) {
 
 // A failure is a problem once, at its cause, unless a flow has handled it. A retry of that cause mends all flows above it.
 func TestEachFailureIsOneProblemAtMost(t *testing.T) {
+	t.Parallel()
 	s := newShop(t)
 	problems := func() (all []string) {
 		res, err := s.e.Stats.Failures(t.Context(), connect.NewRequest(&heddlev1.StatsServiceFailuresRequest{}))
@@ -242,6 +244,7 @@ func TestEachFailureIsOneProblemAtMost(t *testing.T) {
 
 // A plan reads a bounded part of a large run, and says so.
 func TestPlanOfALargeRun(t *testing.T) {
+	t.Parallel()
 	s, size := newShop(t), rounds.Of(12_000, 100_000)
 	w := heddle.NewWorkflow("large")
 	for range size {

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -212,23 +213,25 @@ func (s *shop) stage(t *testing.T, story string) *scene {
 func (s *scene) rest() map[int32]*heddlev1.Job {
 	s.t.Helper()
 	var before string
-	for tick := time.Tick(5 * time.Millisecond); ; <-tick {
+	var jobs map[int32]*heddlev1.Job
+	await.Until(s.t, "the run is at rest", func() bool {
 		res, err := s.e.Jobs.List(s.t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: s.filter()}))
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		jobs, busy := map[int32]*heddlev1.Job{}, false
+		jobs = map[int32]*heddlev1.Job{}
+		busy := false
 		for _, j := range res.Msg.GetJobs() {
 			jobs[j.GetNode()] = j
 			busy = busy || j.GetState() == heddlev1.State_STATE_AVAILABLE || j.GetState() == heddlev1.State_STATE_RUNNING
 		}
 		// A list is not one snapshot, so two must agree.
 		now := looks(jobs)
-		if !busy && now == before {
-			return jobs
-		}
+		agree := now == before
 		before = now
-	}
+		return !busy && agree
+	})
+	return jobs
 }
 
 // calls says which calls the run has made, and when. It is empty unless the run is a flow.

@@ -32,6 +32,7 @@ const uncounted = -1
 
 // TestEachDryRunAgreesWithItsRealRun takes its lists from the API and from the commands, so a new one fails it until it has a case.
 func TestEachDryRunAgreesWithItsRealRun(t *testing.T) {
+	t.Parallel()
 	s, trials := newShop(t), map[string]trial{}
 	commands := (&heddlev1.PlannedCommand{}).ProtoReflect().Descriptor().Fields()
 	for i := range commands.Len() {

@@ -65,6 +65,7 @@ func (o *office) wantIn(mails map[string][]string, person, text string) {
 }
 
 func TestAJobRunsAnotherFile(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	o.write("people.csv", people("ann", "bob", "cy"))
 
@@ -191,6 +192,7 @@ func TestAJobRunsAnotherFile(t *testing.T) {
 }
 
 func TestAChainIsCheckedBeforeItIsSubmitted(t *testing.T) {
+	t.Parallel()
 	o := &office{t: t, dir: t.TempDir()}
 	o.write("people.csv", people("ann"))
 	o.write("typo.yaml", letter("${row.email} ${input.x}", "people.csv"))
@@ -248,6 +250,7 @@ func guardedOffice(t *testing.T) (*office, map[access.Role]string) {
 
 // The list is too large for one request. Its kind has no worker, so the rows stay where the test can count them.
 func TestAWorkersTokenRunsALargeFile(t *testing.T) {
+	t.Parallel()
 	o, secrets := guardedOffice(t)
 	heddle := func(args ...string) said { return o.heddle("", append(args, "--token", secrets[access.Operator])...) }
 
@@ -291,6 +294,7 @@ func TestAWorkersTokenRunsALargeFile(t *testing.T) {
 
 // The worker that reads the file is stopped in the middle, and so is the one that adds the rows. Each time, the list changes.
 func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
+	t.Parallel()
 	o := bareOffice(t, func(*engine.Config) {})
 	writeList := func(prefix string) (ids []string) {
 		list := "id,note\n"
@@ -344,6 +348,7 @@ func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
 }
 
 func TestRunTheExampleChain(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	if err := os.CopyFS(o.dir, os.DirFS("../../examples/files")); err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 )
 
 func TestAddedRowsFollowTheChain(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	o.write("people.csv", people("ada"))
 	o.write("later.csv", people("ada"))

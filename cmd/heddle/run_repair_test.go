@@ -9,6 +9,7 @@ import (
 
 // The account stays true while people cancel a campaign, continue it, and correct its rows.
 func TestRepairsOfACampaign(t *testing.T) {
+	t.Parallel()
 	o := newOffice(t)
 	o.write("people.csv", people("ada", "gone", "silent", "bob"))
 	file := o.write("news.yaml", campaign("spring-27", "    stages: {sizes: [3], pause: 1ms}\n    tolerance: 1\n"))
@@ -47,6 +48,7 @@ func TestRepairsOfACampaign(t *testing.T) {
 
 // An attempt that is cancelled does not count, but its mail may have arrived.
 func TestAMailThatIsCancelledAndRetriedMayHaveGoneTwice(t *testing.T) {
+	t.Parallel()
 	rounds.Long(t)
 	o := newOffice(t)
 	o.write("people.csv", people("slow"))

@@ -27,6 +27,7 @@ func (t *typist) Read(p []byte) (int, error) {
 }
 
 func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
+	t.Parallel()
 	o := newOffice(t)
 	o.write("people.csv", "email,name\nada@example.com,A\nbob@example.com,B\ncy@example.com,C\ndan@example.com,D\n")
 	o.write("left.csv", "email\n")
@@ -61,6 +62,7 @@ func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
 }
 
 func TestReplacingARunLosesNothing(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	o.write("left.csv", "email\n")
 	edited := func(once string) (file, id string) {
@@ -123,6 +125,7 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 }
 
 func TestRunningAgainTellsListsOfOneNameApart(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	o.write("people.csv", people("ada"))
 	o.write("later.csv", people("bob"))

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAnAttachmentForEachRow(t *testing.T) {
+	t.Parallel()
 	o := chainOffice(t)
 	if err := os.Mkdir(filepath.Join(o.dir, "invoices"), 0o700); err != nil {
 		t.Fatal(err)
@@ -56,6 +57,7 @@ func TestAnAttachmentForEachRow(t *testing.T) {
 }
 
 func TestTheSameRowsResult(t *testing.T) {
+	t.Parallel()
 	o, url := chainOffice(t), couponServer(t)
 	// The entry that reads comes first, and has other stages.
 	text := func(once, code string) string {
@@ -85,6 +87,7 @@ func TestTheSameRowsResult(t *testing.T) {
 }
 
 func TestTokensReadTheResultsOfRows(t *testing.T) {
+	t.Parallel()
 	o, secrets := guardedOffice(t)
 	url, operator := couponServer(t), secrets[access.Operator]
 	readyWorker(t, "--engine", o.url, "--token", secrets[access.Worker])

@@ -205,6 +205,7 @@ func opened(t *testing.T, raw string) (mail.Header, map[string]string) {
 }
 
 func TestRunTheExampleCampaign(t *testing.T) {
+	t.Parallel()
 	o, file := newOffice(t), "../../examples/files/spring-news.yaml"
 	o.want(call(nil, "run", file, "--check"), exitDone, "people.xlsx has 8 rows = 1 left out (1 by except) + 7 jobs", "has no mistakes")
 	o.want(o.heddle("", "run", file, "--dry-run"), exitDone,
@@ -232,6 +233,7 @@ func TestRunTheExampleCampaign(t *testing.T) {
 
 // The worker may call only this machine, so the test puts its own server in place of the example's hosts.
 func TestRunTheExamplePipeline(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	var calls []string
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -290,6 +292,7 @@ func people(names ...string) string {
 }
 
 func TestRunKeepsCellsAsText(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	asked := map[string]string{}
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -355,6 +358,7 @@ jobs:
 }
 
 func TestRunInStagesAndAddRows(t *testing.T) {
+	t.Parallel()
 	o := newOffice(t)
 	o.write("people.csv", people("ada", "gone", "bob", "silent", "ADA", "a b", "cy"))
 	file := o.write("news.yaml", campaign("stages", "    stages: {sizes: [2, 2], pause: ask}\n"))

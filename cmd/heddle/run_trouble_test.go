@@ -30,6 +30,7 @@ func bareOffice(t *testing.T, change func(*engine.Config)) *office {
 }
 
 func TestRunNamesTheMailOfALostWorker(t *testing.T) {
+	t.Parallel()
 	o := bareOffice(t, func(c *engine.Config) { c.SessionTTL = 3 * time.Second })
 	o.write("people.csv", people("ada", "bob"))
 	file := o.write("news.yaml", campaign("lost", "    retry: {delay: 1ms}\n"))
@@ -49,6 +50,7 @@ func TestRunNamesTheMailOfALostWorker(t *testing.T) {
 
 // The answer to the submission is lost, and so is every first call of the following and of the account.
 func TestRunSurvivesLostAnswers(t *testing.T) {
+	t.Parallel()
 	o := bareOffice(t, func(*engine.Config) {})
 	var ran atomic.Int32
 	o.client.Work(4, map[string]Handler{"mine": func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
@@ -75,6 +77,7 @@ func TestRunSurvivesLostAnswers(t *testing.T) {
 }
 
 func TestRunAKindOfYourOwn(t *testing.T) {
+	t.Parallel()
 	o := bareOffice(t, func(*engine.Config) {})
 	var seen sync.Map
 	o.client.Work(8, map[string]Handler{"bill": func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
@@ -139,6 +142,7 @@ func (w promptWriter) Write(p []byte) (int, error) {
 }
 
 func TestRunAsksHereAndElsewhere(t *testing.T) {
+	t.Parallel()
 	o := bareOffice(t, func(*engine.Config) {})
 	file := o.write("f.yaml", "name: n\nonce: n\njobs:\n  first: {ask: First}\n  second: {ask: Second, after: first, form: {people: {type: number, required: true}}}\n")
 	id := o.id(file)
@@ -157,6 +161,7 @@ func TestRunAsksHereAndElsewhere(t *testing.T) {
 }
 
 func TestRunSendsItsToken(t *testing.T) {
+	t.Parallel()
 	secret, line, err := engine.NewToken("ada", engine.RoleOperator)
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	if err != nil || os.WriteFile(tokens, []byte(line+"\n"), 0o600) != nil {

@@ -30,6 +30,7 @@ func (w *interruptAt) Write(p []byte) (int, error) {
 }
 
 func TestTrialIsSentNowOrNever(t *testing.T) {
+	t.Parallel()
 	o := newOffice(t)
 	letter := func(queue string) string {
 		return o.write(queue+".yaml", "name: t\njobs:\n  mail: {kind: smtp, queue: "+queue+", uses: smtp/shop, args: {to: a@example.com, text: t}}\n")
@@ -85,6 +86,7 @@ func TestTrialIsSentNowOrNever(t *testing.T) {
 }
 
 func TestAWaitIsSaidAgainWithItsNewTime(t *testing.T) {
+	t.Parallel()
 	start := time.Date(2027, 1, 2, 3, 0, 0, 0, time.UTC)
 	for text, want := range map[string]int{
 		"smtp/shop is closed until TIME UTC; then jobs start one by one; the cause: 550":  2,

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSchedules(t *testing.T) {
+	t.Parallel()
 	engine := []string{"HEDDLE_ENGINE=" + newSchedules().start(t)}
 	for _, c := range []struct{ args, out, err string }{
 		{"schedule list", `
@@ -92,6 +93,7 @@ changed   Fri 18 Dec 12:00, 0 s ago
 
 // A terminal of 60 columns shows what matters most, and whole words.
 func TestListOnANarrowTerminal(t *testing.T) {
+	t.Parallel()
 	engine := []string{"HEDDLE_ENGINE=" + newSchedules().start(t)}
 	for width, want := range map[int]string{
 		60: `
@@ -111,6 +113,7 @@ ping                                    Fri 18 Dec 12:05  every 5 minutes
 
 // A time that the clocks leave out is marked.
 func TestNextMoved(t *testing.T) {
+	t.Parallel()
 	got := callWith(nil, func(p *program) { p.now = now.AddDate(0, 3, 9) }, "schedule", "next", "30 2 * * *", "--zone", "Europe/Berlin", "-n", "2")
 	want := `every day at 02:30
 
@@ -125,6 +128,7 @@ Mon 29 Mar 02:30       in 1 d 12 h
 
 // set changes only what it names.
 func TestSet(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	engine := []string{"HEDDLE_ENGINE=" + s.start(t)}
 	file := t.TempDir() + "/work.json"
@@ -163,6 +167,7 @@ func TestSet(t *testing.T) {
 
 // set loses nothing that somebody else changes at the same time.
 func TestSetOfTwoPeople(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	engine := []string{"HEDDLE_ENGINE=" + s.start(t)}
 	change := func(edit func(*heddlev1.Schedule)) func() {
@@ -189,6 +194,7 @@ func TestSetOfTwoPeople(t *testing.T) {
 }
 
 func TestApply(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	engine := []string{"HEDDLE_ENGINE=" + s.start(t)}
 	for _, c := range []struct {
@@ -215,6 +221,7 @@ func TestApply(t *testing.T) {
 
 // A change that cannot be undone asks, and only yes means yes.
 func TestConfirm(t *testing.T) {
+	t.Parallel()
 	for answer, want := range map[string]string{"y\n": "ping is deleted\n", "Yes\n": "ping is deleted\n", "\n": "", "no\n": "", "": "", "yep": ""} {
 		s := newSchedules()
 		got := callWith([]string{"HEDDLE_ENGINE=" + s.start(t)}, func(p *program) { p.in, p.asks = strings.NewReader(answer), true }, "schedule", "delete", "ping")
@@ -226,6 +233,7 @@ func TestConfirm(t *testing.T) {
 
 // A named engine uses its own token, and messages about changes begin with its name.
 func TestNamedEngine(t *testing.T) {
+	t.Parallel()
 	s := newSchedules()
 	s.token = "secret"
 	home := t.TempDir()

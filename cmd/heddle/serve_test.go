@@ -16,6 +16,7 @@ import (
 
 // An engine with a name gets its own token from all programs, and not the one in HEDDLE_TOKEN.
 func TestEngineByName(t *testing.T) {
+	t.Parallel()
 	config := filepath.Join(t.TempDir(), "heddle")
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(config, name), []byte(text), 0o600); err != nil {

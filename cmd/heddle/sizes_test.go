@@ -77,6 +77,7 @@ func plainSize(text string) string {
 }
 
 func TestSizesHasTheDefaultsOfAllFlags(t *testing.T) {
+	t.Parallel()
 	page := readSizes(t)
 	withDefault := regexp.MustCompile(`(?m)^  -([\w-]+).*\n.*\(default (.*)\)$`)
 	for section, command := range map[string]string{"The engine": "engine serve", "The ready-made worker": "worker run"} {
@@ -93,6 +94,7 @@ func TestSizesHasTheDefaultsOfAllFlags(t *testing.T) {
 
 // The engine names the range of a setting when it refuses a value.
 func TestSizesHasTheRangesOfTheEngine(t *testing.T) {
+	t.Parallel()
 	page := readSizes(t)
 	refused := fmt.Sprint(engine.Config{ClusterExpect: -1}.Validate())
 	for field, flag := range map[string]string{
@@ -110,6 +112,7 @@ func TestSizesHasTheRangesOfTheEngine(t *testing.T) {
 }
 
 func TestSizesHasTheConstantsOfTheCode(t *testing.T) {
+	t.Parallel()
 	page := readSizes(t)
 	for _, c := range []struct {
 		section, row, column string

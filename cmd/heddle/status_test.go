@@ -18,6 +18,7 @@ import (
 
 // Each command that shows a mail says why it is held back, whether the mail names its provider or not.
 func TestMailsThatAreHeldBack(t *testing.T) {
+	t.Parallel()
 	at, c := startEngine(t, func(*engine.Config) {})
 	putOff := func(name, why string) Handler {
 		return func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport {
@@ -48,6 +49,7 @@ func TestMailsThatAreHeldBack(t *testing.T) {
 }
 
 func TestStatusTellsWhatHasStopped(t *testing.T) {
+	t.Parallel()
 	var out strings.Builder
 	p := program{out: output.Screen{Writer: &out}, err: &out, now: now}
 	ago := func(d time.Duration) *timestamppb.Timestamp { return timestamppb.New(now.Add(-d)) }
@@ -62,6 +64,7 @@ func TestStatusTellsWhatHasStopped(t *testing.T) {
 }
 
 func TestAnEngineThatIsStartingIsPassedOver(t *testing.T) {
+	t.Parallel()
 	at, _ := startEngine(t, func(*engine.Config) {})
 	c := engine.DefaultConfig()
 	c.Postgres, c.DataDir, c.Listen = "postgres://127.0.0.1/unused", t.TempDir(), "127.0.0.1:0"

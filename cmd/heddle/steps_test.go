@@ -12,6 +12,7 @@ import (
 
 // A job that has failed shows which parts of its work are done.
 func TestShowSteps(t *testing.T) {
+	t.Parallel()
 	url, _ := startEngine(t, func(*engine.Config) {})
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{url}})
 	if err != nil {

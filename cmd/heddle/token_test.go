@@ -13,6 +13,7 @@ import (
 )
 
 func TestTokenRotation(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
 	before := "\ufeff# the shop\r\nada viewer sha256:" + strings.Repeat("ab", 32) + " # on call\r\n"
 	if err := os.WriteFile(path, []byte(before), 0o640); err != nil {
@@ -62,6 +63,7 @@ func TestTokenRotation(t *testing.T) {
 }
 
 func TestCommandsWithRestrictedTokens(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
 	secrets := map[string]string{}
 	for _, role := range []string{"submitter", "operator"} {
@@ -88,6 +90,7 @@ func TestCommandsWithRestrictedTokens(t *testing.T) {
 }
 
 func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
 	callers := []struct{ nameAndRights, adviceOnLimits, secret string }{
 		{nameAndRights: "web submitter", adviceOnLimits: `take "limits" out of the file`},

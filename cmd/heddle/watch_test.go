@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -16,45 +17,25 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/logtest"
 )
 
 // transcript is the output of a program that is still running.
-type transcript struct {
-	mu      sync.Mutex
-	text    strings.Builder
-	changed chan struct{}
-}
+type transcript struct{ logtest.Log }
 
-func newTranscript() *transcript { return &transcript{changed: make(chan struct{}, 1)} }
-
-func (s *transcript) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
-	return s.text.Write(p)
-}
-
-func (s *transcript) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.String()
-}
+func newTranscript() *transcript { return &transcript{} }
 
 // await returns once a text has been printed.
 func (s *transcript) await(t *testing.T, text string) {
 	t.Helper()
-	late := time.After(time.Minute)
-	for !strings.Contains(s.String(), text) {
-		select {
-		case <-s.changed:
-		case <-late:
-			t.Fatalf("%q was not printed:\n%s", text, s)
+	await.NoError(t, fmt.Sprintf("%q is printed", text), func() error {
+		if printed := s.String(); !strings.Contains(printed, text) {
+			return fmt.Errorf("the output is:\n%s", printed)
 		}
-	}
+		return nil
+	})
 }
 
 // background runs the program in this process until it ends or is interrupted.
@@ -97,6 +78,7 @@ func accept(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport {
 }
 
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	at, c := startEngine(t, func(c *engine.Config) { c.Anonymous = engine.RoleAdmin }) // also through the proxy below
 	c.Work(2, map[string]Handler{"good": accept, "bad": refuse("550 no such user")})
 
