@@ -7,6 +7,7 @@ import (
 )
 
 func TestExamplesOfTakeAndTagWork(t *testing.T) {
+	t.Parallel()
 	examples := slices.DeleteFunc(blocks(t, "flows-together.md"), func(block string) bool {
 		return !strings.Contains(block, "func labelDesk") && !strings.Contains(block, "func markPaid")
 	})

@@ -7,6 +7,7 @@ import (
 )
 
 func TestTheCodecOfTheManualWorks(t *testing.T) {
+	t.Parallel()
 	test := complete(t, "codecs_test.go", 9, `func TestGzip(t *testing.T) {
 		e := sdktest.New(t)
 		e.UseCodecs(Gzip{})

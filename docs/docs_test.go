@@ -2,6 +2,7 @@
 package docs
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"go/ast"
@@ -18,7 +19,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // imports are the packages that a block can use without importing them.
@@ -78,30 +82,61 @@ func TestCodeCompiles(t *testing.T) {
 }
 
 func TestTestsOfTheTestingPagePass(t *testing.T) {
+	t.Parallel()
 	runTests(t, blocks(t, "testing.md"))
 }
 
 func TestRecipesWork(t *testing.T) {
+	t.Parallel()
 	runTests(t, slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), []string{
 		"//line testdata/recipes_test.go:1\n" + read(t, "testdata/recipes_test.go"),
 	}))
 }
 
-// runTests runs the tests in the source files of one package.
-func runTests(t *testing.T, sources []string) {
+// runTests runs the tests in the source files of one package, with more variables in the form NAME=value.
+func runTests(t *testing.T, sources []string, env ...string) {
 	t.Helper()
-	args, dir := []string{"test", "-vet=off", "-ldflags=-s", "-v"}, t.TempDir()
-	exports(t)
-	for i, source := range sources {
-		file := filepath.Join(dir, fmt.Sprintf("block%d_test.go", i))
-		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		args = append(args, file)
-	}
-	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	tests := exec.CommandContext(t.Context(), buildTests(t, sources), "-test.v", "-test.timeout=10m")
+	tests.Dir = t.TempDir()
+	tests.Env = append(os.Environ(), env...)
+	out, err := tests.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "--- PASS") {
 		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// buildTests builds the tests in the source files of one package, and returns the path of the program.
+// Go's build cache goes by path. So an overlay shows the files to the compiler in the same folder each time.
+func buildTests(t *testing.T, sources []string) string {
+	t.Helper()
+	rounds.Usual(t)
+	exports(t)
+	dir := t.TempDir()
+	program, overlayFile := filepath.Join(dir, "tests"), filepath.Join(dir, "overlay.json")
+	args := []string{"test", "-c", "-vet=off", "-gcflags=-N -l", "-ldflags=-s", "-overlay", overlayFile, "-o", program}
+	replaced := map[string]string{}
+	for i, source := range sources {
+		name := fmt.Sprintf("block%d_test.go", i)
+		shownAs := filepath.Join("testdata", name)
+		replaced[shownAs] = filepath.Join(dir, name)
+		write(t, replaced[shownAs], []byte(source))
+		args = append(args, shownAs)
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, overlayFile, overlay)
+	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return program
+}
+
+func write(t *testing.T, file string, content []byte) {
+	t.Helper()
+	if err := os.WriteFile(file, content, 0o600); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -229,16 +264,30 @@ func complete(t *testing.T, page string, line int, code string) string {
 	return head + code
 }
 
-// exports compiles the imports and others, and returns the file with the export data of each package. It also looks at
-// their sources, because "go test" takes a result from its cache unless a file has changed that the test has looked at.
-func exports(t *testing.T, others ...string) map[string]string {
+// exports returns the file with the export data of each package that a block can use.
+func exports(t *testing.T) map[string]string {
 	t.Helper()
-	const format = `{{.ImportPath}}{{"\t"}}{{.Export}}{{if and .Module .Module.Main}}{{range .GoFiles}}{{"\t"}}{{$.Dir}}/{{.}}{{end}}{{end}}`
-	list := exec.CommandContext(t.Context(), "go", slices.AppendSeq(append([]string{"list", "-export", "-deps", "-f", format}, others...), maps.Values(imports))...)
-	list.Stderr = t.Output()
-	out, err := list.Output()
+	files, err := compiledImports()
 	if err != nil {
 		t.Fatal(err)
+	}
+	return files
+}
+
+var compiledImports = sync.OnceValues(func() (map[string]string, error) {
+	return compile(slices.Sorted(maps.Values(imports))...)
+})
+
+// compile compiles packages, and returns the file with the export data of each. It also looks at their sources,
+// because "go test" takes a result from its cache unless a file has changed that the test has looked at.
+func compile(packages ...string) (map[string]string, error) {
+	const format = `{{.ImportPath}}{{"\t"}}{{.Export}}{{if and .Module .Module.Main}}{{range .GoFiles}}{{"\t"}}{{$.Dir}}/{{.}}{{end}}{{end}}`
+	list := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", format}, packages...)...)
+	var complaints strings.Builder
+	list.Stderr = &complaints
+	out, err := list.Output()
+	if err != nil {
+		return nil, fmt.Errorf("go list: %w\n%s", err, &complaints)
 	}
 	files := map[string]string{}
 	for line := range strings.Lines(string(out)) {
@@ -246,9 +295,9 @@ func exports(t *testing.T, others ...string) map[string]string {
 		files[fields[0]] = fields[1]
 		for _, source := range fields[2:] {
 			if _, err := os.Stat(source); err != nil {
-				t.Fatal(err)
+				return nil, err
 			}
 		}
 	}
-	return files
+	return files, nil
 }

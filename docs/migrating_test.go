@@ -36,13 +36,13 @@ func TestEverySampleOfTemporalHasATest(t *testing.T) {
 
 // The samples run on an engine, together with the recipes that need one.
 func TestSamplesWork(t *testing.T) {
+	t.Parallel()
 	gzip := slices.DeleteFunc(blocks(t, "codecs.md"), func(block string) bool { return !strings.Contains(block, "type Gzip") })
 	_, script, _ := strings.Cut(read(t, "recipes.md"), "```js\n")
 	script, _, _ = strings.Cut(script, "```")
 	_, noNode := exec.LookPath("node")
 	runTests(t, slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), gzip, []string{
-		fmt.Sprintf("package page\nconst engineURL, pageScript, skipsNode = %q, %q, %v", startEngine(t), script, noNode != nil && !rounds.All()),
-		fmt.Sprintf("package page\nconst keyFile = %q", keyfile.New(time.Now()).Text()),
+		fmt.Sprintf("package page\nconst pageScript = %q", script),
 		"//line " + samplesFile + ":1\n" + read(t, samplesFile),
-	}))
+	}), "ENGINE_URL="+startEngine(t), "KEY_FILE="+string(keyfile.New(time.Now()).Text()), fmt.Sprint("SKIPS_NODE=", noNode != nil && !rounds.All()))
 }

@@ -3,7 +3,6 @@ package docs
 import (
 	"context"
 	"flag"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -33,6 +33,7 @@ var auditedLines = []string{
 // The printed recipes run on an engine while their workers are killed, and replaced by those of a second release.
 // testdata/recipes_crash_test.go has the workers, the customers and the checks of the ledger.
 func TestRecipesSurviveCrashesAndARelease(t *testing.T) {
+	t.Parallel()
 	rounds.Long(t)
 	sources := slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), []string{
 		"//line testdata/recipes_crash_test.go:1\n" + read(t, "testdata/recipes_crash_test.go"),
@@ -55,30 +56,10 @@ func TestRecipesSurviveCrashesAndARelease(t *testing.T) {
 	}
 }
 
-// buildTests builds the tests in the source files of one package, and returns the path of the program.
-func buildTests(t *testing.T, sources []string) string {
-	t.Helper()
-	dir := t.TempDir()
-	program := filepath.Join(dir, "recipes")
-	args := []string{"test", "-c", "-vet=off", "-ldflags=-s", "-o", program}
-	for i, source := range sources {
-		file := filepath.Join(dir, fmt.Sprintf("block%d_test.go", i))
-		if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		args = append(args, file)
-	}
-	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
-}
-
 // startEngine starts an engine that soon notices a dead worker, and returns its URL.
 func startEngine(t *testing.T) string {
 	t.Helper()
-	config := engine.DefaultConfig()
-	config.Postgres, config.Ephemeral, config.Listen = enginetest.Database(t), true, "127.0.0.1:0"
+	config := embedded.Config(enginetest.Database(t))
 	config.SessionTTL = 3 * time.Second
 	config.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	e, err := engine.New(config)

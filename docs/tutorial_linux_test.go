@@ -20,8 +20,11 @@ import (
 )
 
 func TestTutorials(t *testing.T) {
+	t.Parallel()
 	rounds.Usual(t)
-	exports(t, "../cmd/heddle") // so that "go test" notices a change of the program
+	if _, err := compile("../cmd/heddle"); err != nil { // so that "go test" notices a change of the program
+		t.Fatal(err)
+	}
 	bin := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s", "-o", bin, "../cmd/heddle").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -33,10 +36,11 @@ func TestTutorials(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		reader := tutorial.NewReader(t, bin, t.TempDir())
+		reader := tutorial.NewReader(t, bin, moduleDir(t))
 		reader.Setenv("DATABASE_URL=" + enginetest.Database(t))
 		// The reader's module gets the SDK from this checkout, and knows the checksums of what that needs.
 		reader.Setenv("CHECKOUT="+checkout, "GOWORK=off")
+		reader.Setenv("GOFLAGS=" + os.Getenv("GOFLAGS") + " -gcflags=-N -ldflags=-s") // the program is built five times
 		reader.Replace("go mod init shop", `go mod init shop && go mod edit -replace "github.com/heddle-io/heddle=$CHECKOUT" && cp "$CHECKOUT/go.sum" .`)
 		reader.Follow(read(t, "tutorial.md"))
 	})
@@ -64,6 +68,17 @@ func TestTutorials(t *testing.T) {
 			t.Errorf("the export lacks %q:\n%s", wantRow, account)
 		}
 	})
+}
+
+// moduleDir returns an empty folder for the reader's module. Go's build cache goes by path, so it is the
+// same folder each time, unless another run has it.
+func moduleDir(t *testing.T) string {
+	dir := filepath.Join(os.TempDir(), "heddle-tutorial-module")
+	if os.Mkdir(dir, 0o700) != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
 }
 
 // provider stands in for the reader's mail provider. It is the server, and also each of its sessions.

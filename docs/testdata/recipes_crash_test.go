@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -229,21 +230,12 @@ func (c *customer) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return poll(ctx, func() error {
+	return await.Poll(ctx, func() error {
 		if c.refusesAgent() {
 			return c.agent.Reject(ctx, "allowed", "no")
 		}
 		return c.agent.Approve(ctx, "allowed", heddle.Decision{By: c.name})
 	})
-}
-
-// poll calls try until it succeeds or the context ends, and returns its last error.
-func poll(ctx context.Context, try func() error) error {
-	for ticks := time.Tick(500 * time.Millisecond); ; <-ticks {
-		if err := try(); err == nil || ctx.Err() != nil {
-			return err
-		}
-	}
 }
 
 // forEach calls do for all customers, for up to 100 at once.
@@ -350,7 +342,7 @@ func TestLedgerIsExact(t *testing.T) {
 	})
 	t.Log("all messages are posted")
 	open := heddle.JobFilter{States: []heddle.State{heddle.StateBlocked, heddle.StateScheduled, heddle.StateAvailable, heddle.StateRunning, heddle.StateRetryable}}
-	err := poll(ctx, func() error {
+	err := await.Poll(ctx, func() error {
 		for job, err := range client.Jobs(context.WithoutCancel(ctx), open) {
 			return errors.Join(err, fmt.Errorf("a job has not ended: %+v", job))
 		}

@@ -24,6 +24,13 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
+// These differ from run to run. As constants, they would keep the program out of the build cache.
+var (
+	engineURL = os.Getenv("ENGINE_URL")
+	keyFile   = os.Getenv("KEY_FILE")
+	skipsNode = os.Getenv("SKIPS_NODE") == "true"
+)
+
 func check(err error) {
 	if err != nil {
 		panic(err)
