@@ -3,23 +3,34 @@ GO ?= go
 BIN := $(CURDIR)/bin
 MINUTES ?= 60
 SOAK ?= 10
+RUNS ?= 10
+FUZZTIME ?= 2m
 IMAGE ?= heddle:local
 SEED ?= $(shell date +%s)
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-# Most small rounds wait: more packages at once than there are processors.
-ATONCE ?= $(shell echo $$((2 * $(CORES))))
+BUSY ?= $(CORES)
+# One package more than there are processors uses the time in which the others wait.
+ATONCE ?= $(shell echo $$(($(CORES) + 1)))
 # The packages that take longest begin first: none is left alone in the end.
-ALL := ./internal/test/pagetest ./engine/store ./engine/views ./engine ./internal/test/faults ./cmd/... ./raftsched/... ./sdk/... \
-	./internal/test/chaos ./internal/test/usertest ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
+ALL := ./internal/test/pagetest ./internal/test/usertest ./engine ./cmd/... ./engine/store ./engine/views ./docs ./internal/test/faults \
+	./internal/test/conformance ./raftsched/... ./sdk/... ./internal/test/chaos ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
 # Packages that are not part of the product, and are only tested by "make test-all".
 BESIDE := /(internal/test/(rig|oracle)|deploy(/.*)?|examples(/.*)?)$$
 # "go test" would also compile the packages without tests.
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
+# What "make test", "make race" and "make flakes" run. It may include flags, such as -run.
+TESTS ?= $(TESTED)
+# GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
+QUICKLY := GOGC=400 tools/in-memory.sh
+# No flags for the compiler: a plain "go test" could not use what was compiled with them.
+TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE)
+# The race detector needs its own build of everything, so it can do without the debugger's tables.
+RACE := $(QUICKLY) $(GO) test -race -gcflags=all=-dwarf=false $(TEST_FLAGS) -timeout 30m
 # Modules of their own, so that users do not get what they require.
 SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
 TYPESCRIPT := sdk/typescript
 
-.PHONY: help build test test-all test-typescript node-modules test-postgres race lint generate verify bench bench-node tools ui chaos soak release image
+.PHONY: help build test test-all test-race test-typescript node-modules test-postgres race flakes fuzz lint generate verify bench bench-node tools ui chaos soak release image
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -33,16 +44,14 @@ release: ## build the archives for Linux, macOS and Windows into dist/ (needs go
 image: ## build the container image IMAGE=heddle:local (needs Docker)
 	docker build -f deploy/Dockerfile --build-arg VERSION=$$(git describe --tags --always --dirty) -t $(IMAGE) .
 
-# GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
-# No flags for the compiler: a plain "go test" could not use what was compiled with them.
 test: ## test every part, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	@GOGC=400 tools/in-memory.sh $(GO) test -vet=off -ldflags=-s -p $(ATONCE) -timeout 15m $(TESTED)
+	@$(QUICKLY) $(GO) test $(TEST_FLAGS) -timeout 15m $(TESTS)
 
 test-all: node-modules ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
 	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
 	for module in $(SIDE_MODULES); do $(GO) test -C $$module -count=1 -vet=off -ldflags=-w ./... || exit; done
 	$(GO) test -C internal/test/newest -vet=off -ldflags=-w github.com/heddle-io/heddle/engine/internal/sso
-	cd tools && $(GO) test -vet=off ./apicheck
+	cd tools && $(GO) test -vet=off ./apicheck ./flakes
 	$(MAKE) test-typescript
 
 test-typescript: node-modules ## test the TypeScript SDK, its manual and its example (needs Node 20.19 and npm)
@@ -56,8 +65,19 @@ $(TYPESCRIPT)/node_modules/.package-lock.json: $(TYPESCRIPT)/package-lock.json
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
 	tools/test-postgres.sh
 
-race: ## run all tests under the race detector
-	$(GO) test -race -timeout 60m ./...
+test-race: ## run the engine, the scheduler, the SDK and TestEverythingAtOnce under the race detector
+	@$(RACE) ./engine ./engine/... ./raftsched/... ./sdk/...
+	@$(RACE) -run '^TestEverythingAtOnce$$' ./internal/test/usertest
+
+race: ## run all of "make test" under the race detector
+	@$(RACE) $(TESTS)
+
+flakes: ## run "make test" RUNS=10 times, shuffled and on BUSY processors, and count the failures of each test
+	@$(GO) build -C tools -o $(BIN)/ ./flakes
+	@$(QUICKLY) $(BIN)/flakes -runs $(RUNS) -busy $(BUSY) -logs tmp/flakes -- $(TEST_FLAGS) -timeout 30m $(TESTS)
+
+fuzz: ## run each fuzz target for FUZZTIME=2m
+	tools/fuzz.sh $(FUZZTIME)
 
 lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and the linters of TypeScript and Python (needs Node 20.19, npm, ruff and mypy)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
