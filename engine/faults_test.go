@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"regexp"
 	"strings"
@@ -376,7 +377,7 @@ func TestClockBackwardsIsHarmless(t *testing.T) {
 	}
 }
 
-// An engine without work asks little of its database: it sends no statement more often than every ten seconds.
+// An engine without work asks little of its database: it sends few different statements, each about every ten seconds.
 func TestIdleEngineIsQuiet(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Server(t, false, map[string]string{"log_statement": "all"})
@@ -415,6 +416,12 @@ func TestIdleEngineIsQuiet(t *testing.T) {
 		}
 	}
 	inboxReads := after["TakeSubmissions"] - before["TakeSubmissions"]
+	maps.DeleteFunc(after, func(name string, total int) bool { return total == before[name] })
+	const maxDifferentStatements = 25
+	if len(after) > maxDifferentStatements {
+		t.Errorf("%d different statements have run without work: %v", len(after), after)
+	}
+	t.Logf("%d different statements", len(after))
 	for name, total := range after {
 		allowed := maxRuns(began)
 		switch name {

@@ -9,12 +9,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -54,9 +53,7 @@ func TestErasingAPersonKeepsTheAudit(t *testing.T) {
 		return wantSaid(t, url, line, code, says...)
 	}
 	until := func(line, says string) {
-		for !strings.Contains(want(line, exitDone).out, says) && !t.Failed() {
-			pace.Wait(t.Context(), nil, 20*time.Millisecond)
-		}
+		await.Until(t, "heddle "+line+" prints "+says, func() bool { return strings.Contains(want(line, exitDone).out, says) })
 	}
 	client := sdkClient(t, url)
 	mail, plan := heddle.NewKind[string, string]("mail"), heddle.NewFlowKind[string, string]("plan")

@@ -1,12 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -70,16 +71,19 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 		{"operation list -o json", 0, `\(erased\)`, false},
 		{"cancel plans/ann", 1, `found no id, unique key or kind`, false},
 	} {
-		run := func() (said, bool) {
+		err := await.PollFor(await.Patience, func() error {
 			got := call([]string{"HEDDLE_ENGINE=" + url}, strings.Fields(s.args)...)
-			return got, got.code == s.code && regexp.MustCompile(s.says).MatchString(got.out+got.err)
-		}
-		got, ok := run()
-		for tries := 0; !ok && s.until && tries < 600 && pace.Sleep(t.Context(), firstLook) == nil; tries++ {
-			got, ok = run()
-		}
-		if !ok {
-			t.Errorf("heddle %s: code %d, want %d and %s:\n%s%s", s.args, got.code, s.code, s.says, got.out, got.err)
+			if got.code == s.code && regexp.MustCompile(s.says).MatchString(got.out+got.err) {
+				return nil
+			}
+			err := fmt.Errorf("code %d, want %d and %s:\n%s%s", got.code, s.code, s.says, got.out, got.err)
+			if s.until {
+				return err
+			}
+			return await.Abort(err)
+		})
+		if err != nil {
+			t.Errorf("heddle %s: %v", s.args, err)
 		}
 	}
 }

@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -27,13 +26,12 @@ func TestRunsFollowEachOther(t *testing.T) {
 	run := func(line string) said { return o.heddle("", strings.Fields(line)...) }
 	until := func(line, part string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
-		defer cancel()
-		for got := run(line); !strings.Contains(got.out, part); got = run(line) {
-			if pace.Sleep(ctx, 20*time.Millisecond) != nil {
-				o.want(got, 0, part)
+		await.NoError(t, "heddle "+line+" prints "+part, func() error {
+			if got := run(line); !strings.Contains(got.out, part) {
+				return errors.New(got.out + got.err)
 			}
-		}
+			return nil
+		})
 	}
 
 	orders := o.id(o.write("import.yaml", "{name: import, once: orders, jobs: {load: {signal: loaded}}}"))

@@ -23,7 +23,8 @@ type Tx struct {
 	conn *pgxpool.Conn // nil once the transaction has ended
 }
 
-// Begin starts a transaction on a connection of the pool. The caller must end it with Commit or Rollback.
+// Begin starts a READ COMMITTED transaction on a connection of the pool.
+// The caller must end it with Commit or Rollback.
 func Begin(ctx context.Context, pool *pgxpool.Pool) (*Tx, error) {
 	conn, err := pool.Acquire(ctx)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -24,7 +23,7 @@ var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until
 // Delete removes a workflow or lone job with everything that belongs to it. It returns model.ErrNotFound if there is
 // no such run, and model.ErrRefused if the run has not ended.
 func (s *Store) Delete(ctx context.Context, id uid.Workflow) error {
-	err := pg.InTx(ctx, s.mainPool, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		if _, err := deleteRun(ctx, tx, id, access.From(ctx).Name); err != nil {
 			return err
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -23,7 +22,7 @@ const maxRunsPerDelete = 100
 // DeleteRuns removes some runs of the chain that a run is in, and reports whether none is left. The named run and the last
 // one go at the end, so a delete that was interrupted can be repeated by the same id or key. Errors are those of Delete.
 func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.Workflow, done bool, err error) {
-	err = pg.InTx(ctx, s.mainPool, func(tx pgx.Tx) error {
+	err = pgx.BeginFunc(ctx, s.mainPool, func(tx pgx.Tx) error {
 		q := db.New(tx)
 		runs, isAll, err := nextRunsToDelete(ctx, q, id)
 		if err != nil {

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"io"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -136,6 +138,30 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 	standby("")
 	if err := await.Receive(t, "the stream ends", streamed); err != nil {
 		t.Errorf("stream: %v", err)
+	}
+
+	// A stream cannot repeat a doubtful join itself. Its sender does, and that repeat waits for the standby too.
+	streamWithKey := func(id uid.Workflow) {
+		keyed := model.Submission{ID: id, Name: "order", Unique: &model.Unique{Key: "k", Work: "workflow order"}}
+		_, err := s.SubmitStream(ctx, keyed, chunks(announced([]model.NewNode{job("a")}, nil), nil, 1, io.EOF))
+		streamed <- err
+	}
+	streamWithKey(newID())
+	if err := <-streamed; err != nil {
+		t.Fatal(err)
+	}
+	joiner := newID()
+	standbyAway()
+	go streamWithKey(joiner)
+	gone(`SELECT pg_cancel_backend($1)`, waiting())
+	if err := await.Receive(t, "the answer to the join", streamed); !errors.Is(err, model.ErrKeyBusy) {
+		t.Errorf("a join in doubt returns %v", err)
+	}
+	go streamWithKey(joiner)
+	waiting()
+	standby("")
+	if err := await.Receive(t, "the answer to the repeat", streamed); err != nil {
+		t.Errorf("the repeat returns %v", err)
 	}
 }
 

@@ -84,12 +84,13 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 	s.Keys.Settle(ctx, []model.Submission{*header}, results, func([]model.Submission) []model.Submitted {
 		return []model.Submitted{{ID: plan.ID, Err: model.ErrKeyBusy}}
 	})
-	if results[0].Err != nil || results[0].How != model.HowJoined {
+	if results[0].Err != nil {
 		return results[0], results[0].Err
 	}
 	var joinedEarlier *model.JoinedError
-	if errors.As(s.Keys.ExplainMissingRun(ctx, plan.ID), &joinedEarlier) {
-		return results[0], nil
+	if results[0].How != model.HowJoined || errors.As(s.Keys.ExplainMissingRun(ctx, plan.ID), &joinedEarlier) {
+		// This may repeat a join that no standby has confirmed yet. A later COMMIT settles that (C11).
+		return results[0], pg.InTx(ctx, s.mainPool, func(tx pgx.Tx) error { return db.New(tx).WriteCommitRecord(ctx) })
 	}
 	result, err = s.Keys.Join(ctx, header, results[0].Run)
 	if errors.Is(err, unique.ErrMoved) {

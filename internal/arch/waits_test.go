@@ -92,7 +92,7 @@ func isPause(node ast.Node) bool {
 	case *ast.ForStmt:
 		return receivesFromClock(node.Post)
 	}
-	return isCallOf(node, "time.Sleep", "runtime.Gosched")
+	return isCallOf(node, "time.Sleep", "runtime.Gosched", "pace.Sleep", "pace.Wait")
 }
 
 func isContinue(statement ast.Stmt) bool {

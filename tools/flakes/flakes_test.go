@@ -22,7 +22,9 @@ var module = map[string]string{
 		}`,
 	"exits/x_test.go": `package exits
 		import ("os"; "testing")
-		func TestExits(t *testing.T) { println("last words"); os.Exit(3) }`,
+		func TestExits(t *testing.T) { println("last words"); os.Exit(3) }
+		func TestWaitsForItsTurn(t *testing.T) { t.Parallel() }
+		func TestSkipped(t *testing.T) { t.Skip() }`,
 	"broken/x_test.go": `package broken
 		var _ = missingName`,
 }
@@ -52,7 +54,7 @@ func TestFailuresAreCountedAndKept(t *testing.T) {
 
 	const want = `0 of 2 runs passed
    2 failed: m/broken (outside the tests)
-   2 failed: m/exits (outside the tests)
+   2 failed: m/exits TestExits
    2 failed: m/mixed TestBad
    1 failed: m/mixed TestFailsOnce
 `

@@ -83,6 +83,7 @@ func keepBusy(processors int) {
 func runTests(ctx context.Context, testArgs []string) (*runResult, error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"test", "-json", "-count=1", "-shuffle=on"}, testArgs...)...)
 	cmd.Stderr = os.Stderr
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // go then waits for the tests that it has started
 	events, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, err

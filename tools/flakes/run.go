@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -54,8 +56,8 @@ type runResult struct {
 
 // packageRun collects the events of one package.
 type packageRun struct {
-	output map[string]*strings.Builder // by test, until it passes; "" is the package's own
-	failed []string
+	output   map[string]*strings.Builder // by test, until it passes or is skipped; "" is the package's own
+	isPaused map[string]bool             // the parallel tests that are waiting for their turn
 }
 
 func (p *packageRun) outputOf(test string) *strings.Builder {
@@ -65,22 +67,19 @@ func (p *packageRun) outputOf(test string) *strings.Builder {
 	return p.output[test]
 }
 
-// failures returns the failures of a package that has failed. If no test is to blame, as after a
-// timeout or a leak, it returns one for the package, with the output of the tests that have not ended.
+// failures returns the failures of a package that has failed. A test that has not ended, as after a timeout or
+// a crash, counts as failed. If no test is to blame, as after a leak, it returns one failure for the package.
 func (p *packageRun) failures(pkg string) (failures []failure) {
 	own := p.outputOf("").String()
-	for _, test := range p.failed {
-		failures = append(failures, failure{testID{pkg, test}, own + p.outputOf(test).String()})
-	}
-	if len(failures) > 0 {
-		return failures
-	}
-	for test, output := range p.output {
-		if test != "" {
-			own += output.String()
+	for _, test := range slices.Sorted(maps.Keys(p.output)) {
+		if test != "" && !p.isPaused[test] {
+			failures = append(failures, failure{testID{pkg, test}, own + p.output[test].String()})
 		}
 	}
-	return []failure{{testID{pkg: pkg}, own}}
+	if len(failures) == 0 {
+		return []failure{{testID{pkg: pkg}, own}}
+	}
+	return failures
 }
 
 // readRun reads the output of "go test -json" to its end.
@@ -98,7 +97,7 @@ func readRun(events io.Reader) (*runResult, error) {
 			return nil, fmt.Errorf("read the output of go test: %w", err)
 		}
 		if packages[e.Package] == nil {
-			packages[e.Package] = &packageRun{output: map[string]*strings.Builder{}}
+			packages[e.Package] = &packageRun{output: map[string]*strings.Builder{}, isPaused: map[string]bool{}}
 		}
 		pkg := packages[e.Package]
 		test, _, isSubtest := strings.Cut(e.Test, "/")
@@ -111,8 +110,10 @@ func readRun(events io.Reader) (*runResult, error) {
 		case e.Action == "fail" && test == "":
 			pkg.outputOf("").WriteString(buildOutput[e.FailedBuild])
 			result.failures = append(result.failures, pkg.failures(e.Package)...)
-		case e.Action == "fail":
-			pkg.failed = append(pkg.failed, test)
+		case e.Action == "pause", e.Action == "cont":
+			pkg.isPaused[test] = e.Action == "pause"
+		case e.Action == "skip":
+			delete(pkg.output, test)
 		case e.Action == "pass" && test != "":
 			result.passed++
 			delete(pkg.output, test)

@@ -153,12 +153,13 @@ func (r *reader) once(n *yaml.Node) {
 		r.fault(n, "set once or schedule, not both")
 	default:
 		f.Once = r.withInputs(n, "once")
-		r.checkNoZeroByte(n, "once", f.Once)
 		if len(f.Once) > bounds.Text {
 			r.fault(n, "once has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}
 		if r.byJob {
 			r.warn(n, "once has no effect when a job runs this file, so the job does not know what other runs have sent")
+		} else {
+			r.checkNoZeroByte(n, "once", f.Once)
 		}
 	}
 	for _, e := range f.Entries {

@@ -4,8 +4,6 @@ import (
 	_ "embed"
 
 	"github.com/chromedp/chromedp"
-
-	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // axe-core 4.14.1, Copyright Deque Systems, MPL-2.0: see testdata/README.md.
@@ -18,12 +16,9 @@ const axeOptions = `{resultTypes: ["violations"], selectors: false, rules: Objec
 	.filter((r) => r.impact === "minor" || r.impact === "moderate").map((r) => [r.id, {enabled: false}]))}`
 
 // accessible has axe-core look at the page; what it finds serious or critical
-// fails the test. Small rounds leave it out.
+// fails the test.
 func (p *page) accessible() {
 	p.t.Helper()
-	if !rounds.All() {
-		return
-	}
 	type finding struct {
 		ID, Impact, Help string
 		Nodes            []string

@@ -377,7 +377,7 @@ func (p *page) await(failure string, try func() error) {
 }
 
 // until waits for an expression to hold. The expression is evaluated many times, so it must
-// not act on the page.
+// not do what a person would do.
 func (p *page) until(js string) {
 	p.t.Helper()
 	p.await("never holds: "+js, func() error {

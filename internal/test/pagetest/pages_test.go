@@ -88,7 +88,9 @@ func TestEveryPage(t *testing.T) {
 				tab.sees(p.sees...)
 				tab.settled()
 				tab.picture(p.name + "-" + view.name)
-				tab.accessible()
+				if rounds.All() {
+					tab.accessible()
+				}
 				if over := ask[float64](tab, `document.documentElement.scrollWidth - innerWidth`); over > 0 {
 					t.Errorf("%s is %v px wider than the screen", p.path, over)
 				}
