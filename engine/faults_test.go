@@ -417,11 +417,10 @@ func TestIdleEngineIsQuiet(t *testing.T) {
 	}
 	inboxReads := after["TakeSubmissions"] - before["TakeSubmissions"]
 	maps.DeleteFunc(after, func(name string, total int) bool { return total == before[name] })
-	const maxDifferentStatements = 25
+	const maxDifferentStatements = 20
 	if len(after) > maxDifferentStatements {
 		t.Errorf("%d different statements have run without work: %v", len(after), after)
 	}
-	t.Logf("%d different statements", len(after))
 	for name, total := range after {
 		allowed := maxRuns(began)
 		switch name {

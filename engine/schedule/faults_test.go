@@ -42,6 +42,7 @@ func TestDamagedRowsStopNoOther(t *testing.T) {
 	for _, c := range cases {
 		l.want(c.name, c.fates)
 	}
+	l.exec(`DO $$ BEGIN ASSERT (SELECT max(times) FROM heddle.schedule_fires) < 100 * 366 * 24, 'times before 1970 are counted'; END $$`)
 	if due, err := l.NextDue(l.ctx); err != nil || !due.Equal(clock(3, 0)) {
 		t.Errorf("the next is due at %v, %v", due, err)
 	}

@@ -182,6 +182,10 @@ func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []lockedSchedu
 	for i := range due {
 		schedule := &due[i]
 		situation := &recur.Situation{DecidedTo: schedule.decidedTo, Now: t.now}
+		// Only a damaged row is that old. Counting its times day by day from the year 1 can outlast the transaction.
+		if unixEpoch := time.Unix(0, 0).UTC(); situation.DecidedTo.Before(unixEpoch) {
+			situation.DecidedTo = unixEpoch
+		}
 		situation.Rules, schedule.fault = schedule.parseRules()
 		if schedule.fault == nil && t.beforeChange {
 			situation.Rules.AtOnce()
