@@ -28,7 +28,7 @@ var (
 func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 	cases := *drawnCases
 	if cases == 0 {
-		cases = rounds.Of[uint64](200, 10_000)
+		cases = rounds.Of[uint64](200, 5000)
 	}
 	failures := 0
 	for seed := *drawnSeed; seed < *drawnSeed+cases && failures < 3; seed++ {

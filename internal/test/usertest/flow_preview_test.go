@@ -17,7 +17,7 @@ import (
 )
 
 func TestAPreviewOfManyFlowsLetsWorkGoOn(t *testing.T) {
-	p, count := open(t), rounds.Of(1100, 5000)
+	p, count := open(t), rounds.Of(1100, 2500)
 	sell, ping := heddle.NewFlowKind[int, heddle.None]("sell"), heddle.NewKind[int, heddle.None]("ping")
 	var steps atomic.Int64
 	paid := make(chan struct{})

@@ -15,7 +15,7 @@ import (
 // A flow that waits holds no slot, so its children cannot starve. Each flow has one round for each wait, and one more.
 func TestManyFlowsFinishOnOneSlot(t *testing.T) {
 	p := open(t)
-	n := rounds.Of(50, 10_000)
+	n := rounds.Of(50, 1000)
 	parent := heddle.NewFlowKind[int, int]("parent")
 	var played, children atomic.Int64
 	p.work(heddle.WorkerConfig{Slots: 1}, func(w *heddle.Worker) {

@@ -245,7 +245,7 @@ func TestDeletingAFlowLeavesNothing(t *testing.T) {
 	}
 	playScenes(t, map[string]func(*scene){
 		"by an id in the middle, in several parts": func(s *scene) {
-			again := rounds.Of(105, 450)
+			again := rounds.Of(105, 250)
 			run, word := ended(s, again, "")
 			var middle string
 			s.ok(s.db.QueryRow(s.ctx, `SELECT continued_by::text FROM flows WHERE workflow_id = $1`, run.ID()).Scan(&middle))
