@@ -20,6 +20,7 @@ var loopsThatAreNoWaits = map[string]string{
 	"raftsched/world_test.go End":   "it simulates the engine, which repeats a write",
 	"raftsched/simnet_test.go Dial": "it simulates TCP, which repeats its first packet",
 
+	"engine/lead/loop_test.go TestLongWorkIsNoTrouble":         "it simulates work in many parts",
 	"raftsched/fault_cluster_test.go TestSilentDatabaseForAll": "it sends heartbeats for a minute",
 	"raftsched/node_test.go TestSilentAttemptEnds":             "it sends heartbeats while it waits on a channel",
 	"sdk/sdkpgx/unique_test.go TestHundredCallersOneRun":       "it submits jobs for a fixed time",
