@@ -96,7 +96,8 @@ func openWith(t *testing.T, change func(*engine.Config)) *place {
 		}
 	})
 	p.addr = "http://" + e.Addr()
-	p.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger()})
+	// On a starved machine, an engine can take longer for a large graph than a client waits by default.
+	p.c, err = heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, RetryFor: limit, Logger: p.log.logger()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,7 +66,7 @@ func NewTransports(conf *tls.Config, addrs int) *Transports {
 		secure:     NewHTTP2Transport(conf, addrs),
 		plainHTTP2: NewHTTP2Transport(conf, addrs),
 		plainHTTP1: NewHTTP2Transport(conf, addrs),
-		slow:       NewHTTP2Transport(conf.Clone(), addrs),
+		slow:       NewHTTP2Transport(conf, addrs),
 		probes:     make(map[string]*protocolProbe),
 	}
 	t.secure.Protocols = &bothVersions
@@ -91,7 +91,7 @@ func NewHTTP2Transport(conf *tls.Config, addrs int) *http.Transport {
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           dialer.DialContext,
 		Protocols:             &protocols,
-		TLSClientConfig:       conf,
+		TLSClientConfig:       conf.Clone(), // a transport writes its protocols into it
 		TLSHandshakeTimeout:   5 * time.Second,
 		IdleConnTimeout:       90 * time.Second,
 		MaxIdleConnsPerHost:   maxIdleConns,
