@@ -86,7 +86,7 @@ func TestStoredDefaultsReachAllReplicas(t *testing.T) {
 	if _, err := all[0].pg.Main.Exec(t.Context(), "DELETE FROM kinds"); err != nil {
 		t.Fatal(err)
 	}
-	await.Until(t, "an engine finds a change that nobody has told it of", func() bool { return defaultQueueAt(all[1]) == "" })
+	await.Until(t, "an engine finds a change without being notified", func() bool { return defaultQueueAt(all[1]) == "" })
 }
 
 // An engine of an earlier release would take submissions, and ignore the defaults.

@@ -200,7 +200,7 @@ func TestWithoutAQuorum(t *testing.T) {
 	r.stop(followers[0])
 	last := r.engines[followers[1]]
 	c := r.dial(followers[1])
-	await.Until(t, "the last node knows that nobody leads", func() bool {
+	await.Until(t, "the last node knows that there is no leader", func() bool {
 		place, _ := last.cluster.Leadership().Leader()
 		return !place.Leads && place.API == ""
 	})

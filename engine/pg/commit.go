@@ -16,7 +16,7 @@ import (
 )
 
 // Tx is a transaction whose Commit tells a certain outcome from a doubtful one (C11).
-// A transaction of pgxpool cannot do that: its Commit gives the connection back to the pool,
+// A pgxpool transaction cannot do that: its Commit returns the connection to the pool,
 // where the next user drops the warning of that COMMIT, or adds another.
 type Tx struct {
 	pgx.Tx

@@ -34,7 +34,7 @@ func FuzzEncode(f *testing.F) {
 	})
 }
 
-// A plain payload stays as it is. Any other gives a value or an ErrCodec, which a stand-in keeps for whoever uses it.
+// A plain payload stays as it is. Any other decodes to a value or fails with ErrCodec, which a stand-in keeps for whoever uses it.
 func FuzzDecode(f *testing.F) {
 	addStoredForms(f)
 	chain := Chain{suffix("a"), suffix("b")}

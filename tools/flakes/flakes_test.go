@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// module has a package for each way in which a run can fail.
+// module has a package for each way in which a run can fail. Its skipped test and its paused one must not count as failures.
 var module = map[string]string{
 	"go.mod": "module m\n",
 	"mixed/x_test.go": `package mixed

@@ -73,7 +73,7 @@ func keepBusy(processors int) {
 	runtime.GOMAXPROCS(processors + 1) // one more reads the output of the tests
 	for range processors {
 		go func() {
-			for { //nolint:staticcheck // spinning is the purpose
+			for { //nolint:staticcheck // this loop exists to keep a processor busy
 			}
 		}()
 	}

@@ -90,7 +90,7 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	if strings.Contains(f.Name, "${") {
 		r.fault(at["name"], "name cannot have placeholders")
 	}
-	if !r.byJob { // only the file that is submitted gives its name to the run
+	if !r.byJob { // only the submitted file names the run
 		r.checkNameOfRun(at["name"])
 	}
 	r.inputs(root, at["inputs"], inputs)

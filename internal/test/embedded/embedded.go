@@ -18,7 +18,7 @@ func Config(dsn string) engine.Config {
 	config.Listen = "127.0.0.1:0"
 	// Postgres plans each statement anew on each connection, which costs more than the work of most tests.
 	config.MaxConns = rounds.Of(fewestConns, config.MaxConns)
-	// By default, an engine gives up a Postgres that is silent for three seconds, and fails the calls
+	// By default, an engine gives up on Postgres after three seconds of silence, and fails the calls
 	// that wait for it. A machine that runs many tests can stall for that long.
 	config.RaftProfile = "wan"
 	return config
