@@ -20,6 +20,8 @@ BESIDE := /(internal/test/(rig|oracle)|deploy(/.*)?|examples(/.*)?)$$
 TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
 # What "make test", "make race" and "make flakes" run. It may include flags, such as -run.
 TESTS ?= $(TESTED)
+# What "make test-all" runs with long rounds.
+LONG_TESTS = $(ALL)
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
 QUICKLY := GOGC=400 tools/in-memory.sh
 # No flags for the compiler: a plain "go test" could not use what was compiled with them.
@@ -30,7 +32,7 @@ RACE := $(QUICKLY) $(GO) test -race -gcflags=all=-dwarf=false $(TEST_FLAGS) -tim
 SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
 TYPESCRIPT := sdk/typescript
 
-.PHONY: help build test test-all test-race test-typescript node-modules test-postgres race flakes fuzz lint generate verify bench bench-node tools ui chaos soak release image
+.PHONY: help build test test-all test-long test-race test-typescript node-modules test-postgres race flakes fuzz lint generate verify bench bench-node tools ui chaos soak release image
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -48,11 +50,14 @@ test: ## test every part, with small rounds of the long ones; Postgres is found 
 	@$(QUICKLY) $(GO) test $(TEST_FLAGS) -timeout 15m $(TESTS)
 
 test-all: node-modules ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
-	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(ALL)
+	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(LONG_TESTS)
 	for module in $(SIDE_MODULES); do $(GO) test -C $$module -count=1 -vet=off -ldflags=-w ./... || exit; done
 	$(GO) test -C internal/test/newest -vet=off -ldflags=-w github.com/heddle-io/heddle/engine/internal/sso
-	cd tools && $(GO) test -vet=off ./apicheck ./flakes
+	cd tools && $(GO) test -vet=off ./apicheck ./flakes ./longtests
 	$(MAKE) test-typescript
+
+test-long: LONG_TESTS = $$($(GO) run -C tools ./longtests -whole '$(BESIDE)' $$($(GO) list -f '{{.Dir}}' $(ALL)))
+test-long: test-all ## run the part of test-all that "make test" leaves out or shortens
 
 test-typescript: node-modules ## test the TypeScript SDK, its manual and its example (needs Node 20.19 and npm)
 	cd $(TYPESCRIPT) && npm test
@@ -63,7 +68,7 @@ $(TYPESCRIPT)/node_modules/.package-lock.json: $(TYPESCRIPT)/package-lock.json
 	cd $(TYPESCRIPT) && npm ci --silent
 
 test-postgres: ## run the tests of the tables on PostgreSQL 16, 17 and 18, from conda-forge (needs micromamba)
-	tools/test-postgres.sh
+	$(QUICKLY) tools/test-postgres.sh $(TEST_FLAGS)
 
 test-race: ## run the engine, the scheduler, the SDK and TestEverythingAtOnce under the race detector
 	@$(RACE) ./engine ./engine/... ./raftsched/... ./sdk/...

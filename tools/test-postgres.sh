@@ -1,6 +1,7 @@
 #!/bin/sh
 # Tests the tables, and what reads and writes them, on conda-forge's builds of other
 # releases of PostgreSQL. The machine's own release is what "make test" uses.
+# The arguments are flags for "go test".
 set -eu
 cd "$(dirname "$0")/.."
 conda=$(command -v micromamba || command -v mamba || command -v conda) || {
@@ -15,6 +16,6 @@ for release in 16 17 18; do
 	"$conda" create -q -y -p "$binaries/$release" --override-channels -c conda-forge "postgresql=$release"
 	"$binaries/$release/bin/postgres" --version
 	# shellcheck disable=SC2086
-	PATH="$binaries/$release/bin:$PATH" go test -vet=off -timeout 10m $packages
-	PATH="$binaries/$release/bin:$PATH" go test -vet=off -timeout 10m -run 'SQL|Trigger|InATransaction' ./internal/test/usertest
+	PATH="$binaries/$release/bin:$PATH" go test "$@" -timeout 10m $packages
+	PATH="$binaries/$release/bin:$PATH" go test "$@" -timeout 10m -run 'SQL|Trigger|InATransaction' ./internal/test/usertest
 done
