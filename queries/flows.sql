@@ -35,6 +35,12 @@ SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.
   FROM r JOIN batches b ON b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node
  WHERE r.troubled = (b.state = 2);
 
+-- name: WakeFlowsAt :exec
+-- Parked flows wake at these times, unless they have an earlier one. Their timers stay in run_at.
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@times::timestamptz[]) AS at) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.flags & 8192 <> 0 AND coalesce(j.expires_at > r.at, true);
+
 -- name: SetFlows :many
 -- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 -- due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
@@ -283,13 +289,19 @@ SELECT (r.ord)::int4 AS ord, x.undos, x.undos_seen, x.unreached, x.began_with_un
 
 -- name: CallsOfEndedFlows :many
 -- cut_off: the child, or a job in the batch, has ended without success after an attempt that was cut off.
+-- interrupted: the same after an attempt that a cancel has reached.
 -- A flow among them has a mark of its own. Release 4255b40 set no flag for a lost attempt, so the engine's error counts too.
 SELECT (r.ord)::int4 AS ord, c.body, c.notes,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
                AND f.outcome + 0 <> 1 AND (f.flags < 0 OR f.error LIKE 'the worker %was lost') AND f.flags & 4096 = 0
-               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
+               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off,
+       (c.child IS NOT NULL AND EXISTS (
+            SELECT FROM finished_jobs f
+             WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
+               AND f.outcome + 0 <> 1 AND f.flags & (32 | 4096) = 32 AND f.worker IS NOT NULL
+               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS interrupted
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
   LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true;

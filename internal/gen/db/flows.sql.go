@@ -238,7 +238,12 @@ SELECT (r.ord)::int4 AS ord, c.body, c.notes,
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
                AND f.outcome + 0 <> 1 AND (f.flags < 0 OR f.error LIKE 'the worker %was lost') AND f.flags & 4096 = 0
-               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off
+               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off,
+       (c.child IS NOT NULL AND EXISTS (
+            SELECT FROM finished_jobs f
+             WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
+               AND f.outcome + 0 <> 1 AND f.flags & (32 | 4096) = 32 AND f.worker IS NOT NULL
+               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS interrupted
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
   LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true
@@ -251,13 +256,15 @@ type CallsOfEndedFlowsParams struct {
 }
 
 type CallsOfEndedFlowsRow struct {
-	Ord    int32
-	Body   []byte
-	Notes  []byte
-	CutOff bool
+	Ord         int32
+	Body        []byte
+	Notes       []byte
+	CutOff      bool
+	Interrupted bool
 }
 
 // cut_off: the child, or a job in the batch, has ended without success after an attempt that was cut off.
+// interrupted: the same after an attempt that a cancel has reached.
 // A flow among them has a mark of its own. Release 4255b40 set no flag for a lost attempt, so the engine's error counts too.
 func (q *Queries) CallsOfEndedFlows(ctx context.Context, arg CallsOfEndedFlowsParams) ([]CallsOfEndedFlowsRow, error) {
 	rows, err := q.db.Query(ctx, callsOfEndedFlows, arg.Ords, arg.Ids, arg.Nodes)
@@ -273,6 +280,7 @@ func (q *Queries) CallsOfEndedFlows(ctx context.Context, arg CallsOfEndedFlowsPa
 			&i.Body,
 			&i.Notes,
 			&i.CutOff,
+			&i.Interrupted,
 		); err != nil {
 			return nil, err
 		}
@@ -1644,5 +1652,23 @@ SELECT set_config('plan_cache_mode', 'force_generic_plan', true), set_config('en
 // For the rest of the transaction. To plan ReadCalls takes many times as long as to run it.
 func (q *Queries) UseGenericPlans(ctx context.Context) error {
 	_, err := q.db.Exec(ctx, useGenericPlans)
+	return err
+}
+
+const wakeFlowsAt = `-- name: WakeFlowsAt :exec
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::timestamptz[]) AS at) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.flags & 8192 <> 0 AND coalesce(j.expires_at > r.at, true)
+`
+
+type WakeFlowsAtParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Times []pgtype.Timestamptz
+}
+
+// Parked flows wake at these times, unless they have an earlier one. Their timers stay in run_at.
+func (q *Queries) WakeFlowsAt(ctx context.Context, arg WakeFlowsAtParams) error {
+	_, err := q.db.Exec(ctx, wakeFlowsAt, arg.Ids, arg.Nodes, arg.Times)
 	return err
 }

@@ -35,6 +35,7 @@ const (
 	FindAddresseesSQL       = findAddressees
 	MailboxSizesSQL         = mailboxSizes
 	PutMessagesSQL          = putMessages
+	WakeFlowsAtSQL          = wakeFlowsAt
 	TakeMessagesSQL         = takeMessages
 	PutRepliesSQL           = putReplies
 	DropStartsSQL           = dropStarts

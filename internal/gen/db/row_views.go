@@ -379,16 +379,18 @@ type CallsOfEndedFlowsView struct{ raw rawRow }
 
 const CallsOfEndedFlowsQuery Query[CallsOfEndedFlowsView] = callsOfEndedFlows
 
-func (v CallsOfEndedFlowsView) Ord() int32          { return v.raw.int4(0) }
-func (v CallsOfEndedFlowsView) OrdIsNull() bool     { return v.raw[0] == nil }
-func (v CallsOfEndedFlowsView) Body() []byte        { return v.raw.bytes(1) }
-func (v CallsOfEndedFlowsView) BodyIsNull() bool    { return v.raw[1] == nil }
-func (v CallsOfEndedFlowsView) BodyNoCopy() []byte  { return v.raw[1] }
-func (v CallsOfEndedFlowsView) Notes() []byte       { return v.raw.bytes(2) }
-func (v CallsOfEndedFlowsView) NotesIsNull() bool   { return v.raw[2] == nil }
-func (v CallsOfEndedFlowsView) NotesNoCopy() []byte { return v.raw[2] }
-func (v CallsOfEndedFlowsView) CutOff() bool        { return v.raw.bool(3) }
-func (v CallsOfEndedFlowsView) CutOffIsNull() bool  { return v.raw[3] == nil }
+func (v CallsOfEndedFlowsView) Ord() int32              { return v.raw.int4(0) }
+func (v CallsOfEndedFlowsView) OrdIsNull() bool         { return v.raw[0] == nil }
+func (v CallsOfEndedFlowsView) Body() []byte            { return v.raw.bytes(1) }
+func (v CallsOfEndedFlowsView) BodyIsNull() bool        { return v.raw[1] == nil }
+func (v CallsOfEndedFlowsView) BodyNoCopy() []byte      { return v.raw[1] }
+func (v CallsOfEndedFlowsView) Notes() []byte           { return v.raw.bytes(2) }
+func (v CallsOfEndedFlowsView) NotesIsNull() bool       { return v.raw[2] == nil }
+func (v CallsOfEndedFlowsView) NotesNoCopy() []byte     { return v.raw[2] }
+func (v CallsOfEndedFlowsView) CutOff() bool            { return v.raw.bool(3) }
+func (v CallsOfEndedFlowsView) CutOffIsNull() bool      { return v.raw[3] == nil }
+func (v CallsOfEndedFlowsView) Interrupted() bool       { return v.raw.bool(4) }
+func (v CallsOfEndedFlowsView) InterruptedIsNull() bool { return v.raw[4] == nil }
 
 // CallsToStandAtView is a row of the queries below it.
 type CallsToStandAtView struct{ raw rawRow }

@@ -749,7 +749,10 @@ type Undoing struct {
 	// Some that the flow owes do not run, because somebody has waived them.
 	Waived bool `protobuf:"varint,4,opt,name=waived,proto3" json:"waived,omitempty"`
 	// One has returned an error.
-	Failed        bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The children and batches without success that the function has cancelled, or whose outcome an undo function has read.
+	// Any other one that was interrupted makes the flow unsure. If unset, the calls that are used count instead.
+	AccountedFor  *Places `protobuf:"bytes,6,opt,name=accounted_for,json=accountedFor,proto3" json:"accounted_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -817,6 +820,13 @@ func (x *Undoing) GetFailed() bool {
 		return x.Failed
 	}
 	return false
+}
+
+func (x *Undoing) GetAccountedFor() *Places {
+	if x != nil {
+		return x.AccountedFor
+	}
+	return nil
 }
 
 type CallMember struct {
@@ -2012,14 +2022,15 @@ const file_heddle_v1_flow_proto_rawDesc = "" +
 	"\btoo_many\x18\x03 \x01(\bR\atooMany\";\n" +
 	"\x05Undos\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x1c\n" +
-	"\tpositions\x18\x02 \x03(\x05R\tpositions\"\x8e\x01\n" +
+	"\tpositions\x18\x02 \x03(\x05R\tpositions\"\xc6\x01\n" +
 	"\aUndoing\x12\x1c\n" +
 	"\tfunctions\x18\x01 \x01(\x05R\tfunctions\x12\x1f\n" +
 	"\vcode_failed\x18\x02 \x01(\bR\n" +
 	"codeFailed\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\bR\x05moved\x12\x16\n" +
 	"\x06waived\x18\x04 \x01(\bR\x06waived\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\bR\x06failed\"\xbf\x01\n" +
+	"\x06failed\x18\x05 \x01(\bR\x06failed\x126\n" +
+	"\raccounted_for\x18\x06 \x01(\v2\x11.heddle.v1.PlacesR\faccountedFor\"\xbf\x01\n" +
 	"\n" +
 	"CallMember\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\x0e2\x12.heddle.v1.OutcomeR\aoutcome\x12\x12\n" +
@@ -2202,32 +2213,33 @@ var file_heddle_v1_flow_proto_depIdxs = []int32{
 	3,  // 6: heddle.v1.CallNotes.message_gaps:type_name -> heddle.v1.FieldGaps
 	17, // 7: heddle.v1.CallNotes.message_headers:type_name -> heddle.v1.CallNotes.MessageHeadersEntry
 	5,  // 8: heddle.v1.CallNotes.undoing:type_name -> heddle.v1.Undoing
-	20, // 9: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
-	18, // 10: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
-	1,  // 11: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
-	7,  // 12: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
-	13, // 13: heddle.v1.FlowState.tags:type_name -> heddle.v1.FlowTags
-	4,  // 14: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
-	19, // 15: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
-	1,  // 16: heddle.v1.Round.calls:type_name -> heddle.v1.Call
-	11, // 17: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
-	12, // 18: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
-	10, // 19: heddle.v1.Round.deliveries:type_name -> heddle.v1.Delivery
-	13, // 20: heddle.v1.Round.tags:type_name -> heddle.v1.FlowTags
-	15, // 21: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
-	16, // 22: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
-	4,  // 23: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
-	5,  // 24: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
-	22, // 25: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
-	23, // 26: heddle.v1.Delivery.message:type_name -> heddle.v1.PostRequest
-	24, // 27: heddle.v1.Delivery.child:type_name -> heddle.v1.Submission
-	25, // 28: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
-	14, // 29: heddle.v1.FlowTags.tags:type_name -> heddle.v1.FlowTag
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	15, // 9: heddle.v1.Undoing.accounted_for:type_name -> heddle.v1.Places
+	20, // 10: heddle.v1.CallMember.outcome:type_name -> heddle.v1.Outcome
+	18, // 11: heddle.v1.Mail.headers:type_name -> heddle.v1.Mail.HeadersEntry
+	1,  // 12: heddle.v1.FlowState.calls:type_name -> heddle.v1.Call
+	7,  // 13: heddle.v1.FlowState.mail:type_name -> heddle.v1.Mail
+	13, // 14: heddle.v1.FlowState.tags:type_name -> heddle.v1.FlowTags
+	4,  // 15: heddle.v1.FlowState.undos:type_name -> heddle.v1.Undos
+	19, // 16: heddle.v1.FlowState.forgotten:type_name -> heddle.v1.FlowState.ForgottenEntry
+	1,  // 17: heddle.v1.Round.calls:type_name -> heddle.v1.Call
+	11, // 18: heddle.v1.Round.nodes:type_name -> heddle.v1.CallNodes
+	12, // 19: heddle.v1.Round.replies:type_name -> heddle.v1.Reply
+	10, // 20: heddle.v1.Round.deliveries:type_name -> heddle.v1.Delivery
+	13, // 21: heddle.v1.Round.tags:type_name -> heddle.v1.FlowTags
+	15, // 22: heddle.v1.Round.unreached:type_name -> heddle.v1.Places
+	16, // 23: heddle.v1.Round.awaited:type_name -> heddle.v1.Awaited
+	4,  // 24: heddle.v1.Round.undos:type_name -> heddle.v1.Undos
+	5,  // 25: heddle.v1.Round.undoing:type_name -> heddle.v1.Undoing
+	22, // 26: heddle.v1.Round.again_with:type_name -> heddle.v1.JobSpec
+	23, // 27: heddle.v1.Delivery.message:type_name -> heddle.v1.PostRequest
+	24, // 28: heddle.v1.Delivery.child:type_name -> heddle.v1.Submission
+	25, // 29: heddle.v1.CallNodes.graph:type_name -> heddle.v1.Graph
+	14, // 30: heddle.v1.FlowTags.tags:type_name -> heddle.v1.FlowTag
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_proto_init() }

@@ -22,6 +22,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type PollFor int32
+
+const (
+	// All kinds of the poll.
+	PollFor_POLL_FOR_UNSPECIFIED PollFor = 0
+	// The kinds that do not begin with "flow:".
+	PollFor_POLL_FOR_JOBS PollFor = 1
+	// The kinds that do.
+	PollFor_POLL_FOR_ROUNDS PollFor = 2
+)
+
+// Enum value maps for PollFor.
+var (
+	PollFor_name = map[int32]string{
+		0: "POLL_FOR_UNSPECIFIED",
+		1: "POLL_FOR_JOBS",
+		2: "POLL_FOR_ROUNDS",
+	}
+	PollFor_value = map[string]int32{
+		"POLL_FOR_UNSPECIFIED": 0,
+		"POLL_FOR_JOBS":        1,
+		"POLL_FOR_ROUNDS":      2,
+	}
+)
+
+func (x PollFor) Enum() *PollFor {
+	p := new(PollFor)
+	*p = x
+	return p
+}
+
+func (x PollFor) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PollFor) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_worker_proto_enumTypes[0].Descriptor()
+}
+
+func (PollFor) Type() protoreflect.EnumType {
+	return &file_heddle_v1_worker_proto_enumTypes[0]
+}
+
+func (x PollFor) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PollFor.Descriptor instead.
+func (PollFor) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{0}
+}
+
 type Ending int32
 
 const (
@@ -35,7 +87,7 @@ const (
 	Ending_ENDING_SNOOZED Ending = 4
 	// The handler cancelled its own job.
 	Ending_ENDING_CANCELLED Ending = 5
-	// Given back at a graceful stop, uncounted, front of its queue.
+	// Given back at a graceful stop, uncounted, front of its queue. With cut_off, a job whose policy has one attempt fails instead.
 	Ending_ENDING_RELEASED Ending = 6
 	// The attempt ran into its timeout; counted like a failure.
 	Ending_ENDING_TIMEOUT Ending = 7
@@ -80,11 +132,11 @@ func (x Ending) String() string {
 }
 
 func (Ending) Descriptor() protoreflect.EnumDescriptor {
-	return file_heddle_v1_worker_proto_enumTypes[0].Descriptor()
+	return file_heddle_v1_worker_proto_enumTypes[1].Descriptor()
 }
 
 func (Ending) Type() protoreflect.EnumType {
-	return &file_heddle_v1_worker_proto_enumTypes[0]
+	return &file_heddle_v1_worker_proto_enumTypes[1]
 }
 
 func (x Ending) Number() protoreflect.EnumNumber {
@@ -93,7 +145,7 @@ func (x Ending) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Ending.Descriptor instead.
 func (Ending) EnumDescriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{0}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{1}
 }
 
 type ReportStatus int32
@@ -140,11 +192,11 @@ func (x ReportStatus) String() string {
 }
 
 func (ReportStatus) Descriptor() protoreflect.EnumDescriptor {
-	return file_heddle_v1_worker_proto_enumTypes[1].Descriptor()
+	return file_heddle_v1_worker_proto_enumTypes[2].Descriptor()
 }
 
 func (ReportStatus) Type() protoreflect.EnumType {
-	return &file_heddle_v1_worker_proto_enumTypes[1]
+	return &file_heddle_v1_worker_proto_enumTypes[2]
 }
 
 func (x ReportStatus) Number() protoreflect.EnumNumber {
@@ -153,7 +205,7 @@ func (x ReportStatus) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReportStatus.Descriptor instead.
 func (ReportStatus) EnumDescriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{1}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{2}
 }
 
 type OpenSessionRequest struct {
@@ -370,7 +422,10 @@ type PollRequest struct {
 	// Kinds this worker has handlers for.
 	Kinds []string `protobuf:"bytes,5,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	// How long to wait for the first job. 0: 30 s; at most 60 s.
-	Wait          *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
+	// Narrows the poll to some of its kinds. Polls for rounds and for jobs can be open side by side.
+	// An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	Only          PollFor `protobuf:"varint,7,opt,name=only,proto3,enum=heddle.v1.PollFor" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +500,13 @@ func (x *PollRequest) GetWait() *durationpb.Duration {
 		return x.Wait
 	}
 	return nil
+}
+
+func (x *PollRequest) GetOnly() PollFor {
+	if x != nil {
+		return x.Only
+	}
+	return PollFor_POLL_FOR_UNSPECIFIED
 }
 
 type PollResponse struct {
@@ -3179,14 +3241,15 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x06leader\x18\x04 \x01(\tR\x06leader\";\n" +
 	"\vQueueWeight\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x16\n" +
-	"\x06weight\x18\x02 \x01(\x05R\x06weight\"\xcb\x01\n" +
+	"\x06weight\x18\x02 \x01(\x05R\x06weight\"\xf3\x01\n" +
 	"\vPollRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x12\n" +
 	"\x04poll\x18\x02 \x01(\x04R\x04poll\x12\x19\n" +
 	"\bmax_jobs\x18\x03 \x01(\x05R\amaxJobs\x12.\n" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
-	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\"\x80\x02\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12&\n" +
+	"\x04only\x18\a \x01(\x0e2\x12.heddle.v1.PollForR\x04only\"\x80\x02\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
 	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
@@ -3402,7 +3465,11 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
 	"workflowId\x12\x16\n" +
 	"\x06result\x18\x03 \x01(\fR\x06result\x12\x1c\n" +
-	"\tambiguous\x18\x04 \x01(\bR\tambiguous*\xcb\x01\n" +
+	"\tambiguous\x18\x04 \x01(\bR\tambiguous*K\n" +
+	"\aPollFor\x12\x18\n" +
+	"\x14POLL_FOR_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rPOLL_FOR_JOBS\x10\x01\x12\x13\n" +
+	"\x0fPOLL_FOR_ROUNDS\x10\x02*\xcb\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ENDING_SUCCEEDED\x10\x01\x12\x11\n" +
@@ -3448,142 +3515,144 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_worker_proto_rawDescData
 }
 
-var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_heddle_v1_worker_proto_goTypes = []any{
-	(Ending)(0),                  // 0: heddle.v1.Ending
-	(ReportStatus)(0),            // 1: heddle.v1.ReportStatus
-	(*OpenSessionRequest)(nil),   // 2: heddle.v1.OpenSessionRequest
-	(*OpenSessionResponse)(nil),  // 3: heddle.v1.OpenSessionResponse
-	(*QueueWeight)(nil),          // 4: heddle.v1.QueueWeight
-	(*PollRequest)(nil),          // 5: heddle.v1.PollRequest
-	(*PollResponse)(nil),         // 6: heddle.v1.PollResponse
-	(*Lease)(nil),                // 7: heddle.v1.Lease
-	(*AttemptReport)(nil),        // 8: heddle.v1.AttemptReport
-	(*ReportRequest)(nil),        // 9: heddle.v1.ReportRequest
-	(*ReportResponse)(nil),       // 10: heddle.v1.ReportResponse
-	(*ReportReason)(nil),         // 11: heddle.v1.ReportReason
-	(*HeldLease)(nil),            // 12: heddle.v1.HeldLease
-	(*HeartbeatRequest)(nil),     // 13: heddle.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),    // 14: heddle.v1.HeartbeatResponse
-	(*CloseSessionRequest)(nil),  // 15: heddle.v1.CloseSessionRequest
-	(*CloseSessionResponse)(nil), // 16: heddle.v1.CloseSessionResponse
-	(*ReadStepsRequest)(nil),     // 17: heddle.v1.ReadStepsRequest
-	(*ReadStepsResponse)(nil),    // 18: heddle.v1.ReadStepsResponse
-	(*StoredStep)(nil),           // 19: heddle.v1.StoredStep
-	(*StoreStepsRequest)(nil),    // 20: heddle.v1.StoreStepsRequest
-	(*StepResult)(nil),           // 21: heddle.v1.StepResult
-	(*StoreStepsResponse)(nil),   // 22: heddle.v1.StoreStepsResponse
-	(*EarlierStep)(nil),          // 23: heddle.v1.EarlierStep
-	(*ReadCallsRequest)(nil),     // 24: heddle.v1.ReadCallsRequest
-	(*FlowRead)(nil),             // 25: heddle.v1.FlowRead
-	(*OtherFlowState)(nil),       // 26: heddle.v1.OtherFlowState
-	(*ReadCallsResponse)(nil),    // 27: heddle.v1.ReadCallsResponse
-	(*StoreCallsRequest)(nil),    // 28: heddle.v1.StoreCallsRequest
-	(*LeasedRound)(nil),          // 29: heddle.v1.LeasedRound
-	(*StoreCallsResponse)(nil),   // 30: heddle.v1.StoreCallsResponse
-	(*StoredRound)(nil),          // 31: heddle.v1.StoredRound
-	(*CancelCallsRequest)(nil),   // 32: heddle.v1.CancelCallsRequest
-	(*CancelCallsResponse)(nil),  // 33: heddle.v1.CancelCallsResponse
-	(*TellRequest)(nil),          // 34: heddle.v1.TellRequest
-	(*TellResponse)(nil),         // 35: heddle.v1.TellResponse
-	(*JobNews)(nil),              // 36: heddle.v1.JobNews
-	(*JobProgress)(nil),          // 37: heddle.v1.JobProgress
-	(*LogChunk)(nil),             // 38: heddle.v1.LogChunk
-	(*LogEntry)(nil),             // 39: heddle.v1.LogEntry
-	(*LogLines)(nil),             // 40: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 41: heddle.v1.StoredLine
-	(*LastResultRequest)(nil),    // 42: heddle.v1.LastResultRequest
-	(*LastResultResponse)(nil),   // 43: heddle.v1.LastResultResponse
-	nil,                          // 44: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 45: google.protobuf.Duration
-	(*JobOptions)(nil),           // 46: heddle.v1.JobOptions
-	(*Graph)(nil),                // 47: heddle.v1.Graph
-	(*Round)(nil),                // 48: heddle.v1.Round
-	(*Places)(nil),               // 49: heddle.v1.Places
-	(*FlowState)(nil),            // 50: heddle.v1.FlowState
+	(PollFor)(0),                 // 0: heddle.v1.PollFor
+	(Ending)(0),                  // 1: heddle.v1.Ending
+	(ReportStatus)(0),            // 2: heddle.v1.ReportStatus
+	(*OpenSessionRequest)(nil),   // 3: heddle.v1.OpenSessionRequest
+	(*OpenSessionResponse)(nil),  // 4: heddle.v1.OpenSessionResponse
+	(*QueueWeight)(nil),          // 5: heddle.v1.QueueWeight
+	(*PollRequest)(nil),          // 6: heddle.v1.PollRequest
+	(*PollResponse)(nil),         // 7: heddle.v1.PollResponse
+	(*Lease)(nil),                // 8: heddle.v1.Lease
+	(*AttemptReport)(nil),        // 9: heddle.v1.AttemptReport
+	(*ReportRequest)(nil),        // 10: heddle.v1.ReportRequest
+	(*ReportResponse)(nil),       // 11: heddle.v1.ReportResponse
+	(*ReportReason)(nil),         // 12: heddle.v1.ReportReason
+	(*HeldLease)(nil),            // 13: heddle.v1.HeldLease
+	(*HeartbeatRequest)(nil),     // 14: heddle.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),    // 15: heddle.v1.HeartbeatResponse
+	(*CloseSessionRequest)(nil),  // 16: heddle.v1.CloseSessionRequest
+	(*CloseSessionResponse)(nil), // 17: heddle.v1.CloseSessionResponse
+	(*ReadStepsRequest)(nil),     // 18: heddle.v1.ReadStepsRequest
+	(*ReadStepsResponse)(nil),    // 19: heddle.v1.ReadStepsResponse
+	(*StoredStep)(nil),           // 20: heddle.v1.StoredStep
+	(*StoreStepsRequest)(nil),    // 21: heddle.v1.StoreStepsRequest
+	(*StepResult)(nil),           // 22: heddle.v1.StepResult
+	(*StoreStepsResponse)(nil),   // 23: heddle.v1.StoreStepsResponse
+	(*EarlierStep)(nil),          // 24: heddle.v1.EarlierStep
+	(*ReadCallsRequest)(nil),     // 25: heddle.v1.ReadCallsRequest
+	(*FlowRead)(nil),             // 26: heddle.v1.FlowRead
+	(*OtherFlowState)(nil),       // 27: heddle.v1.OtherFlowState
+	(*ReadCallsResponse)(nil),    // 28: heddle.v1.ReadCallsResponse
+	(*StoreCallsRequest)(nil),    // 29: heddle.v1.StoreCallsRequest
+	(*LeasedRound)(nil),          // 30: heddle.v1.LeasedRound
+	(*StoreCallsResponse)(nil),   // 31: heddle.v1.StoreCallsResponse
+	(*StoredRound)(nil),          // 32: heddle.v1.StoredRound
+	(*CancelCallsRequest)(nil),   // 33: heddle.v1.CancelCallsRequest
+	(*CancelCallsResponse)(nil),  // 34: heddle.v1.CancelCallsResponse
+	(*TellRequest)(nil),          // 35: heddle.v1.TellRequest
+	(*TellResponse)(nil),         // 36: heddle.v1.TellResponse
+	(*JobNews)(nil),              // 37: heddle.v1.JobNews
+	(*JobProgress)(nil),          // 38: heddle.v1.JobProgress
+	(*LogChunk)(nil),             // 39: heddle.v1.LogChunk
+	(*LogEntry)(nil),             // 40: heddle.v1.LogEntry
+	(*LogLines)(nil),             // 41: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 42: heddle.v1.StoredLine
+	(*LastResultRequest)(nil),    // 43: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 44: heddle.v1.LastResultResponse
+	nil,                          // 45: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 46: google.protobuf.Duration
+	(*JobOptions)(nil),           // 47: heddle.v1.JobOptions
+	(*Graph)(nil),                // 48: heddle.v1.Graph
+	(*Round)(nil),                // 49: heddle.v1.Round
+	(*Places)(nil),               // 50: heddle.v1.Places
+	(*FlowState)(nil),            // 51: heddle.v1.FlowState
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	45, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
-	45, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
-	4,  // 2: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	45, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
-	7,  // 4: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	46, // 5: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	45, // 6: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
-	0,  // 7: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	45, // 8: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	47, // 9: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	48, // 10: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
-	8,  // 11: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
-	1,  // 12: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 13: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
-	12, // 14: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	45, // 15: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
-	12, // 16: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
-	12, // 17: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	45, // 18: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
-	11, // 19: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
-	12, // 20: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
-	19, // 21: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
-	21, // 22: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
-	12, // 23: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
-	19, // 24: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
-	1,  // 25: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
-	11, // 26: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
-	23, // 27: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
-	12, // 28: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	49, // 29: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
-	25, // 30: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
-	12, // 31: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
-	49, // 32: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
-	50, // 33: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
-	50, // 34: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	26, // 35: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
-	29, // 36: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	12, // 37: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	48, // 38: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	31, // 39: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	1,  // 40: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	44, // 41: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	12, // 42: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	36, // 43: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	11, // 44: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
-	12, // 45: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	37, // 46: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	38, // 47: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	39, // 48: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
-	41, // 49: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	12, // 50: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	2,  // 51: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	5,  // 52: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	9,  // 53: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	13, // 54: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	15, // 55: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	17, // 56: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	42, // 57: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	20, // 58: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	24, // 59: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	28, // 60: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	32, // 61: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	34, // 62: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	3,  // 63: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	6,  // 64: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	10, // 65: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	14, // 66: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	16, // 67: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	18, // 68: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	43, // 69: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	22, // 70: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	27, // 71: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	30, // 72: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	33, // 73: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	35, // 74: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	63, // [63:75] is the sub-list for method output_type
-	51, // [51:63] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	46, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
+	46, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	5,  // 2: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
+	46, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	0,  // 4: heddle.v1.PollRequest.only:type_name -> heddle.v1.PollFor
+	8,  // 5: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
+	47, // 6: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	46, // 7: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	1,  // 8: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
+	46, // 9: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	48, // 10: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	49, // 11: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	9,  // 12: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
+	2,  // 13: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
+	12, // 14: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
+	13, // 15: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
+	46, // 16: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	13, // 17: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
+	13, // 18: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
+	46, // 19: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	12, // 20: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
+	13, // 21: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
+	20, // 22: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
+	22, // 23: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
+	13, // 24: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
+	20, // 25: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
+	2,  // 26: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
+	12, // 27: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
+	24, // 28: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
+	13, // 29: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	50, // 30: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	26, // 31: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
+	13, // 32: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
+	50, // 33: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
+	51, // 34: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
+	51, // 35: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	27, // 36: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
+	30, // 37: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	13, // 38: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	49, // 39: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	32, // 40: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	2,  // 41: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	45, // 42: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	13, // 43: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	37, // 44: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	12, // 45: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
+	13, // 46: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	38, // 47: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	39, // 48: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	40, // 49: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
+	42, // 50: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	13, // 51: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	3,  // 52: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	6,  // 53: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	10, // 54: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	14, // 55: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	16, // 56: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	18, // 57: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	43, // 58: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	21, // 59: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	25, // 60: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	29, // 61: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	33, // 62: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	35, // 63: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	4,  // 64: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	7,  // 65: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	11, // 66: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	15, // 67: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	17, // 68: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	19, // 69: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	44, // 70: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	23, // 71: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	28, // 72: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	31, // 73: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	34, // 74: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	36, // 75: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	64, // [64:76] is the sub-list for method output_type
+	52, // [52:64] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3600,7 +3669,7 @@ func file_heddle_v1_worker_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -2253,7 +2253,9 @@ type WaitResponse struct {
 	// refused it after the commit: error says why.
 	Refused bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
 	// The run is a flow that has begun anew with Again, and the answer is that of this later run.
-	ContinuedBy   string `protobuf:"bytes,7,opt,name=continued_by,json=continuedBy,proto3" json:"continued_by,omitempty"`
+	ContinuedBy string `protobuf:"bytes,7,opt,name=continued_by,json=continuedBy,proto3" json:"continued_by,omitempty"`
+	// The job has not succeeded, but its work may have been done: an attempt was lost, has timed out or was interrupted by its worker's stop.
+	MayHaveRun    bool `protobuf:"varint,8,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2342,6 +2344,13 @@ func (x *WaitResponse) GetContinuedBy() string {
 		return x.ContinuedBy
 	}
 	return ""
+}
+
+func (x *WaitResponse) GetMayHaveRun() bool {
+	if x != nil {
+		return x.MayHaveRun
+	}
+	return false
 }
 
 type WaitManyRequest struct {
@@ -4965,7 +4974,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x123\n" +
 	"\atimeout\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12)\n" +
-	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xf9\x01\n" +
+	"\x05lease\x18\x04 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\x9b\x02\n" +
 	"\fWaitResponse\x12\x14\n" +
 	"\x05ended\x18\x01 \x01(\bR\x05ended\x12&\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x16\n" +
@@ -4976,7 +4985,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x18\n" +
 	"\arefused\x18\x06 \x01(\bR\arefused\x12!\n" +
-	"\fcontinued_by\x18\a \x01(\tR\vcontinuedBy\"q\n" +
+	"\fcontinued_by\x18\a \x01(\tR\vcontinuedBy\x12 \n" +
+	"\fmay_have_run\x18\b \x01(\bR\n" +
+	"mayHaveRun\"q\n" +
 	"\x0fWaitManyRequest\x12)\n" +
 	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.AwaitedRunR\x04runs\x123\n" +
 	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"D\n" +

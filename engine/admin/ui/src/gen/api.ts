@@ -1525,6 +1525,8 @@ export interface WaitResponse {
   refused?: boolean;
   /** The run is a flow that has begun anew with Again, and the answer is that of this later run. */
   continuedBy?: string;
+  /** The job has not succeeded, but its work may have been done: an attempt was lost, has timed out or was interrupted by its worker's stop. */
+  mayHaveRun?: boolean;
 }
 
 export interface WaitManyRequest {
@@ -2339,6 +2341,11 @@ export interface Undoing {
   waived?: boolean;
   /** One has returned an error. */
   failed?: boolean;
+  /**
+   * The children and batches without success that the function has cancelled, or whose outcome an undo function has read.
+   * Any other one that was interrupted makes the flow unsure. If unset, the calls that are used count instead.
+   */
+  accountedFor?: Places;
 }
 
 export interface CallMember {
@@ -2754,6 +2761,8 @@ export interface CardCounts {
   state?: State;
 }
 
+export type PollFor = "POLL_FOR_UNSPECIFIED" | "POLL_FOR_JOBS" | "POLL_FOR_ROUNDS";
+
 export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
 
 export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
@@ -2798,6 +2807,11 @@ export interface PollRequest {
   kinds?: string[];
   /** How long to wait for the first job. 0: 30 s; at most 60 s. */
   wait?: Duration;
+  /**
+   * Narrows the poll to some of its kinds. Polls for rounds and for jobs can be open side by side.
+   * An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   */
+  only?: PollFor;
 }
 
 export interface PollResponse {
