@@ -135,7 +135,11 @@ func (s schedulerAdapter) Serving(queue, kind string) api.Serving {
 		out.Queue = true
 		if slices.Contains(info.Kinds, kind) {
 			out.Kind = true
-			out.Free = out.Free || info.Slots > 0
+			wanted := info.Slots
+			if dispatch.PollForRounds.Takes(kind) {
+				wanted = info.Rounds
+			}
+			out.Free = out.Free || wanted > 0
 		}
 	}
 	return out

@@ -44,7 +44,11 @@ type PollRequest struct {
 	Queues  []Queue
 	Kinds   []string
 	Wait    time.Duration // how long to wait if no job is ready
+	Only    PollFor       // narrows Kinds further
 }
+
+// PollFor says whether a poll asks for the rounds of flows, for other jobs, or for both.
+type PollFor = dispatch.PollFor
 
 // Grant is a job handed to a poll, after its grant was committed.
 type Grant = dispatch.Grant

@@ -45,7 +45,7 @@ func (l *loop) addPoll(w *waitingPoll) {
 		l.dispatcher.ClosePoll(s.id, w.req.Poll)
 	}
 	s.polls[w.req.Poll] = w
-	l.dispatcher.Poll(dispatch.Poll{Session: s.id, Poll: w.req.Poll, Max: w.req.Max, Queues: queues, Kinds: w.req.Kinds})
+	l.dispatcher.Poll(dispatch.Poll{Session: s.id, Poll: w.req.Poll, Max: w.req.Max, Queues: queues, Kinds: w.req.Kinds, Only: w.req.Only})
 }
 
 // withdrawPoll ends a poll whose time is over or whose caller has left. If grants are on their way to it, it

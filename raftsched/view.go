@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
@@ -29,8 +30,8 @@ type SessionInfo struct {
 	// Queues and Kinds are those of the newest poll.
 	Queues []string
 	Kinds  []string
-	// Slots is how many jobs the waiting polls ask for.
-	Slots int
+	// Slots is how many jobs the waiting polls ask for, and Rounds how many rounds of flows. A poll for both counts in both.
+	Slots, Rounds int
 	// HeartbeatAge is the time since the last heartbeat. It is negative if this leader has had none.
 	HeartbeatAge time.Duration
 	// Draining is set if the worker was asked to take no more jobs.
@@ -74,7 +75,12 @@ func (s *session) describe(info *SessionInfo, now time.Time) {
 	info.Closing = info.Closing || s.closing
 	info.Queues, info.Kinds = slices.Clone(s.queues), slices.Clone(s.kinds)
 	for _, w := range s.polls {
-		info.Slots += w.req.Max
+		if w.req.Only != dispatch.PollForRounds {
+			info.Slots += w.req.Max
+		}
+		if w.req.Only != dispatch.PollForJobs {
+			info.Rounds += w.req.Max
+		}
 	}
 	info.Draining = s.drainCommand != 0
 	if !s.lastHeartbeat.IsZero() {

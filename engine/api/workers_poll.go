@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/intake"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/raftsched"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
 // Poll waits until the dispatcher has jobs for the worker, and returns their leases.
@@ -75,10 +76,20 @@ func convertPoll(m *heddlev1.PollRequest) (raftsched.PollRequest, error) {
 			return raftsched.PollRequest{}, wire.Within(fmt.Sprintf("kinds[%d]", i), err)
 		}
 	}
+	only, isKnown := pollsFor[m.GetOnly()]
+	if !isKnown {
+		return raftsched.PollRequest{}, wire.Invalid("only", "%d is unknown", m.GetOnly())
+	}
 	return raftsched.PollRequest{
 		Session: m.GetSession(), Poll: m.GetPoll(), Max: int(m.GetMaxJobs()),
-		Queues: queues, Kinds: m.GetKinds(), Wait: wait,
+		Queues: queues, Kinds: m.GetKinds(), Wait: wait, Only: only,
 	}, nil
+}
+
+var pollsFor = map[heddlev1.PollFor]dispatch.PollFor{
+	heddlev1.PollFor_POLL_FOR_UNSPECIFIED: dispatch.PollForAll,
+	heddlev1.PollFor_POLL_FOR_JOBS:        dispatch.PollForJobs,
+	heddlev1.PollFor_POLL_FOR_ROUNDS:      dispatch.PollForRounds,
 }
 
 // convertPollQueues checks and converts the queues of a poll. Either all of them have a weight, or none.

@@ -52,8 +52,8 @@ func (d *Dispatcher) choosePoll(s *stream, sizeBytes int, next *waitingPoll, que
 	}
 	id, found := d.lastSessions.find(row.Job)
 	if last := d.sessions[id]; found && last != nil && last != next.session {
-		if p := last.pollWithRoom(sizeBytes); p != nil {
-			if cq, picked := d.pickStream(last.class); picked == s {
+		if p := last.pollWithRoom(s.route, sizeBytes); p != nil {
+			if cq, picked := d.pickStream(p.class); picked == s {
 				d.lastSessions.put(row.Job, id)
 				return p, cq
 			}
@@ -63,10 +63,10 @@ func (d *Dispatcher) choosePoll(s *stream, sizeBytes int, next *waitingPoll, que
 	return next, queueOfNext
 }
 
-// pollWithRoom returns the session's oldest poll that can take another job of this size, or nil.
-func (s *session) pollWithRoom(sizeBytes int) *waitingPoll {
+// pollWithRoom returns the session's oldest poll that can take another job of this route and size, or nil.
+func (s *session) pollWithRoom(r *route, sizeBytes int) *waitingPoll {
 	for _, p := range s.polls {
-		if p.matchedJobs < p.maxJobs && p.matchedBytes+sizeBytes <= maxPollBytes && !s.class.holdsBack(s) {
+		if p.matchedJobs < p.maxJobs && p.matchedBytes+sizeBytes <= maxPollBytes && p.class.serves(r) && !s.isHeldBack() {
 			return p
 		}
 	}

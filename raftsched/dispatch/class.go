@@ -73,9 +73,9 @@ func (c *class) eachRoute(f func(*route)) {
 }
 
 // joinClass puts a session into the class for the queues and kinds of its poll.
-func (d *Dispatcher) joinClass(s *session, p Poll) {
-	s.lastPoll = Poll{Queues: slices.Clone(p.Queues), Kinds: slices.Clone(p.Kinds)}
-	kinds := slices.Clone(p.Kinds)
+func (d *Dispatcher) joinClass(m *membership, p Poll) {
+	m.lastPoll = Poll{Queues: slices.Clone(p.Queues), Kinds: slices.Clone(p.Kinds), Only: p.Only}
+	kinds := slices.DeleteFunc(slices.Clone(p.Kinds), func(kind string) bool { return !p.Only.Takes(kind) })
 	slices.Sort(kinds)
 	kinds = slices.Compact(kinds)
 	key := classKey(p.Queues, kinds)
@@ -84,7 +84,7 @@ func (d *Dispatcher) joinClass(s *session, p Poll) {
 		c = d.createClass(string(key), p.Queues, kinds)
 	}
 	c.numSessions++
-	s.class = c
+	m.class = c
 }
 
 // classKey encodes queues and sorted kinds, so that only equal lists have the same key.
@@ -127,13 +127,18 @@ func (d *Dispatcher) createClass(key string, queues []Queue, kinds []string) *cl
 	return c
 }
 
-// leaveClass takes a session out of its class, and forgets the class if that was its last one.
-func (d *Dispatcher) leaveClass(s *session) {
-	c := s.class
+// leaveClass takes a session and its polls out of one of its classes, and forgets the class if that was its last session.
+func (d *Dispatcher) leaveClass(s *session, m *membership) {
+	c := m.class
 	if c == nil {
 		return
 	}
-	s.class = nil
+	for _, p := range slices.Clone(s.polls) {
+		if p.class == c {
+			d.removePoll(p)
+		}
+	}
+	m.class = nil
 	c.numSessions--
 	if c.draining == s {
 		c.draining = nil

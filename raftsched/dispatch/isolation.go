@@ -40,8 +40,21 @@ func startBesideLongJobsAt(row *Row) int64 {
 	return row.RunAt + thirdLossWait.Microseconds()<<doublings
 }
 
-// holdsBack reports whether a session of the class gets no ordinary jobs, for the sake of an isolated one.
-func (c *class) holdsBack(s *session) bool { return s.runsIsolated || c.draining == s }
+// isHeldBack reports whether a session gets no ordinary jobs in any of its classes, for the sake of an isolated one.
+func (s *session) isHeldBack() bool {
+	return s.runsIsolated || s.forOthers.isDraining(s) || s.forRounds.isDraining(s)
+}
+
+func (m *membership) isDraining(s *session) bool { return m.class != nil && m.class.draining == s }
+
+// endDrain lets the classes of a session give it jobs again, if one has been draining it.
+func (s *session) endDrain() {
+	for _, m := range s.memberships() {
+		if m.isDraining(s) {
+			m.class.draining = nil
+		}
+	}
+}
 
 // addIsolated adds a row to the isolated jobs. If there are too many and none can be evicted,
 // the row stays in the database, where the next sweep finds it.
@@ -135,9 +148,7 @@ func (d *Dispatcher) assignIsolated(j *job, p *waitingPoll, r *route) Match {
 	s.runsIsolated = true
 	s.lastWasIsolated = true
 	s.heldBackSince = d.now
-	if s.class.draining == s {
-		s.class.draining = nil
-	}
+	s.endDrain()
 	return d.assign(j, p, leaseBytes(&j.row, r))
 }
 
@@ -146,7 +157,7 @@ func (d *Dispatcher) assignIsolated(j *job, p *waitingPoll, r *route) Match {
 func (d *Dispatcher) endOverdueHoldBacks(c *class) {
 	for _, p := range c.polls {
 		s := p.session
-		if !c.holdsBack(s) {
+		if !s.isHeldBack() {
 			continue
 		}
 		if s.heldBackSince == 0 { // its job was found at the takeover
@@ -158,9 +169,7 @@ func (d *Dispatcher) endOverdueHoldBacks(c *class) {
 		s.generation++
 		s.recentJobs = 0
 		s.runsIsolated = false
-		if c.draining == s {
-			c.draining = nil
-		}
+		s.endDrain()
 	}
 }
 
@@ -254,7 +263,8 @@ func (d *Dispatcher) Isolation(job uid.Job, route int32) Isolation {
 	}
 	r := d.routes[route]
 	for id, s := range d.sessions {
-		if r != nil && s.class != nil && s.class.serves(r) && s.class.holdsBack(s) {
+		serves := func(m *membership) bool { return r != nil && m.class != nil && m.class.serves(r) }
+		if s.isHeldBack() && (serves(&s.forOthers) || serves(&s.forRounds)) {
 			found.HeldBack = append(found.HeldBack, id)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 func (r *rig) takeAfter(passed time.Duration) []Row {
 	r.now += passed.Microseconds()
 	r.d.ClosePolls(1, r.d.pollsArrived)
-	r.d.Poll(Poll{Session: 1, Poll: r.d.pollsArrived + 1, Max: 9, Queues: r.d.sessions[1].lastPoll.Queues, Kinds: r.d.sessions[1].lastPoll.Kinds})
+	r.d.Poll(Poll{Session: 1, Poll: r.d.pollsArrived + 1, Max: 9, Queues: r.d.sessions[1].forOthers.lastPoll.Queues, Kinds: r.d.sessions[1].forOthers.lastPoll.Kinds})
 	var rows []Row
 	for _, m := range r.d.Match(r.now, 9, nil) {
 		r.d.Granted(&m)

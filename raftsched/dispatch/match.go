@@ -101,7 +101,7 @@ func (d *Dispatcher) priorityOfPass() int16 {
 func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int, into []Match) []Match {
 	numUnfilled := 0
 	for i, p := range c.unfilled {
-		if c.holdsBack(p.session) || p.matchedJobs == p.maxJobs { // flows may have filled it out of turn
+		if p.session.isHeldBack() || p.matchedJobs == p.maxJobs { // flows may have filled it out of turn
 			continue
 		}
 		if len(into) == maxLen || d.matchedBytes >= maxMatchBytes {
@@ -121,7 +121,7 @@ func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int,
 			continue // the job stays the first one, for the next poll
 		}
 		chosen, cq := d.choosePoll(s, size, p, cq)
-		chosen.session.class.chargeQueue(cq)
+		chosen.class.chargeQueue(cq)
 		j := d.startFirstJob(s)
 		into = append(into, d.assign(j, chosen, size))
 		chosen.session.lastWasIsolated = false

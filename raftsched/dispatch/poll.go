@@ -1,6 +1,9 @@
 package dispatch
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Queue is a queue that a poll serves.
 type Queue struct {
@@ -18,11 +21,31 @@ type Poll struct {
 	Max     int    // how many jobs it takes; at least 1
 	Queues  []Queue
 	Kinds   []string // it gets jobs of these kinds only
+	Only    PollFor  // narrows Kinds further
+}
+
+// PollFor says which of its kinds a poll asks for. A session may have polls for rounds beside those for jobs, so
+// that flows go on while jobs fill its worker.
+type PollFor int8
+
+const (
+	// PollForAll asks for all kinds.
+	PollForAll PollFor = iota
+	// PollForJobs asks for those that are not flows.
+	PollForJobs
+	// PollForRounds asks for the flows.
+	PollForRounds
+)
+
+// Takes reports whether such a poll asks for a kind that it lists.
+func (only PollFor) Takes(kind string) bool {
+	return only == PollForAll || strings.HasPrefix(kind, flowKindPrefix) == (only == PollForRounds)
 }
 
 // waitingPoll is a Poll that has not been answered.
 type waitingPoll struct {
 	session      *session
+	class        *class
 	number       uint64
 	maxJobs      int
 	matchedJobs  int    // in the current call of Match
@@ -34,11 +57,11 @@ type waitingPoll struct {
 type session struct {
 	id         uint64
 	closedUpTo uint64 // the polls up to this number are closed
-	class      *class
-	lastPoll   Poll // only the queues and kinds of its last poll
-	polls      []*waitingPoll
-	numJobs    int  // how many of its jobs are granting or leased
-	dropped    bool // DropSession was called, and the session stays only until its jobs have ended
+	// forRounds is the class of its polls for rounds, and forOthers that of its other polls.
+	forRounds, forOthers membership
+	polls                []*waitingPoll
+	numJobs              int  // how many of its jobs are granting or leased
+	dropped              bool // DropSession was called, and the session stays only until its jobs have ended
 
 	// These fields serve jobs that must run alone; see isolation.go.
 	runsIsolated    bool   // it has such a job, and gets no other
@@ -47,6 +70,20 @@ type session struct {
 	generation      uint32 // rises after HoldBackTime; the jobs of earlier generations are long-running
 	recentJobs      int    // how many of numJobs are of this generation
 }
+
+// membership is the place of a session in a class.
+type membership struct {
+	class    *class // nil before the first poll
+	lastPoll Poll   // only what that poll has asked for
+}
+
+// asksForSame reports whether a poll belongs to the class.
+func (m *membership) asksForSame(p *Poll) bool {
+	return m.class != nil && m.lastPoll.Only == p.Only && slices.Equal(m.lastPoll.Queues, p.Queues) && slices.Equal(m.lastPoll.Kinds, p.Kinds)
+}
+
+// memberships returns both of the session's places.
+func (s *session) memberships() [2]*membership { return [2]*membership{&s.forOthers, &s.forRounds} }
 
 // addJob counts a job that the session gets.
 func (s *session) addJob(j *job) {
@@ -94,19 +131,21 @@ func (d *Dispatcher) Poll(p Poll) {
 	if p.Poll <= s.closedUpTo || s.dropped || p.Max < 1 || s.findPoll(p.Poll) != nil {
 		return
 	}
-	sameClass := s.class != nil && slices.Equal(s.lastPoll.Queues, p.Queues) && slices.Equal(s.lastPoll.Kinds, p.Kinds)
-	if !sameClass {
-		// All polls of a session must ask for the same queues and kinds. The newest decides.
-		d.closeAllPolls(s)
-		d.leaveClass(s)
-		d.joinClass(s, p)
+	m := &s.forOthers
+	if p.Only == PollForRounds {
+		m = &s.forRounds
+	}
+	if !m.asksForSame(&p) {
+		// The polls of a membership must ask for the same queues and kinds. The newest decides.
+		d.leaveClass(s, m)
+		d.joinClass(m, p)
 	}
 	d.pollsArrived++
-	w := &waitingPoll{session: s, number: p.Poll, maxJobs: p.Max, arrival: d.pollsArrived}
+	w := &waitingPoll{session: s, class: m.class, number: p.Poll, maxJobs: p.Max, arrival: d.pollsArrived}
 	s.polls = append(s.polls, w)
-	s.class.polls = append(s.class.polls, w)
+	w.class.polls = append(w.class.polls, w)
 	d.numPolls++
-	d.activateClass(s.class)
+	d.activateClass(w.class)
 }
 
 // ClosePoll removes one waiting poll, because its time is over or its caller has gone.
@@ -136,23 +175,18 @@ func (d *Dispatcher) DropSession(id uint64) {
 	if s == nil {
 		return
 	}
-	d.closeAllPolls(s)
-	d.leaveClass(s)
+	for _, m := range s.memberships() {
+		d.leaveClass(s, m)
+	}
 	s.dropped = true
 	if s.numJobs == 0 {
 		delete(d.sessions, id)
 	}
 }
 
-func (d *Dispatcher) closeAllPolls(s *session) {
-	for _, p := range slices.Clone(s.polls) {
-		d.removePoll(p)
-	}
-}
-
 // removePoll takes a poll out of its session and its class.
 func (d *Dispatcher) removePoll(p *waitingPoll) {
-	s, c := p.session, p.session.class
+	s, c := p.session, p.class
 	isThis := func(other *waitingPoll) bool { return other == p }
 	s.polls = slices.DeleteFunc(s.polls, isThis)
 	c.polls = slices.DeleteFunc(c.polls, isThis)
