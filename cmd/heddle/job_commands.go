@@ -93,15 +93,15 @@ func (p *program) trigger() *cobra.Command {
 		}
 		text := "it is due now"
 		if res.Msg.GetJob().GetState() == heddlev1.State_STATE_BLOCKED {
-			text = "its failing calls are due now"
+			text = "its next round and its failing calls are due now; a sleep is not cut short"
 		}
 		return answered(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}
 	return c.command(&cobra.Command{
 		Short: "start jobs now that wait for their time",
 		Long: `Ends the wait of jobs that are scheduled for later or waiting to retry. The id of a batch or workflow selects its jobs.
-For a flow, it starts the next attempt of a failing step or child, or the next round if the flow is stuck. It does not
-cut a sleep short.`,
+For a flow, it starts the next round, and the next attempt of a failing step or child. So a waiting flow sees at once
+what a release has changed. It does not cut a sleep short.`,
 		Example: "heddle trigger 01a28975-5e08\nheddle trigger kind:smtp --state retryable",
 	})
 }

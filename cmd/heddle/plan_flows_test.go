@@ -65,7 +65,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"trigger RUN", 0, `its failing calls are due now`},
 			{"show RUN/pay/label", 0, `attempts +2 of 3`},
 		}, "pay:1"},
-		"a sleep is not cut short": {"sleeping", []line{{"trigger RUN", 1, `a sleep is not cut short`}}, "pay:1"},
+		"a sleep is not cut short": {"sleeping", []line{{"trigger RUN", 0, `a sleep is not cut short`}}, "pay:1"},
 		"the advice for a saga works": {"undone", []line{
 			{"retry RUN", 1, `would only end it as before; .* fresh`},
 			{"show RUN/label", 0, `state +failed, handled`},

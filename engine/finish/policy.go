@@ -86,6 +86,11 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 		return
 	}
 	options := retry.Decode(job.opts)
+	if end.Ending == model.EndReleased && end.CutOff && retry.FailsIfInterrupted(options.Retry) {
+		finish.Ending = model.EndFailed
+		finish.Error = retry.InterruptedText + ": " + end.Error
+		return
+	}
 	if end.Ending == model.EndReleased {
 		finish.WillRetry, finish.WaitTimeout = true, options.Wait
 		return

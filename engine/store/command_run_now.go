@@ -15,11 +15,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// errNothingFailing is why a parked flow cannot be run now.
-var errNothingFailing = fmt.Errorf("%w: none of the flow's calls is waiting for another attempt, so it would only go on waiting; a sleep is not cut short", model.ErrRefused)
-
 // RunNow makes a job due that is scheduled for later or is waiting for another attempt. A job that is already due stays
-// as it is. For a parked flow, it makes the jobs inside it due that are waiting for another attempt.
+// as it is. It wakes a parked flow, and makes the jobs inside it due that are waiting for another attempt.
 func (s *Store) RunNow(ctx context.Context, reign model.Reign, job uid.Job, leases Leases) (model.Effects, error) {
 	fail := func(err error) (model.Effects, error) {
 		return model.Effects{}, fmt.Errorf("run now job %s: %w", job, err)
@@ -67,6 +64,8 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
 	case row.before.State == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
+	case row.before.Parked && row.before.Cancelled:
+		return effects, fmt.Errorf("%w: the flow was cancelled with force, so it gets no further round", model.ErrRefused)
 	case graphs.get(job.Workflow).isRunning(leases, job.Node):
 		return effects, fmt.Errorf("%w: the job is already running", model.ErrRefused)
 	}
@@ -75,8 +74,6 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	switch {
 	case err != nil:
 		return effects, err
-	case len(result.changedIDs) == 0 && row.before.Parked:
-		return effects, errNothingFailing
 	case tx.plan != nil && len(result.changedIDs) == 0:
 		*tx.plan = model.Plan{WhyNoEffect: "it is due already"}
 		return effects, nil
@@ -121,12 +118,9 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 	var params db.RunJobsNowParams
 	listed := map[uid.Job]bool{} // a job comes up twice if both it and its flow are selected
 	for _, selected := range step.Jobs {
-		switch g := graphs.byID[selected.Workflow]; {
-		case len(notDue[selected]) > 0:
+		if isWoken := graphs.wakeIfParked(selected); isWoken || len(notDue[selected]) > 0 {
 			result.addChanged(selected.Workflow, selected.Node)
-		case g != nil && g.rows[dag.ID(selected.Node)].before.Parked:
-			result.passOver(selected, errNothingFailing)
-		default:
+		} else {
 			result.passedOver++
 		}
 		for _, j := range notDue[selected] {
@@ -145,23 +139,44 @@ func (s *Store) makeJobsDue(ctx context.Context, tx *pipelinedTx, graphs *graphS
 			params.Deadlines = append(params.Deadlines, durationMicros(options.GetDeadline()))
 		}
 	}
-	if len(params.Ids) == 0 || tx.plan != nil {
+	if tx.plan != nil {
 		return model.Effects{}, nil
 	}
-	effects := effectsBuilder{}
-	queueQuery(tx, db.RunJobsNowQuery, params.Ids, params.Nodes, params.Waits, params.Deadlines).forEach(func(r db.ReadyView) {
-		row := takeover.ReadyRow(r)
-		// The update has raised the turn. The dispatcher must drop the row that it has for the turn before.
-		effects.Gone = append(effects.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
-		effects.addReady(row)
-		effects.Touched = append(effects.Touched, row.Job.Workflow)
-	})
+	writer := &decisionWriter{}
+	if err := graphs.decideWakes(ctx, tx, writer); err != nil {
+		return model.Effects{}, err
+	}
+	effects := &writer.effects
+	if len(params.Ids) > 0 {
+		queueQuery(tx, db.RunJobsNowQuery, params.Ids, params.Nodes, params.Waits, params.Deadlines).forEach(func(r db.ReadyView) {
+			row := takeover.ReadyRow(r)
+			// The update has raised the turn. The dispatcher must drop the row that it has for the turn before.
+			effects.Gone = append(effects.Gone, dispatch.JobTurn{Job: row.Job, Turn: row.Turn - 1})
+			effects.addReady(row)
+			effects.Touched = append(effects.Touched, row.Job.Workflow)
+		})
+	}
 	if err := tx.send(ctx); err != nil {
 		return model.Effects{}, err
 	}
 	slices.SortFunc(effects.Touched, uid.Compare)
 	effects.Touched = slices.Compact(effects.Touched)
 	return effects.build(), nil
+}
+
+// wakeIfParked adds the event that wakes a job if it is a parked flow, and reports whether it is. Its round then sees what
+// today's code waits for.
+func (graphs *graphSet) wakeIfParked(job uid.Job) bool {
+	g := graphs.byID[job.Workflow]
+	if g == nil {
+		return false
+	}
+	node := g.rows[dag.ID(job.Node)].before
+	if !node.Parked || node.Cancelled {
+		return false
+	}
+	g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: node.ID})
+	return true
 }
 
 // maxFailingInsideFlows bounds the jobs inside flows that one transaction makes due, since their workflows stay locked meanwhile.

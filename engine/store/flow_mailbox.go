@@ -105,8 +105,8 @@ func lockMessagesToMove(ctx context.Context, q *db.Queries, move *model.UnreadMo
 	return messages, nil
 }
 
-// admitRedirected refuses a redirect unless its target can take all messages, and wakes the target if it is waiting for
-// one of them. g and mailbox are those of the target.
+// admitRedirected refuses a redirect unless its target can take all messages, and wakes the target if it is
+// parked. g and mailbox are those of the target.
 func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, messages []db.PickUnreadRow) error {
 	to := *move.To
 	id := dag.ID(to.Node)
@@ -115,7 +115,6 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; name one that is", model.ErrRefused, to)
 	}
 	sameFlow := to == move.From
-	anyIsAwaited := false
 	for _, m := range messages {
 		signal := move.SignalOf(m.Signal)
 		if sameFlow && signal == m.Signal {
@@ -124,16 +123,12 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 		if sameFlow && m.PostedTwice {
 			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
-		isAwaited := row.listensFor(signal)
-		if why := mailbox.Refusal(signal, int(m.Size), isAwaited); why != "" {
+		if why := mailbox.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
 			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
 		mailbox.Add(signal, int(m.Size))
-		anyIsAwaited = anyIsAwaited || isAwaited
 	}
-	if anyIsAwaited {
-		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
-	}
+	g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 	return nil
 }
 

@@ -118,6 +118,9 @@ func (m *flowMarks) readRemains(ctx context.Context, tx *pipelinedTx) error {
 		call.MayHaveRun = row.CutOff()
 		remains := &m.remains[row.Ord()]
 		remains.Calls = append(remains.Calls, call)
+		if row.Interrupted() {
+			remains.Interrupted = append(remains.Interrupted, call.GetPlace())
+		}
 	})
 	return tx.send(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
@@ -17,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Post puts messages into the mailboxes of flows, in the order given, and wakes the flows that wait for them. The result
+// Post puts messages into the mailboxes of flows, in the order given, and wakes the flows that are parked. The result
 // has an entry for each message, at the same index. Only one call of Post or Start may be under way at a time.
 //
 // Three errors in the entries ask the caller to act. After model.ErrKeyBusy, which means that the flow has changed
@@ -28,12 +29,16 @@ func (s *Store) Post(ctx context.Context, reign model.Reign, posts []model.Post)
 			return nil, model.Effects{}, err
 		}
 	}
-	results, effects, err := s.tryPost(ctx, reign, posts)
+	now, err := s.clock.Now(ctx)
+	if err != nil {
+		return nil, model.Effects{}, err
+	}
+	results, effects, err := s.tryPost(ctx, reign, posts, now)
 	if errors.Is(err, errAddresseeChanged) { // the second try expects no flow
-		results, effects, err = s.tryPost(ctx, reign, posts)
+		results, effects, err = s.tryPost(ctx, reign, posts, now)
 	}
 	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the flows that are still locked
-		return s.tryPost(ctx, reign, posts)
+		return s.tryPost(ctx, reign, posts, now)
 	}
 	return results, effects, err
 }
@@ -47,7 +52,7 @@ func flowToStart(post *model.Post) *model.Job {
 }
 
 // tryPost is one transaction of Post. It returns model.ErrFlowLocked if it has waited in vain for the lock of a flow.
-func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post) ([]model.Posted, model.Effects, error) {
+func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post, now time.Time) ([]model.Posted, model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return nil, model.Effects{}, err
@@ -60,6 +65,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 	}
 
 	var messages messageParams
+	var later laterWakes
 	writer := &decisionWriter{}
 	stored := map[model.MessageKey]bool{} // a second message with the same key is a repeat
 	refused := refusedSignals{}
@@ -95,8 +101,11 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		result.MayBeForChild = hasOpenCalls && !isAwaited
 		if isAwaited {
 			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
+		} else {
+			s.wakeForStrayMessage(g, id, now, &later, &writer.effects)
 		}
 	}
+	later.queue(tx)
 	if len(messages.Ids) > 0 {
 		tx.queue(db.PutMessagesSQL, messages.args()...)
 	} else {

@@ -44,22 +44,30 @@ func (graphs *graphSet) wake(ctx context.Context, tx *pipelinedTx, jobs []uid.Jo
 	return graphs.decideAndCommit(ctx, tx, &decisionWriter{})
 }
 
-// decideAndCommit has the rules decide the events of all graphs, writes their decisions and commits. It is for events
-// that wake flows. The rules have no reason to refuse those, so a refusal fails the whole transaction.
+// decideAndCommit is decideWakes, and then commits.
 func (graphs *graphSet) decideAndCommit(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) (model.Effects, error) {
+	if err := graphs.decideWakes(ctx, tx, writer); err != nil {
+		return model.Effects{}, err
+	}
+	if err := tx.commit(ctx); err != nil {
+		return model.Effects{}, err
+	}
+	return writer.effects.build(), nil
+}
+
+// decideWakes has the rules decide the events of all graphs, and queues the writes of their decisions. It is for events
+// that wake flows. The rules have no reason to refuse those, so a refusal fails the whole transaction.
+func (graphs *graphSet) decideWakes(ctx context.Context, tx *pipelinedTx, writer *decisionWriter) error {
 	refused, err := graphs.decide(ctx, tx, nil)
 	for _, reason := range refused {
 		err = errors.Join(err, reason)
 	}
 	if err != nil {
-		return model.Effects{}, err
+		return err
 	}
 	for _, g := range graphs.sorted() {
 		writer.addDecision(g)
 	}
 	writer.queue(tx)
-	if err := tx.commit(ctx); err != nil {
-		return model.Effects{}, err
-	}
-	return writer.effects.build(), nil
+	return nil
 }

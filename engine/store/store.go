@@ -68,6 +68,7 @@ type Store struct {
 	// These are used only by Post. They need no lock, because only one call of Post is under way at a time.
 	suspectedRuns    suspectedRuns
 	recentAddressees recentAddressees
+	strayWakes       strayWakes
 
 	// Keys manages the unique keys of runs.
 	Keys *unique.Keys
@@ -119,6 +120,7 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	s.routes = routes.New(s.queries, s.flushQueries)
 	s.suspectedRuns = suspectedRuns{}
 	s.recentAddressees = recentAddressees{}
+	s.strayWakes = strayWakes{}
 	server.Greet(s.checkNotGoneBack)
 	if err := schema.Check(ctx, s.flushPool); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)

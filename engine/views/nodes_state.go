@@ -88,6 +88,7 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 		}
 	}
 	if out.Ended && dag.Outcome(r.Outcome) != dag.Succeeded {
+		out.MayHaveRun = r.Flags&tables.FlagCutOff != 0
 		return v.withErrorCodes(ctx, job, out)
 	}
 	return out, nil

@@ -16,6 +16,8 @@ const UndoFailedText = "; undoing the work has failed too: "
 type Remains struct {
 	// Calls are its stored calls, with their notes. Of a call with a node, only MayHaveRun comes from the node.
 	Calls []*heddlev1.Call
+	// Interrupted are the places of the calls with a job that was running when it was cancelled, and has not succeeded.
+	Interrupted []int32
 	// Unreached are the places of the calls that its last round did not make.
 	Unreached []int32
 	// Undos is the most undo functions that its rounds have stored, and UndosSeen the most that a round had
@@ -86,6 +88,7 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		all = append(all, doubt{"an attempt was lost, so a step may have run whose answer is not stored", true})
 	}
 	lastWork := r.lastWork()
+	unaccounted := r.unaccountedInterruptions()
 	unreached := make(map[int32]bool, len(r.Unreached))
 	for _, place := range r.Unreached {
 		unreached[place] = true
@@ -98,6 +101,8 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		case !IsWork(c.GetType()):
 		case (c.GetMayHaveRun() || c.GetNotes().GetCutOff()) && LostWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("an attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
+		case unaccounted[c.GetPlace()] && InterruptedWorkIsUnsure.Applies():
+			all = append(all, doubt{fmt.Sprintf("%q was cancelled while it was running, so it may have done its work", c.GetName()), lastWork[c.GetPlace()]})
 		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
 		}
@@ -117,6 +122,25 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		all = append(all, doubt{"it was ended by force, and its worker's SDK does not say whether it had undo functions", true})
 	}
 	return all
+}
+
+// unaccountedInterruptions returns the places of the interrupted calls that the function has not cancelled itself, and whose outcome no
+// undo function has read. Without a word from the last round, a used call may be either, so it is left out.
+func (r *Remains) unaccountedInterruptions() map[int32]bool {
+	unaccounted := make(map[int32]bool, len(r.Interrupted))
+	for _, place := range r.Interrupted {
+		unaccounted[place] = true
+	}
+	accountedFor := r.Undoing.GetAccountedFor()
+	for _, place := range accountedFor.GetPlaces() {
+		delete(unaccounted, place)
+	}
+	for _, c := range r.Calls {
+		if accountedFor == nil && c.GetUsed() {
+			delete(unaccounted, c.GetPlace())
+		}
+	}
+	return unaccounted
 }
 
 // startOfUndoing returns the call that begins the undoing, or nil.

@@ -32,6 +32,9 @@ const (
 	SinceMakesStrict
 	RejectionsOfTakesStand
 	TagsNeverGoBack
+	UndosWaitForStoredCalls
+	InterruptedWorkIsUnsure
+	AnyMessageWakes
 	// Rules is the number after the last rule.
 	Rules
 )

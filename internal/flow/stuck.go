@@ -11,6 +11,10 @@ import (
 // WaiveText is in the error of a round that could go on if somebody waived the undo functions that it lacks.
 const WaiveText = "; to go on without the difference, dismiss the flow while it is stuck"
 
+// UndoAnywayText is in the error of a round that runs no undo function, because its function has not got back to the stored calls.
+// Engines of every release allow a waiver for it, since it begins with WaiveText.
+const UndoAnywayText = WaiveText + ", which runs its undo functions anyway"
+
 // Stuck is what is known of a flow whose rounds fail through its code.
 type Stuck struct {
 	// Error is that of its last failed round.
@@ -72,6 +76,8 @@ func (s *Stuck) obstacle() string {
 		return fmt.Sprintf("where it has registered %d of the %s that it owes", *s.Registered, CountOfUndos(s.Owed))
 	case s.Undoing:
 		return "while it undoes its work"
+	case !s.Waived && strings.Contains(s.Error, UndoAnywayText):
+		return "before it has got back to its stored calls"
 	}
 	return ""
 }
@@ -104,7 +110,11 @@ func (s *Stuck) WaysOut() string {
 func (s *Stuck) Reasons() []*heddlev1.Reason {
 	reasons := []*heddlev1.Reason{{Code: "stuck", Text: "the flow is stuck: " + s.Error}}
 	if s.Waived && strings.Contains(s.Error, WaiveText) { // that error is from before the waiver
-		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "the missing undo functions have been waived, so its next round goes on without them"})
+		text := "the missing undo functions have been waived, so its next round goes on without them"
+		if strings.Contains(s.Error, UndoAnywayText) {
+			text = "it has been dismissed, so its next round runs its undo functions anyway"
+		}
+		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})
 	}
 	if waits := s.CancelWaits(); waits != "" {
 		reasons = append(reasons, &heddlev1.Reason{Code: "cancel waits", Text: waits})

@@ -42,6 +42,13 @@ func Attempts(p *heddlev1.RetryPolicy) int {
 	return DefaultAttempts
 }
 
+// InterruptedText begins the error of a job that fails because of FailsIfInterrupted.
+const InterruptedText = "its worker has stopped during its only attempt, so it may have run"
+
+// FailsIfInterrupted reports whether a job fails if its worker's stop interrupts its handler. Other jobs are given back, and begin
+// again. Whoever allows one attempt does not want that.
+func FailsIfInterrupted(p *heddlev1.RetryPolicy) bool { return Attempts(p) == 1 }
+
 // Longest is the longest delay that the policy allows.
 func Longest(p *heddlev1.RetryPolicy) time.Duration {
 	if d := p.GetMax().AsDuration(); d > 0 {

@@ -109,6 +109,7 @@ func checkRoundLists(m *heddlev1.Round) error {
 		{"replies", len(m.GetReplies()), maxCalls + flow.MaxUnreadMessages},
 		{"unreached.places", len(m.GetUnreached().GetPlaces()), maxCalls},
 		{"tags.tags", len(m.GetTags().GetTags()), maxTags},
+		{"undoing.accounted_for.places", len(m.GetUndoing().GetAccountedFor().GetPlaces()), maxCalls},
 		{"undos.positions", len(m.GetUndos().GetPositions()), flow.UndoPositions},
 	} {
 		if list.length > list.maxLength {
