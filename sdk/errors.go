@@ -74,7 +74,7 @@ type OutcomeError struct {
 	Message string
 	// MayHaveRun is true if the work may have been done all the same, because an attempt was lost, has timed out, or
 	// was interrupted by a cancel or a worker's stop. Of a Map or a Batch, it says that some of its jobs may have run.
-	// Only the calls of a flow set it.
+	// [Kind.Call] does not set it for a cancel, which Outcome shows.
 	MayHaveRun bool
 
 	codes errcode.Set

@@ -12,7 +12,7 @@ import (
 
 // A flow sends a mail, waits up to three days for a click, and sends one of two follow-ups.
 func ExampleFlowKind() {
-	welcome := heddle.NewFlowKind[string, heddle.None]("welcome")
+	welcome := heddle.NewFlowKind[string, heddle.None]("welcome").Strict()
 	send := heddle.NewKind[string, heddle.None]("send")
 	clicked := heddle.NewSignal[heddle.None]("clicked")
 
@@ -46,9 +46,9 @@ func ExampleFlowKind() {
 	// Your guide is still waiting, Grace
 }
 
-// There is no flight, so the flow releases the room that it has booked.
+// There is no flight, so the flow releases whatever it has booked.
 func ExampleFlow_Undo() {
-	trip := heddle.NewFlowKind[string, heddle.None]("trip")
+	trip := heddle.NewFlowKind[string, heddle.None]("trip").Strict()
 	book := heddle.NewKind[string, heddle.None]("book")
 	release := heddle.NewKind[string, heddle.None]("release")
 
@@ -66,13 +66,13 @@ func ExampleFlow_Undo() {
 	})
 	trip.Do(e, func(f *heddle.Flow, _ string) error {
 		for _, what := range []string{"room", "flight"} {
-			if _, err := book.Run(f, what); err != nil {
-				return err
-			}
-			f.Undo(func() error {
+			f.Undo(func() error { // first, since a call that fails may have done its work
 				_, err := release.Run(f, what)
 				return err
 			})
+			if _, err := book.Run(f, what); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
@@ -82,6 +82,7 @@ func ExampleFlow_Undo() {
 	fmt.Println(run.Error(""))
 	// Output:
 	// booked: room
+	// released: flight
 	// released: room
 	// book#2 failed: sold out
 }

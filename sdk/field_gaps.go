@@ -47,15 +47,27 @@ func compareWithType(stored []byte, t reflect.Type) *fieldGaps {
 // Renamed is checkNotRenamed, but ignores the gaps that the first read of the value already had. first may be nil.
 func (g *fieldGaps) Renamed(first *heddlev1.FieldGaps) error {
 	newMissing := slices.IndexFunc(g.missing, func(path string) bool { return !slices.Contains(first.GetMissing(), path) })
-	if len(g.extra) == 0 || newMissing < 0 || first.GetTooMany() {
+	if newMissing < 0 {
 		return nil
+	}
+	if dropped := g.Dropped(first); dropped != "" {
+		return &renamedError{from: dropped, to: g.missing[newMissing]}
+	}
+	return nil
+}
+
+// Dropped returns the path of a value that only the JSON has, unless the first read already had that gap. It returns "" if there is none.
+func (g *fieldGaps) Dropped(first *heddlev1.FieldGaps) string {
+	if len(g.extra) == 0 || first.GetTooMany() {
+		return ""
 	}
 	harmless := slices.Concat(first.GetExtra(), g.ownExtras())
-	newExtra := slices.IndexFunc(g.extra, func(path string) bool { return !slices.Contains(harmless, path) })
-	if newExtra < 0 {
-		return nil
+	for _, path := range g.extra {
+		if !slices.Contains(harmless, path) {
+			return path
+		}
 	}
-	return &renamedError{from: g.extra[newExtra], to: g.missing[newMissing]}
+	return ""
 }
 
 // ownExtras returns the paths of the values that the type writes without having a field for them, by a MarshalJSON of its own.

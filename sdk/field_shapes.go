@@ -32,6 +32,14 @@ func (v typedJSON) All() *heddlev1.FieldGaps {
 	return compareWithType(v.stored, v.goType).All()
 }
 
+// Dropped is fieldGaps.Dropped.
+func (v typedJSON) Dropped(first *heddlev1.FieldGaps) string {
+	if v.goType == nil {
+		return ""
+	}
+	return compareWithType(v.stored, v.goType).Dropped(first)
+}
+
 // Renamed is fieldGaps.Renamed, but skips the comparison if the shape is known to fit.
 func (v typedJSON) Renamed(first *heddlev1.FieldGaps) error {
 	if v.goType == nil {

@@ -29,9 +29,10 @@ var (
 // There is one rule. The function runs again from its first line each time the flow wakes,
 // so everything that changes the world or reads it belongs in a call: [Kind.Start], [RunStep],
 // [Flow.Sleep], [Signal.Receive] and the like. A call finds its stored answer by its name.
-// Repeated names are numbered, as in "charge#2". So a release may add, remove and move calls,
-// but calls of the same name must keep their order. [Flow.Since] keeps a change from the flows that
-// are past it, and [Worker.Preview] shows what a release would do to them.
+// Repeated names are numbered, as in "charge#2", so calls of the same name must keep their order.
+//
+// Make every kind [FlowKind.Strict]. Wrap each change of its calls in [Flow.Since], and run
+// [Worker.Preview] before you deploy it.
 type FlowKind[A, R any] struct {
 	kind  Kind[A, R]
 	rules round.Rules
@@ -45,10 +46,10 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 	return FlowKind[A, R]{kind: NewKind[A, R](name, defaults...)}
 }
 
-// Strict returns the kind with a stricter rule for releases, which suits flows that move money. A flow that is
-// past a line makes no new call there, and does not return: it is stuck until the code is restored, or the change
-// is wrapped in [Flow.Since]. So a renamed step does not run twice. Each step costs one more commit, because it is
-// stored before it begins. The rule holds where the function is registered with the kind that Strict returns.
+// Strict returns the kind with a rule that protects open flows from releases. Use it for every kind. A flow that is
+// past a line makes no new call there, and does not succeed. If it has an undo function, it does not fail there either. It is stuck
+// until the code is restored, or the change is wrapped in [Flow.Since]. So a renamed step does not run twice.
+// The rule holds where the function is registered with the kind that Strict returns.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
 	k.rules.Strict = true
 	return k
@@ -200,7 +201,7 @@ func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) { return k.kind.ArgsOf(m)
 
 // Start is [Kind.Start] for a flow inside another.
 func (k FlowKind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return startChild[A, R](f, k.Job(args, opts...))
+	return startChild[A, R](f, args, k.Job(args, opts...))
 }
 
 // Run is Start and Get. Outside a flow, use Call.
@@ -229,17 +230,19 @@ func init() { round.Of = func(f any) *round.Round { return f.(*Flow).round } }
 
 // Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
 // one returns an error. All children have ended by then, so Get tells it what they have done.
-// Register it before the next call that waits, because a cancel stops the function there.
+// Register it before the call that it undoes, which may do its work although it fails.
 // Undo functions make calls as the flow's function does, and a cancel without force spares those unless it names them.
 //
 // A flow owes the undo functions that it has registered. If a release makes it stop or fail before it has
-// registered as many again, it is stuck instead of ending without them.
+// registered as many again, or before it gets back to its stored work, it is stuck instead.
 func (f *Flow) Undo(fn func() error) { f.round.Undo(fn) }
 
 // Since reports whether the flow takes the new branch of a change that has this name. It is false in flows
 // that an earlier release has brought past this line, and true in all others, and it stays so in later
 // rounds. In a loop, it is false for past turns and true for new ones. A flow in which it has been true
 // is strict from then on: see [FlowKind.Strict].
+//
+// Call it once for a change, and keep the answer in a variable. In a later line, the same name has an answer of its own.
 func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 
 // Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores

@@ -94,5 +94,8 @@ func answerOfAwait[R any](f *Flow, c *round.Call) (R, error) {
 	if reflect.TypeFor[R]() == reflect.TypeFor[None]() {
 		return zero, nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
+	if len(c.GetResult()) == 0 && !c.Guessed() {
+		f.round.Warn("the awaited run has no result, so the flow reads zero; await it with its own kind, or with heddle.None", "call", c.GetName())
+	}
 	return decodeOrExitStuck[R](c, c.GetResult()), nil
 }

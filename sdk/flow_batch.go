@@ -179,7 +179,7 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	case c.GetCounts() == nil || cancelledWhileFilling:
 		return nil, newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 	case total != len(args):
-		f.round.ExitStuck("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, len(args))
+		c.ExitUnreadable("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, len(args))
 	case len(members) < total:
 		f.round.ExitTooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
 	}
@@ -188,12 +188,14 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 		encoded[i] = job(a).args
 	}
 	i, difference := firstDifferingArgs[A](members, encoded)
-	if difference != "" && !key.IsExact {
-		f.round.ExitStuck("job %d of the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
-			i+1, c.GetName(), difference)
-	}
-	if difference != "" {
+	if difference != "" && key.IsExact {
 		members = inOrderOf[A](encoded, members)
+		i, difference = firstDifferingArgs[A](members, encoded)
+	}
+	if difference != "" && key.IsExact {
+		c.NoteOtherArgs(true, difference)
+	} else if difference != "" {
+		c.NoteOtherArgs(false, fmt.Sprintf("in job %d, %s", i+1, difference))
 	}
 	results := make([]R, len(args))
 	for i, m := range members {

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
@@ -82,8 +83,17 @@ func (e *callError) Is(target error) bool {
 	if target == ErrTimeout && errors.Is(e.end, ErrTimeout) {
 		e.call.NoteFoundTimeout()
 	}
-	return e.sentinel != nil && target == e.sentinel
+	if e.sentinel != nil && target == e.sentinel {
+		return true
+	}
+	if text := attempt.TextOf(target); strings.HasSuffix(": "+e.end.Message, ": "+text) && isPlainError(target) && !errors.Is(e.end, target) {
+		e.call.Round().Warn("errors.Is cannot find this error in the stored error of a call, although their texts match; create it with heddle.NewError", "call", e.name)
+	}
+	return false
 }
+
+// isPlainError reports whether an error comes from errors.New.
+func isPlainError(err error) bool { return reflect.TypeOf(err) == reflect.TypeOf(ErrRejected) }
 
 // answerOf reads the answer of a call that has ended.
 func answerOf[R any](c *round.Call) (R, error) {
@@ -106,7 +116,7 @@ func decodeOrExitStuck[R any](c *round.Call, stored []byte) R {
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			what = "step"
 		}
-		c.Round().ExitStuck("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
+		c.ExitUnreadable("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
 			c.GetName(), reflect.TypeFor[R](), withoutValues(err), what)
 	}
 	return v
@@ -142,12 +152,23 @@ func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 // If a numbered call has other arguments than in an earlier round, the flow is stuck. So in a loop over a
 // map, sort the keys.
 func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return startChild[A, R](f, k.Job(args, opts...))
+	return startChild[A, R](f, args, k.Job(args, opts...))
 }
 
-func startChild[A, R any](f *Flow, job Job) *Future[R] {
+// warnOfDroppedField warns if a value that a flow stores has an unexported field that is set.
+func warnOfDroppedField(f *Flow, value any) {
+	if !f.round.IsPastReplay() {
+		return
+	}
+	if field := jsonvalue.NewlyDroppedField(value); field != "" {
+		f.round.Warn(droppedFieldText, "field", field)
+	}
+}
+
+func startChild[A, R any](f *Flow, args A, job Job) *Future[R] {
 	difference := func(stored []byte) string { return argsDifference[A](stored, job.args) }
 	c := f.round.Start(round.ChildSpec{CallKey: callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeBuilder(f, job)})
+	warnOfDroppedField(f, args)
 	return &Future[R]{call: c, readAnswer: answerOf[R]}
 }
 
@@ -191,6 +212,7 @@ func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error
 		if err != nil { // the work is done, so this must not look like its failure
 			return attempt.LostResult(fmt.Sprintf("the result cannot be encoded: %v", err)), nil
 		}
+		warnOfDroppedField(f, v)
 		return body, nil
 	}))
 }
@@ -290,7 +312,7 @@ func (s Signal[T]) callKey() round.CallKey {
 func (s Signal[T]) valueOf(c *round.Call) T {
 	v, err := decode[T](c.GetResult())
 	if err != nil {
-		c.Round().ExitStuck("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
+		c.ExitUnreadable("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
 	}
 	c.Round().CheckMessage(c, gapsOf[T](c.GetResult()))
 	return v

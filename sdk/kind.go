@@ -3,7 +3,6 @@ package heddle
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
@@ -15,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // None is the type to use for a kind that has no arguments or no result.
@@ -197,7 +197,10 @@ func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 		return zero, err
 	}
 	if o := stateOf(end.GetState()).Outcome(); o != Succeeded {
-		return zero, &OutcomeError{WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError(), codes: errcode.SetOf(end.GetErrorCodes())}
+		return zero, &OutcomeError{
+			WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError(),
+			MayHaveRun: end.GetMayHaveRun(), codes: errcode.SetOf(end.GetErrorCodes()),
+		}
 	}
 	v, err := decodeResult[R](end.GetResult())
 	if err != nil {
@@ -249,12 +252,12 @@ func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	return args, nil
 }
 
-// encode returns the JSON of a value. For None, it returns no bytes.
+// encode returns the JSON of a value, or an error if that would leave a part of it empty. For None, it returns no bytes.
 func encode[T any](v T) ([]byte, error) {
 	if _, none := any(v).(None); none {
 		return nil, nil
 	}
-	return json.Marshal(v)
+	return jsonvalue.Marshal(v)
 }
 
 // decode reads a value from JSON. If raw is empty, it returns the zero value.
@@ -269,6 +272,9 @@ func decode[T any](raw []byte) (T, error) {
 	err := unmarshalPayload(raw, &v)
 	return v, err
 }
+
+// droppedFieldText is the warning about the result of jsonvalue.NewlyDroppedField.
+const droppedFieldText = `an unexported field has a value, which JSON leaves out; export the field, or give it the tag json:"-"`
 
 // encodeResult returns the JSON of a handler's result or, if that cannot be encoded, a stand-in that says why.
 // The work is done by then, and a value that JSON cannot hold is no reason to do it again.
@@ -285,6 +291,9 @@ func encodeResult[R any](ctx context.Context, v R) (body []byte) {
 	body, err := encode(v)
 	if err != nil {
 		return lost(err)
+	}
+	if field := jsonvalue.NewlyDroppedField(v); field != "" {
+		Logger(ctx).Warn(droppedFieldText, "field", field)
 	}
 	return body
 }

@@ -96,7 +96,8 @@ type JobOptions struct {
 // of the kind, then from the default: 10 attempts, with delays of
 // attempt^4 + 15 seconds that vary by up to a fifth.
 type Retry struct {
-	// Attempts is the total number of attempts, 1 to 1,000.
+	// Attempts is the total number of attempts, 1 to 1,000. With 1, a job that the
+	// stop of its worker interrupts fails, instead of beginning again.
 	Attempts int
 	// Backoff says how the delay changes from attempt to attempt.
 	Backoff Backoff

@@ -109,6 +109,7 @@ func logProgress(ctx context.Context, log *slog.Logger) func(flows int) {
 var findingTypes = map[round.FindingKind]FindingType{
 	round.Stuck: FindingStuck, round.StuckIfCancelled: FindingStuckIfCancelled, round.LateCall: FindingLateCall, round.EndsEarly: FindingEndsEarly,
 	round.ReadsZero: FindingReadsZero, round.Unreached: FindingUnreached, round.UnsureIfCancelled: FindingUnsureIfCancelled, round.NotPlayed: FindingNotPlayed,
+	round.Changed: FindingChanged, round.UndoesOtherWork: FindingUndoesOtherWork, round.DropsField: FindingDropsField, round.SplitSince: FindingSplitSince,
 }
 
 // previewFlow returns the findings about one flow, without their flows. handler is nil if the worker has none.

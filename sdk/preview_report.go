@@ -15,7 +15,7 @@ import (
 // FindingType is a way in which new code would affect an open flow. Later releases may add more.
 type FindingType string
 
-// The types of findings. All but the last two make [PreviewReport.Err] fail.
+// The types of findings. All but the last three make [PreviewReport.Err] fail.
 const (
 	// FindingStuck means that the next round would fail through the code.
 	FindingStuck FindingType = "stuck"
@@ -31,6 +31,14 @@ const (
 	FindingNoFunction FindingType = "no function"
 	// FindingNotPlayed means that the preview could not play the function to its end.
 	FindingNotPlayed FindingType = "not played"
+	// FindingSplitSince means that one name of [Flow.Since] would be false in one line and true in another.
+	FindingSplitSince FindingType = "split since"
+	// FindingDropsField means that the next Again would lose a field that an earlier Again has passed on.
+	FindingDropsField FindingType = "drops field"
+	// FindingUndoesOtherWork means that a flow with undo functions has started a named child with other arguments than it has now.
+	FindingUndoesOtherWork FindingType = "undoes other work"
+	// FindingChanged means that a wait or arguments differ from the stored ones, and that the flow would go on.
+	FindingChanged FindingType = "changed"
 	// FindingUnreached means that the function would leave out a stored call.
 	FindingUnreached FindingType = "unreached"
 	// FindingUnsureIfCancelled means that an undo function is no longer where it was.
@@ -55,7 +63,7 @@ type Finding struct {
 // Fails reports whether the finding makes [PreviewReport.Err] fail. A guess does not, unless it
 // has kept the preview from playing the function.
 func (f Finding) Fails() bool {
-	harmless := f.Type == FindingUnreached || f.Type == FindingUnsureIfCancelled || (f.Guess && f.Type != FindingNotPlayed)
+	harmless := f.Type == FindingChanged || f.Type == FindingUnreached || f.Type == FindingUnsureIfCancelled || (f.Guess && f.Type != FindingNotPlayed)
 	return !harmless && !f.Accepted
 }
 

@@ -9,9 +9,10 @@ import (
 
 	"github.com/heddle-io/heddle/internal/failedstep"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Step does a part of a handler's work that must not be repeated, such as charging a card.
+// Step does a part of a handler's work that must not be repeated. Nothing undoes it, so for payments use a flow.
 // It stores the result of do before it returns. If the job runs again, because its worker
 // died or a later part failed, Step returns the stored result without calling do.
 //
@@ -88,7 +89,7 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 }
 
 // IdempotencyKey returns a key for the running step or, outside a step, for the running job. Pass it to
-// systems that recognize repeated requests, such as a payment provider. It is a UUID. Outside a handler it is "".
+// systems that recognize repeated requests, such as a payment provider. It is a UUID. Outside a handler it is "", and logs a warning.
 //
 // The key is the same in every attempt, and after a retry. It is made from the id of the run and from names,
 // so it also survives the restore of a backup that has the run. A job that was added without a name is known by its
@@ -96,7 +97,13 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 //
 // Work that a flow does again on purpose gets a new key: the calls after Again, and those that a retry has made
 // the flow forget. So do the jobs that a job adds anew after a retry with Downstream.
-func IdempotencyKey(ctx context.Context) string { return attempt.IdempotencyKey(ctx) }
+func IdempotencyKey(ctx context.Context) string {
+	key := attempt.IdempotencyKey(ctx)
+	if key == "" {
+		round.WarnOnce("IdempotencyKey is empty, because this context is not that of a handler or a step; pass theirs on")
+	}
+	return key
+}
 
 // StepKey returns a key for the running step, which is the same in every attempt. In a job it also stays
 // after every retry. In a flow, the keys of all steps change whenever the flow forgets calls. It is a UUID.

@@ -31,6 +31,7 @@ type WorkerConfig struct {
 	// Slots is how many jobs run at once, at most 100,000. Default 100, which
 	// suits handlers that mostly wait. If they compute, use about the number of
 	// cores: hundreds for each core leave the worker no time for its heartbeats.
+	// A flow needs a slot only for its steps, unless Slots is 1.
 	Slots int
 	// Name under which people see this worker, at most 200 bytes; it need not be
 	// unique. Default: the host name and the process id.
@@ -215,8 +216,8 @@ func (w *Worker) Register(kind string, h HandlerFunc) {
 // waits up to StopTimeout for running handlers, cancels their contexts with
 // ErrShutdown and waits up to StopGrace. The jobs of handlers that still have
 // not returned go back to the front of their queues, and the attempts are not
-// counted. Run returns nil if all handlers returned, even if it was the engine
-// that told the worker to stop.
+// counted. A job with one attempt fails instead. Run returns nil if all handlers
+// returned, even if it was the engine that told the worker to stop.
 //
 // Run keeps going while engines come and go. It returns an error if the
 // configuration or the registered handlers have mistakes, if there is no engine

@@ -7,7 +7,8 @@
 //	if err != nil {
 //		return err
 //	}
-//	defer place.Release()
+//	f.Sleep("late bookings", time.Hour)
+//	place.Release()
 //
 // A flow that ends loses its places, however it ends. Some worker must call [Register].
 //

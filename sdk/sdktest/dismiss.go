@@ -2,7 +2,6 @@ package sdktest
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // Dismiss does what [heddle.Run.Dismiss] does. It counts a failed or cancelled job as succeeded, replaces the answer of a
@@ -25,7 +25,7 @@ func (r *Run) Dismiss(path string, result any) {
 	var body []byte
 	if _, none := result.(heddle.None); result != nil && !none {
 		var err error
-		body, err = json.Marshal(result)
+		body, err = jsonvalue.Marshal(result)
 		if err != nil {
 			r.e.t.Fatalf("sdktest: dismiss %q: the result: %v", path, err)
 		}

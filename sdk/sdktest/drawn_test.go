@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays, beside as many basic ones; 0: as the round says")
+	drawnCases = flag.Uint64("drawn.cases", 0, "how many cases TestDrawnFlowsKeepTheirWord plays, beside as many basic ones and sagas; 0: as the round says")
 	drawnSeed  = flag.Uint64("drawn.seed", 1, "the seed of the first of them")
 )
 
@@ -28,11 +28,11 @@ var (
 func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 	cases := *drawnCases
 	if cases == 0 {
-		cases = rounds.Of[uint64](200, 5000)
+		cases = rounds.Of[uint64](150, 3500)
 	}
 	failures := 0
 	for seed := *drawnSeed; seed < *drawnSeed+cases && failures < 3; seed++ {
-		if err := errors.Join(playDrawn(t, seed), playDrawn(t, drawn.BasicSeeds+seed)); err != nil {
+		if err := errors.Join(playDrawn(t, seed), playDrawn(t, drawn.BasicSeeds+seed), playDrawn(t, drawn.SagaSeeds+seed)); err != nil {
 			t.Error(err)
 			failures++
 		}
@@ -55,7 +55,11 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
 			first := max(rareCases[rule], 1)
-			if rule != flow.RejectionsOfTakesStand && rule != flow.TagsNeverGoBack {
+			switch rule {
+			case flow.RejectionsOfTakesStand, flow.TagsNeverGoBack:
+			case flow.UndosWaitForStoredCalls, flow.InterruptedWorkIsUnsure, flow.AnyMessageWakes:
+				first += drawn.SagaSeeds
+			default:
 				first += drawn.BasicSeeds
 			}
 			for seed := first; seed < first+most; seed++ {

@@ -17,8 +17,8 @@ func TestDrawnFlowsInTypeScript(t *testing.T) {
 	rounds.Long(t)
 	node := startNode(t, bundleDrawnProgram(t))
 	failures := 0
-	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 400) && failures < 3; seed++ {
-		if err := errors.Join(playOnNode(node, drawn.BranchSeeds+seed), compareWithGo(node, drawn.BasicSeeds+seed)); err != nil {
+	for seed := *drawnSeed; seed < *drawnSeed+cmp.Or(*drawnCases, 300) && failures < 3; seed++ {
+		if err := errors.Join(playOnNode(node, drawn.BranchSeeds+seed), compareWithGo(node, drawn.BasicSeeds+seed), compareWithGo(node, drawn.SagaSeeds+seed)); err != nil {
 			t.Error(err)
 			failures++
 		}
@@ -46,6 +46,7 @@ var brokenRules = []struct {
 	{"strict flows refuse late calls", "this.isStrict && this.position.isBehind", "false", drawn.BasicSeeds + 89},
 	{"strict flows store steps first", "(isUndoing || !isStrict)", "true", drawn.BasicSeeds + 3229},
 	{"since makes a flow strict", "this.isStrictKind || this.#hasSince", "this.isStrictKind", drawn.BasicSeeds + 8745},
+	{"undos wait for stored calls", "round.undos.count > 0 && findMissedCall(round)", "false", drawn.SagaSeeds},
 	{"the preview names late calls", "this.preview?.noteLateCall(call)", "{}", drawn.BasicSeeds + 104},
 }
 

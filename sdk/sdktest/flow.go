@@ -42,6 +42,8 @@ type flowState struct {
 	listens []string
 	until   time.Time
 	wokenBy string
+	// strayWake is when a message that it does not await has last woken it, or will wake it next.
+	strayWake time.Time
 
 	// How often it has begun anew at one instant, without a message in between.
 	laps   int

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -160,7 +161,7 @@ func (e *Engine) compose(signal string, value any, opts []heddle.PostOptions) (*
 	return m, o
 }
 
-// post stores a new message, and wakes the flow if that is waiting for it.
+// post stores a new message, and wakes the flow if that is parked.
 func (r *Run) post(id dag.ID, key messageKey, m *message) {
 	e, f := r.e, r.jobs[id].flow
 	e.t.Helper()
@@ -170,6 +171,20 @@ func (r *Run) post(id dag.ID, key messageKey, m *message) {
 	f.happened("signal:"+m.signal, e.now)
 	if slices.Contains(f.listens, m.signal) {
 		r.must(dag.Event{Kind: dag.Wake, Node: id})
+	} else if n := r.sim.Node(id); n.Parked && !n.Cancelled && flow.AnyMessageWakes.Applies() {
+		r.wakeForStrayMessage(id)
+	}
+}
+
+// wakeForStrayMessage wakes a parked flow for a message that it does not await, now or later.
+func (r *Run) wakeForStrayMessage(id dag.ID) {
+	f := r.jobs[id].flow
+	f.strayWake = flow.NextStrayWake(f.strayWake, r.e.now)
+	switch {
+	case !f.strayWake.After(r.e.now):
+		r.must(dag.Event{Kind: dag.Wake, Node: id})
+	case f.until.IsZero() || f.strayWake.Before(f.until):
+		r.queue(&r.e.waiting, id, f.strayWake)
 	}
 }
 

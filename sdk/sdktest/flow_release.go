@@ -137,8 +137,12 @@ func (r *Run) keepMark(c *dag.Change) {
 	remains.Undos, remains.UndosSeen, remains.BeganWithUndo = f.owed.undos.GetCount(), f.owed.seen, f.owed.beganWithUndo
 	for _, stored := range f.calls {
 		call := proto.CloneOf(stored)
-		call.MayHaveRun = call.GetNode() != 0 && r.hasJobCutOff(dag.ID(call.GetNode()))
+		node := dag.ID(call.GetNode())
+		call.MayHaveRun = node != 0 && r.hasUnsuccessfulJob(node, func(j *job) bool { return j.cutOff })
 		remains.Calls = append(remains.Calls, call)
+		if node != 0 && r.hasUnsuccessfulJob(node, func(j *job) bool { return j.interrupted }) {
+			remains.Interrupted = append(remains.Interrupted, call.GetPlace())
+		}
 	}
 	f.mark = remains.Verdict()
 	if f.earlierMark.Problem && !f.mark.Problem {
@@ -165,16 +169,16 @@ func (f *flowState) keepOpenMark() {
 	f.earlierMark = f.mark
 }
 
-// hasJobCutOff reports whether a job, or one in a batch that has not succeeded, has ended after an attempt that was cut off.
+// hasUnsuccessfulJob reports whether a job, or one in a batch that has not succeeded, has ended without success and matches.
 // A flow has a mark of its own.
-func (r *Run) hasJobCutOff(id dag.ID) bool {
+func (r *Run) hasUnsuccessfulJob(id dag.ID, matches func(*job) bool) bool {
 	switch n := r.sim.Node(id); {
 	case n.Outcome == dag.Succeeded || n.Flow:
 		return false
 	case n.IsBatch:
-		return slices.ContainsFunc(r.sim.Members(id), r.hasJobCutOff)
+		return slices.ContainsFunc(r.sim.Members(id), func(member dag.ID) bool { return r.hasUnsuccessfulJob(member, matches) })
 	}
-	return r.jobs[id].cutOff
+	return matches(r.jobs[id])
 }
 
 // mayHaveRun reports whether a child that has ended without success may have done work all the same.

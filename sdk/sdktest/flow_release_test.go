@@ -177,6 +177,9 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.lines("undo refund", "pay", "wait")
 			d.lines("undo release", "reserve", "undo refund", "pay", "wait")
 			d.cancel()
+			d.isStuck("dismiss the flow while it is stuck, which runs its undo functions anyway", "pay")
+			d.run.Dismiss("", nil)
+			d.Drain()
 			d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "pay release")
 		},
 		"an Undo and its work are added between the payment and its Undo": func(d *deployment) {
@@ -208,6 +211,9 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.lines("book", "undo book", "book", "wait")
 			d.lines("book", "undo book", "audit", "book", "wait")
 			d.cancel()
+			d.isStuck(`has stored the call "book#2"`, "book book")
+			d.run.Dismiss("", nil)
+			d.Drain()
 			d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "book book book")
 		},
 		"the fix of a panic arrives during the undoing": func(d *deployment) {

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // sent is a signal, or a rejection, for one node.
@@ -39,7 +40,7 @@ func (e *Engine) value(signal string, v any) []byte {
 	if _, none := v.(heddle.None); none {
 		return nil
 	}
-	body, err := json.Marshal(v)
+	body, err := jsonvalue.Marshal(v)
 	if err != nil {
 		e.t.Fatalf("sdktest: signal %q: %v", signal, err)
 	}

@@ -137,6 +137,10 @@ func (a *remoteAttempt) storeReport(m *heddlev1.AttemptReport, cause error) {
 	case m.GetStepTries() > 0 && m.GetAfter() == nil:
 		end.Delay = retry.Delay(j.spec.GetOptions().GetRetry(), int(m.GetStepTries()), a.Jitter())
 	}
+	if j.flow == nil && m.GetCutOff() {
+		j.cutOff = true
+		end = end.FailIfOnlyAttempt(a.lease)
+	}
 	switch {
 	case end.Ending == heddlev1.Ending_ENDING_RELEASED && m.GetRound() == nil && !r.sim.Node(a.id).Cancelled:
 		j.cutOff = j.cutOff || m.GetCutOff()

@@ -53,6 +53,7 @@ func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddl
 	}
 	j := r.jobs[id]
 	res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
+	res.MayHaveRun = j.cutOff && n.Outcome != dag.Succeeded
 	if s.e.targets.earlier[req.GetWorkflowId()] != nil {
 		res.ContinuedBy = r.ID()
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // AnyKind is a [heddle.Kind] or a [heddle.FlowKind].
@@ -55,7 +56,7 @@ func handle[A, R any](e *Engine, k AnyKind[A, R], result R, err error) {
 		if _, none := any(result).(heddle.None); none {
 			return nil, nil
 		}
-		return json.Marshal(result)
+		return jsonvalue.Marshal(result)
 	})
 }
 

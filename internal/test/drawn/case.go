@@ -274,6 +274,9 @@ func (c *Case) performWithKey(ctx context.Context, work task, key string, r *rou
 			return err
 		}
 	}
+	if !crashes && c.author.isSaga && r == nil && !work.Undoes {
+		return c.momentOfChild(ctx)
+	}
 	if !crashes {
 		c.moment()
 		return nil
@@ -416,7 +419,7 @@ func (c *Case) post() bool {
 		return false
 	}
 	instance := slices.Min(slices.Collect(maps.Keys(c.wanted)))
-	signal := c.wanted[instance]
+	signal := c.signalToPost(instance, c.wanted[instance])
 	delete(c.wanted, instance)
 	c.messages++
 	number := c.messages

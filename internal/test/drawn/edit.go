@@ -134,5 +134,8 @@ func (a *author) release(old *code, made map[edit]bool) *code {
 			left--
 		}
 	}
+	if a.isSaga {
+		a.addSignals(c)
+	}
 	return c
 }

@@ -75,6 +75,9 @@ type round struct {
 	undos []string
 	// values names the stored values that it has read.
 	values []string
+	// variables are the effects of the statements that it has got past, and passes counts its answers by the names of their calls.
+	variables []string
+	passes    map[string]int
 	// lastStep is the effect of the last step that it has begun.
 	lastStep string
 	// tagged counts the statements before which it has set its tag.
@@ -82,6 +85,7 @@ type round struct {
 	// awaitedSignal is set while the function is in a receive.
 	awaitedSignal string
 	isResident    bool
+	isUndoing     bool
 }
 
 // register gives a registry the functions of the round's code.
@@ -132,9 +136,9 @@ func registerRun[V value](r *round, w heddle.Registry) {
 }
 
 func (r *round) begin(f *heddle.Flow, instance string) {
-	r.f, r.instance, r.calls = f, instance, []string{""}
+	r.f, r.instance, r.calls, r.passes = f, instance, []string{""}, map[string]int{}
 	if !r.dry {
-		r.afterCancel = r.c.roundBegins(instance)
+		r.afterCancel = r.c.roundBegins(r)
 	}
 }
 
@@ -192,10 +196,18 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 	switch s.op {
 	case opStep:
 		r.promiseUndo(s, turn)
-		return r.step(s.name, work)
+		if err := r.step(s.name, work); err != nil {
+			return err
+		}
+		r.setVariable(work.Effect)
+		return nil
 	case opChild:
 		r.promiseUndo(s, turn)
 		_, err = r.c.job().Run(r.f, work, heddle.JobOptions{Name: s.name + turn})
+		r.pass(s.name + turn)
+		if err == nil {
+			r.setVariable(work.Effect)
+		}
 	case opTell, opDetach:
 		err = r.send(s, turn)
 	case opMap:
@@ -203,8 +215,11 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 		_, err = r.c.job().Map(r.f, []task{work, second}, heddle.JobOptions{Name: s.name + turn})
 	case opSleep:
 		r.f.Sleep(s.name, r.c.stage.SleepTime())
+		r.pass(s.name)
 	case opReceive:
-		return r.answer(r.receive(s))
+		message := r.receive(s)
+		r.setVariable(work.Effect)
+		return r.answer(message)
 	case opAwait:
 		err = r.await(s, turn)
 	case opRace:
@@ -215,7 +230,7 @@ func (r *round) runStatement(s *statement, turn string) (err error) {
 		}
 		_, _ = child.Get() // the function goes on either way
 	case opUndo:
-		r.undo(s, registration{undo: "undo " + work.Effect, of: r.effectOf(s.of, turn)})
+		r.undo(s, registration{undo: "undo " + work.Effect, of: r.effectOf(s.of, turn), unless: r.effectOf(s.unless, turn)})
 		return nil
 	case opBranch:
 		yes, err := heddle.RunStep(r.f, s.name, func(context.Context) (bool, error) { return r.c.toss(), nil })
@@ -274,6 +289,9 @@ func stepWith[V value](r *round, name string, work task) error {
 		r.c.storesNow(r)
 		return valueOf[V](0, 500), r.c.perform(ctx, work, r)
 	})
+	if !r.isUndoing {
+		r.pass(name)
+	}
 	if err == nil && v.read().Cents == 0 && !r.dry {
 		r.c.violated("the result of %q was read as zero", name)
 	}
@@ -284,6 +302,10 @@ func stepWith[V value](r *round, name string, work task) error {
 func (r *round) undo(s *statement, reg registration) {
 	work := task{Effect: reg.undo, Fails: s.fails, Undoes: true}
 	r.f.Undo(func() error {
+		r.isUndoing = true
+		if slices.Contains(r.variables, reg.unless) {
+			return nil
+		}
 		if r.c.author.slowUndo {
 			r.f.Sleep("before the undo", r.c.stage.SleepTime())
 		}
@@ -295,9 +317,16 @@ func (r *round) undo(s *statement, reg registration) {
 	})
 	reg.instance, reg.after, reg.code = r.instance, slices.Clone(r.calls), r.code
 	if !r.dry {
-		r.undos = append(r.undos, reg.undo)
+		r.addUndo(reg.undo)
 		r.c.undoRegistered(reg)
 	}
+}
+
+// addUndo notes the effect of an undo function that the function has registered.
+func (r *round) addUndo(effect string) {
+	defer r.c.lock()()
+	r.undos = append(r.undos, effect)
+	r.c.sagas.mostUndos[r.instance] = max(r.c.sagas.mostUndos[r.instance], len(r.undos))
 }
 
 // received is a message, with the statement that has received it and the way to reply.
@@ -345,12 +374,18 @@ func (r *round) answer(message received) error {
 // receiveAs takes a message. A sender learns that the flow needs one.
 func receiveAs[V value](r *round, s *statement, signal string) received {
 	r.awaitedSignal = signal
+	if r.c.author.isSaga {
+		signal = firstSignal[V](r, s, signal)
+	}
 	if s.takes {
 		m := heddle.NewSignal[V](signal).Take(r.f)
+		r.pass(signal)
 		r.checkHeaders(m.Value.read().Number, m.Headers)
 		return received{m.Value.read(), s, m.Reply}
 	}
-	return received{heddle.NewSignal[V](signal).Receive(r.f).read(), s, r.f.Reply}
+	value := heddle.NewSignal[V](signal).Receive(r.f)
+	r.pass(signal)
+	return received{value.read(), s, r.f.Reply}
 }
 
 // byClock ends the effects whose call is named after the time.

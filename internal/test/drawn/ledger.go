@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -15,6 +16,8 @@ type registration struct {
 	instance string
 	// undo is its effect, and of is the one that it takes back.
 	undo, of string
+	// unless is the effect after which it does nothing.
+	unless string
 	// after are the calls before it, and code is the release that has registered it.
 	after []string
 	code  *code
@@ -57,6 +60,7 @@ type ledger struct {
 	tagSet, tagShown map[string]progress
 
 	sendings sendings
+	sagas    sagas
 
 	// lap is the instance of the run's last lap.
 	lap string
@@ -79,7 +83,7 @@ type ledger struct {
 
 func newLedger() ledger {
 	return ledger{
-		sendings: newSendings(), lostUndos: map[string]bool{},
+		sendings: newSendings(), sagas: newSagas(), lostUndos: map[string]bool{},
 		tagSet: map[string]progress{}, tagShown: map[string]progress{},
 		effectOfKey: map[string]string{}, keysOfEffect: map[string][]string{}, owed: map[string][]registration{}, promised: map[string]promise{}, madeBy: map[string]*code{},
 		rejected: map[int]bool{}, lostSteps: map[string]bool{}, beganAsZero: map[string]bool{}, settled: map[string]bool{}, stored: map[*code]bool{}, lap: "lap0",
@@ -104,8 +108,12 @@ func (c *Case) violations() []string {
 }
 
 // roundBegins reports whether the round must know of a cancel. On an engine, the first one may have read its state just before.
-func (c *Case) roundBegins(instance string) (afterCancel bool) {
+func (c *Case) roundBegins(r *round) (afterCancel bool) {
 	defer c.lock()()
+	instance := r.instance
+	if c.sagas.unwoken == instance {
+		c.sagas.unwoken = ""
+	}
 	if pathOf(instance) == "" {
 		c.lap = instance
 	}
@@ -126,6 +134,7 @@ func (c *Case) roundDied(r *round) {
 	}
 	r.undos = nil
 	r.values = nil
+	r.variables = nil
 }
 
 func (c *Case) roundEnded(r *round, err error) {
@@ -138,9 +147,16 @@ func (c *Case) roundEnded(r *round, err error) {
 		if !isStuck(err) {
 			c.stored[r.code] = true
 		}
+		if isStuck(err) {
+			c.sagas.lastRounds[r.instance] = r
+		}
 		return
 	}
 	c.stored[r.code] = true
+	c.settleVariables(r)
+	if c.sagas.unwoken == r.instance { // a resident function does not begin
+		c.sagas.unwoken = ""
+	}
 	for _, undo := range r.undos {
 		c.settled[undo] = true
 	}
@@ -159,6 +175,7 @@ func isStuck(err error) bool {
 func (c *Case) storesNow(r *round) {
 	defer c.lock()()
 	c.stored[r.code] = true
+	c.settleVariables(r)
 	for _, undo := range r.undos {
 		c.settled[undo] = true
 	}
@@ -243,6 +260,7 @@ func (c *Case) record(work task, key string, r *round) error {
 		c.tell("effect %q", work.Effect)
 		c.effectOfKey[key] = work.Effect
 		c.keysOfEffect[work.Effect] = append(c.keysOfEffect[work.Effect], key)
+		c.undoHasRun(work.Effect)
 	case other != work.Effect && !c.rewound && !(work.Undoes && c.mayHaveSwappedRefunds()):
 		c.fault("one key stands for %q and for %q", other, work.Effect)
 	}
@@ -258,6 +276,7 @@ func (c *Case) checkAtRest(flows map[string]Flow) {
 	defer c.lock()()
 	c.checkUndos(flows)
 	c.checkPromises(flows)
+	c.checkSagas(flows)
 	c.checkKeys()
 	c.checkSendings()
 	c.checkMessages(told, flows[""])
@@ -276,7 +295,7 @@ func (c *Case) checkUndos(flows map[string]Flow) {
 			continue
 		}
 		switch {
-		case len(c.keysOfEffect[r.of]) == 0 || len(c.keysOfEffect[undo]) > 0 || c.isReplaced(undo):
+		case len(c.keysOfEffect[r.of]) == 0 || len(c.keysOfEffect[undo]) > 0 || c.isReplaced(undo) || c.sagas.passed[r.unless]:
 		case c.lostUndos[undo] && !c.settled[undo] && len(c.releases) > 1: // other code cannot know of it
 		case !flow.Problem:
 			c.fault("%q is not undone, and the flow has ended as %v without a problem", r.of, flow.Outcome)
@@ -387,13 +406,13 @@ func (c *Case) checkMessages(told []string, run Flow) {
 }
 
 // checkStuck: a flow whose code has never changed is not stuck, and neither is one after the rollback of code that has stored nothing.
-// A cancel waits only for undo functions.
+// A cancel waits only for undo functions that need other code.
 func (c *Case) checkStuck(flows map[string]Flow) {
 	for _, path := range slices.Sorted(maps.Keys(flows)) {
 		switch why, _, _ := strings.Cut(flows[path].Stuck, "\n"); {
 		case why == "":
-		case c.cancelled && !strings.Contains(why, "undo") && !slices.Contains(flows[path].Calls, "undo"):
-			c.fault("the cancel has not ended the flow %q: %s", path, why)
+		case (c.cancelled || strings.Contains(why, flow.WaiveText)) && !c.needsOtherCode(path, flows[path]):
+			c.fault("the flow %q is held without need: %s", path, why)
 		case strings.Contains(why, "the release is broken") && !strings.Contains(why, "undo"):
 		case len(c.releases) == 1:
 			c.fault("the flow %q is stuck, although its code has never changed: %s", path, why)
@@ -411,7 +430,7 @@ func (c *Case) checkPreview(flows map[string]Flow) {
 		return
 	}
 	warns := func(f heddle.Finding) bool {
-		return f.Type != heddle.FindingUnreached && f.Type != heddle.FindingUnsureIfCancelled
+		return f.Type != heddle.FindingChanged && f.Type != heddle.FindingUnreached && f.Type != heddle.FindingUnsureIfCancelled
 	}
 	for _, path := range slices.Sorted(maps.Keys(p.before)) {
 		before, now := p.before[path], flows[path]

@@ -19,24 +19,24 @@ type Peer interface {
 type Release struct {
 	Flows                                        map[int][]Line
 	Laps                                         int
-	Strict, ClosesAccount, SlowUndo              bool
+	Strict, ClosesAccount, SlowUndo, IsSaga      bool
 	RenamedArgs, RenamedMessages, RenamedResults bool
 	StartMs, SleepMs                             int64
 }
 
 // Line is a statement of a Release.
 type Line struct {
-	Op, Name                    string
-	ID, Of, N                   int
-	Fails, AsChild, RepliesLast bool
-	Body, Otherwise             []Line
+	Op, Name                                string
+	ID, Of, N, Unless                       int
+	Fails, AsChild, RepliesLast, AddsSignal bool
+	Body, Otherwise                         []Line
 }
 
 // Observation is something that the function of a Peer has done. round.observe says what the fields mean for each type.
 type Observation struct {
-	Type, Text, Of string
-	Number         int
-	Work           task
+	Type, Text, Of, Unless string
+	Number                 int
+	Work                   task
 	// Calls are those before an undo function, or the steps that a round has begun and not stored.
 	Calls []string
 }
@@ -52,7 +52,7 @@ const (
 func (r *round) release() Release {
 	code := r.code
 	release := Release{
-		Flows: map[int][]Line{}, Laps: code.laps, Strict: r.c.strict, ClosesAccount: code.closesAccount, SlowUndo: r.c.author.slowUndo,
+		Flows: map[int][]Line{}, Laps: code.laps, Strict: r.c.strict, ClosesAccount: code.closesAccount, SlowUndo: r.c.author.slowUndo, IsSaga: r.c.author.isSaga,
 		RenamedArgs: code.renamed.args, RenamedMessages: code.renamed.messages, RenamedResults: code.renamed.results,
 		StartMs: r.c.start.UnixMilli(), SleepMs: r.c.stage.SleepTime().Milliseconds(),
 	}
@@ -67,7 +67,7 @@ func (b block) lines() []Line {
 	for i, s := range b {
 		lines[i] = Line{
 			Op: string(s.op), Name: s.name, ID: s.id, Of: s.of, N: s.n, Fails: s.fails, AsChild: s.asChild, RepliesLast: s.repliesLast,
-			Body: s.body.lines(), Otherwise: s.otherwise.lines(),
+			Unless: s.unless, AddsSignal: s.addsSignal, Body: s.body.lines(), Otherwise: s.otherwise.lines(),
 		}
 	}
 	return lines
@@ -95,10 +95,12 @@ func (r *round) observe(ctx context.Context, o Observation) string {
 	case "promises undo":
 		r.promiseUndo(&statement{id: o.Number}, o.Text)
 	case "registers undo":
-		r.undos = append(r.undos, o.Text)
+		r.addUndo(o.Text)
 		fallthrough
 	case "passes undo": // it does not run for work that was lost, so a mark may always stand for it
-		r.c.undoRegistered(registration{instance: r.instance, undo: o.Text, of: o.Of, after: o.Calls, code: r.code})
+		r.c.undoRegistered(registration{instance: r.instance, undo: o.Text, of: o.Of, unless: o.Unless, after: o.Calls, code: r.code})
+	case "sets a variable":
+		r.setVariable(o.Text)
 	case "tosses":
 		if r.c.toss() {
 			return "yes"

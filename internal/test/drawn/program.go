@@ -45,6 +45,10 @@ type statement struct {
 	// of is the statement whose effect an undo function takes back, and asChild says how it does so.
 	of      int
 	asChild bool
+	// unless is the statement after which an undo function does nothing, or 0.
+	unless int
+	// addsSignal: a receive also takes the messages of a second signal.
+	addsSignal bool
 	// n is the turns of a loop, the length of a map, or the limit of a receive.
 	n int
 	// inner: the loop is inside another block. Other turns of it would renumber the calls of the outer one.
@@ -87,6 +91,8 @@ type author struct {
 	isBasic bool
 	// hasBranches is true for the seeds from BranchSeeds on.
 	hasBranches bool
+	// isSaga is true for the seeds from SagaSeeds up to those.
+	isSaga bool
 }
 
 // BasicSeeds is the first of the seeds whose programs neither use Take and Tag nor deal with other runs. Rare meetings of
@@ -95,6 +101,7 @@ const BasicSeeds = 1_000_000_000
 
 func newAuthor(seed uint64) *author {
 	a := &author{Rand: rand.New(rand.NewPCG(seed%BasicSeeds, 0)), isBasic: seed >= BasicSeeds, hasBranches: seed >= BranchSeeds}
+	a.isSaga = seed >= SagaSeeds && !a.hasBranches
 	a.favourite, a.oneRefund, a.slowUndo = a.IntN(20), a.oneIn(3), a.oneIn(3)
 	for range 1 + a.IntN(3) {
 		a.sorts = append(a.sorts, edit(a.IntN(int(edits))))
@@ -122,6 +129,9 @@ func (a *author) program() *code {
 		top = slices.Insert(top, a.IntN(len(top)+1), a.statement(opPanic))
 	}
 	c.flows[0] = &top
+	if a.isSaga {
+		a.addVariables(c)
+	}
 	return c
 }
 
@@ -266,9 +276,9 @@ func (c *code) text(b block) string {
 		text := s.name
 		switch s.op {
 		case opUndo:
-			text = fmt.Sprintf("Undo%d(of %d by %s, child %v)", s.id, s.of, s.name, s.asChild)
+			text = fmt.Sprintf("Undo%d(of %d by %s, child %v, unless %d)", s.id, s.of, s.name, s.asChild, s.unless)
 		case opReceive:
-			text += fmt.Sprintf("(up to %d, replies last %v, takes %v)%s", s.n, s.repliesLast, s.takes, c.text(s.body))
+			text += fmt.Sprintf("(up to %d, replies last %v, takes %v, adds a signal %v)%s", s.n, s.repliesLast, s.takes, s.addsSignal, c.text(s.body))
 		case opLoop:
 			text += fmt.Sprintf("×%d{%s}", s.n, c.text(s.body))
 		case opBranch, opSince:

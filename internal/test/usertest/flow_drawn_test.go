@@ -49,7 +49,11 @@ func TestDrawnFlowsOnAnEngine(t *testing.T) {
 				players.Go(func() {
 					for seed := first + next.Add(1) - 1; seed < min(first+drawnPerEngine, end); seed = first + next.Add(1) - 1 {
 						s := &engineStage{place: p, db: db, prefix: fmt.Sprint("case", seed, "."), resident: seed%2 == 0}
-						err := drawn.Play(s, seed, s.prefix, time.Now())
+						playedSeed := seed
+						if seed%3 == 0 {
+							playedSeed += drawn.SagaSeeds
+						}
+						err := drawn.Play(s, playedSeed, s.prefix, time.Now())
 						err = errors.Join(err, s.close())
 						if err != nil {
 							t.Error(err)
@@ -163,6 +167,7 @@ func (s *engineStage) lastRun() *heddle.Run {
 }
 
 // Settle waits until no job is due, no timer is running, all that was sent has arrived, and each stuck flow has had two more rounds.
+// It does not wait for the later wake of a message that the flow does not await.
 func (s *engineStage) Settle() {
 	firstTurn := map[string]int{}
 	s.check(await.Poll(s.ctx, func() error {
@@ -170,7 +175,8 @@ func (s *engineStage) Settle() {
 			s.check(s.run.Resume(s.ctx))
 		}
 		rows, _ := s.db.Query(s.ctx, `SELECT workflow_id || '/' || node, turn, stuck_at IS NOT NULL FROM jobs
-			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at IS DISTINCT FROM deadline_at OR expires_at < now())
+			WHERE workflow_id = heddle_last_run($1) AND (state = 1 OR expires_at < now()
+			       OR expires_at IS DISTINCT FROM deadline_at AND coalesce(expires_at < now() + interval '5 seconds', true))
 			  AND position($3::bytea IN coalesce(args, '')) = 0
 			UNION ALL SELECT 'outbox', 0, false FROM outbox WHERE workflow_id = heddle_last_run($1)
 			UNION ALL SELECT 'recipient', 0, false FROM jobs j JOIN routes r ON r.id = j.route WHERE j.state = 1 AND r.kind IN ($2::text, 'flow:' || $2)`, s.run.ID(), s.prefix+"recipient", []byte(s.endlessRun))

@@ -108,17 +108,20 @@ func TestRoundTripsOfOneCaller(t *testing.T) {
 	p.interceptCalls(log.intercept)
 	job := heddle.NewKind[int, int]("trips.job")
 	steps := heddle.NewFlowKind[int, int]("trips.steps")
+	strictSteps := heddle.NewFlowKind[int, int]("trips.strict").Strict()
 	echo := heddle.NewFlowKind[int, int]("trips.echo")
+	runSteps := func(f *heddle.Flow, n int) (int, error) {
+		for range n {
+			if err := heddle.DoStep(f, "step", func(context.Context) error { return nil }); err != nil {
+				return 0, err
+			}
+		}
+		return n, nil
+	}
 	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
 		job.Handle(w, func(_ context.Context, n int) (int, error) { return n, nil })
-		steps.Handle(w, func(f *heddle.Flow, n int) (int, error) {
-			for range n {
-				if err := heddle.DoStep(f, "step", func(context.Context) error { return nil }); err != nil {
-					return 0, err
-				}
-			}
-			return n, nil
-		})
+		steps.Handle(w, runSteps)
+		strictSteps.Handle(w, runSteps)
 		echo.Handle(w, func(f *heddle.Flow, _ int) (int, error) {
 			for {
 				f.Reply(item.Receive(f), nil)
@@ -148,6 +151,7 @@ func TestRoundTripsOfOneCaller(t *testing.T) {
 		{"a job", func() { p.ends(p.submit(job.Job(0)), heddle.Succeeded) }, tripCounts{commits: 3, trips: 3, calls: 3}},
 		{"a flow", func() { p.ends(p.submit(steps.Job(0)), heddle.Succeeded) }, tripCounts{commits: 3, trips: 3, calls: 3}},
 		{"four steps", func() { p.ends(p.submit(steps.Job(4)), heddle.Succeeded) }, tripCounts{commits: 7, trips: 7, calls: 7}},
+		{"four strict steps", func() { p.ends(p.submit(strictSteps.Job(4)), heddle.Succeeded) }, tripCounts{commits: 7, trips: 7, calls: 7}},
 		{"four jobs in a row", fourInARow, tripCounts{commits: 9, trips: 13, calls: 6}},
 		{"a message with its reply", postAndWait, tripCounts{commits: 3, trips: 6, calls: 3}},
 	} {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/retry"
 )
 
 // The causes for which a handler's context ends.
@@ -59,6 +60,8 @@ type End struct {
 	// Delay and Throttled are those of a ControlError.
 	Delay     time.Duration
 	Throttled string
+	// Interrupted is true if the worker's stop has ended the handler.
+	Interrupted bool
 	// LeaseLost is true if the end must not be reported, because the job is no longer this worker's.
 	LeaseLost bool
 }
@@ -92,6 +95,15 @@ func (e End) Failed() bool {
 	return false
 }
 
+// FailIfOnlyAttempt takes the end of a handler that has begun. If that gives back a job which must not begin again, it returns a final failure.
+func (e End) FailIfOnlyAttempt(lease *heddlev1.Lease) End {
+	if e.Ending == heddlev1.Ending_ENDING_RELEASED && !lease.GetFlow() && retry.FailsIfInterrupted(lease.GetOptions().GetRetry()) {
+		e.Ending = heddlev1.Ending_ENDING_FAILED_NO_RETRY
+		e.Error = retry.InterruptedText + ": " + e.Error
+	}
+	return e
+}
+
 // Classify turns the error that a handler has returned into an end. cause is why its context had ended by
 // then, or nil. A nil error is a success whatever the cause, unless the lease is lost.
 func Classify(err, cause error) End {
@@ -117,7 +129,7 @@ func classifyError(err, cause error) End {
 	case isControl && c.Ending != heddlev1.Ending_ENDING_FAILED:
 		return End{Ending: c.Ending, Error: text, Delay: c.Delay, Throttled: c.Throttled}
 	case errors.Is(cause, ErrShutdown):
-		return End{Ending: heddlev1.Ending_ENDING_RELEASED, Error: text}
+		return End{Ending: heddlev1.Ending_ENDING_RELEASED, Error: text, Interrupted: true}
 	case isControl:
 		return End{Ending: c.Ending, Error: text, Delay: c.Delay}
 	case errors.Is(cause, ErrTimeout):

@@ -36,6 +36,9 @@ type RoundResult struct {
 	Err    error // what the handler of the flow has returned
 	// CutOff is true if a step may have had its effect, but its answer is not stored.
 	CutOff bool
+	// CarriesAnswer is true if the function has succeeded, and Round has only the answer of its last step. A failure that
+	// replaces the success has to store that too, or the step would run again.
+	CarriesAnswer bool
 	// Undos is how many undo functions the function has registered. It is nil if a cancel would not end the flow where it fails.
 	Undos *int32
 }
@@ -46,7 +49,7 @@ type RoundResult struct {
 func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 	end := Classify(output.Err, cause)
 	if !a.Lease.GetFlow() || end.LeaseLost {
-		return end, nil
+		return end.FailIfOnlyAttempt(a.Lease), nil
 	}
 	round := a.RoundResult
 	switch {
@@ -56,7 +59,13 @@ func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 			end.Ending = heddlev1.Ending_ENDING_FAILED
 		}
 		end.Throttled = ""
-		return end, nil
+		if round == nil || !round.CarriesAnswer {
+			return end, nil
+		}
+		if end.Ending == heddlev1.Ending_ENDING_CANCELLED { // with a round, that would end the flow
+			end.Ending = heddlev1.Ending_ENDING_FAILED
+		}
+		return end, round.Round
 	case round.Parked:
 		output.Result = nil
 		return End{Ending: heddlev1.Ending_ENDING_PARKED}, round.Round

@@ -2,11 +2,11 @@ package inbox
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // uniqueViolation is the SQLSTATE of a duplicate key.
@@ -21,7 +21,7 @@ func Done(ctx context.Context, tx Tx, result any, o Options) error {
 	var body []byte
 	if _, none := result.(heddle.None); result != nil && !none {
 		var err error
-		body, err = json.Marshal(result)
+		body, err = jsonvalue.Marshal(result)
 		if err != nil {
 			return fmt.Errorf("finish the job in a transaction: %w: result: %w", heddle.ErrInvalid, err)
 		}

@@ -32,6 +32,12 @@ type Call struct {
 	// neverStored is true of a call that a halted function has made. It only stands in for a call: waiting for it stops the function.
 	neverStored bool
 	guessed     bool // a preview has made up its answer
+	// isUnreadable is true if the function has got stuck on the answer, and so has not seen it.
+	isUnreadable bool
+	// isAccountedFor is true if the function has cancelled the call before reading its answer, or an undo function has read that.
+	isAccountedFor bool
+	// madeAt is the stack from which the function has made the call. It is only kept for a failure: see warnOfIgnoredFailures.
+	madeAt []uintptr
 }
 
 // edit returns the protobuf message of the call for changing it. The next write stores the change.
@@ -69,14 +75,20 @@ func (c *Call) isResetByRetry() bool { return c.GetLife() < c.round.state.GetLif
 // maxNameBytes is the length of a name that still leaves room for its number.
 const maxNameBytes = bounds.Text - len("#20000")
 
-// nextNumberedName counts a use of a name, and returns the name of that call: "pay", then "pay#2", and so on.
+// nextNumberedName counts a use of a name, and returns the name of that call: "pay", then "pay#2", and so on. It passes over
+// those that the function has given to a call itself, so a release can give one call its number without changing the others.
 func (r *Round) nextNumberedName(name string) string {
 	name = cutName(name)
-	r.nameUses[name]++
-	if n := r.nameUses[name]; n > 1 {
-		return name + "#" + strconv.Itoa(n)
+	for {
+		r.nameUses[name]++
+		numbered := name
+		if n := r.nameUses[name]; n > 1 {
+			numbered += "#" + strconv.Itoa(n)
+		}
+		if !r.ownNames[numbered] {
+			return numbered
+		}
 	}
-	return name
 }
 
 // cutName shortens a name that would leave no room for its number.
@@ -123,6 +135,9 @@ type CallKey struct {
 // which then counts as reached. That is nil if the call is new. If the stored call does not fit, the flow is stuck.
 func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 	r.checkCaller()
+	if key.Type != heddlev1.CallType_CALL_TYPE_STEP {
+		r.exitIf(r.storeHeldAnswer())
+	}
 	name = r.fullName(key)
 	c := r.byName[name]
 	switch {
@@ -138,6 +153,9 @@ func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 		r.ExitStuck("the flow has used the name %q twice; give each call a name of its own, or none", name)
 	}
 	c.reached = true
+	if c.isUnsuccessful() && !c.GetUsed() {
+		c.madeAt = callers(make([]uintptr, 32))
+	}
 	r.unreachedCalls--
 	r.answersRead = r.answersRead[:0]
 	if c.GetUndo() {
@@ -162,6 +180,7 @@ func (r *Round) fullName(key CallKey) string {
 	}
 	switch {
 	case key.IsExact:
+		r.ownNames[name] = true
 		return name
 	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		return r.nextNameInUndo(name)
@@ -291,18 +310,34 @@ func (child *ChildSpec) differenceFrom(c *Call) string {
 	return child.Difference(c.GetArgs())
 }
 
+// checkSameArgs makes the flow stuck if a numbered call has other arguments than it was started with. It might stand for other work.
+func (r *Round) checkSameArgs(c *Call, child *ChildSpec) {
+	if child.IsExact && r.preview == nil {
+		return
+	}
+	if difference := child.differenceFrom(c); difference != "" {
+		c.NoteOtherArgs(child.IsExact, difference)
+	}
+}
+
+// NoteOtherArgs takes a stored call whose arguments differ from today's. The flow is stuck, unless the call has an exact name.
+func (c *Call) NoteOtherArgs(isExact bool, difference string) {
+	r := c.round
+	if isExact {
+		r.previewOtherArgs(c, difference)
+		return
+	}
+	c.ExitUnreadable("the call %[1]q was started with other arguments than it has now: %s; if it is still the same work, give it the Name %[1]q, which also heals a rollback; "+
+		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", c.GetName(), difference)
+}
+
 // Start returns the call that starts a child. It never waits, and does not stop a halted function:
 // a cancel must not stop the function before it has registered the Undo that belongs to the call.
 func (r *Round) Start(child ChildSpec) *Call {
 	name, c := r.findCall(child.CallKey)
 	r.countBytes(child.Args)
-	if c != nil && child.IsExact {
-		return c
-	}
 	if c != nil {
-		if difference := child.differenceFrom(c); difference != "" {
-			r.ExitStuck("the call %q was started with other arguments than it has now: %s; restore the old code, take clocks and random numbers from a step, and sort the keys of a map", name, difference)
-		}
+		r.checkSameArgs(c, &child)
 		return c
 	}
 	r.exitIfTooLarge()
@@ -359,8 +394,10 @@ func (c *Call) Await() {
 	r := c.round
 	r.checkCaller()
 	if c.GetOutcome() == 0 && !c.neverStored {
+		r.exitIf(r.storeHeldAnswer())
 		r.exitIfTakeIsNotRejected()
 	}
+	c.isAccountedFor = c.isAccountedFor || r.undoing
 	switch {
 	case c.neverStored && r.undoing: // an undo function has to be able to see that the child never began
 		c.Outcome = heddlev1.Outcome_OUTCOME_CANCELLED
@@ -392,6 +429,8 @@ func (c *Call) Cancel() {
 	if c.neverStored || c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		return
 	}
+	r.exitIf(r.storeHeldAnswer())
+	c.isAccountedFor = c.isAccountedFor || !c.answerRead && r.undoing == c.GetUndo()
 	if !c.GetUsed() {
 		r.exitIfPanicking()
 		r.beginNewAction()
@@ -400,6 +439,12 @@ func (c *Call) Cancel() {
 	if c.Running() {
 		r.exitIf(r.cancelNodes(c))
 	}
+}
+
+// ExitUnreadable is Round.ExitStuck for a call whose answer the function cannot be given.
+func (c *Call) ExitUnreadable(format string, args ...any) {
+	c.isUnreadable = true
+	c.round.ExitStuck(format, args...)
 }
 
 // Round returns the round of the call.

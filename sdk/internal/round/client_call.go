@@ -3,6 +3,7 @@ package round
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"slices"
 	"strings"
@@ -72,6 +73,20 @@ func NoticeClientCall() {
 	}
 }
 
+// WarnOnce logs a warning with the line of the user's code that has called the SDK, once for each line. It uses the logger of
+// the flow whose goroutine that is, and otherwise the default one.
+func WarnOnce(text string) {
+	line := lineOutsideSDK(callers(make([]uintptr, 32)))
+	if _, warned := warnedLines.LoadOrStore(line+text, true); warned {
+		return
+	}
+	logger := slog.Default()
+	if r, isFlow := roundsByGoroutine.Load(goroutineID()); isFlow {
+		logger = r.(*Round).Logger()
+	}
+	logger.Warn(text, "line", line)
+}
+
 // lineOutsideSDK returns the file and the line from which the SDK was called.
 func lineOutsideSDK(stack []uintptr) string {
 	const sdk = "github.com/heddle-io/heddle/sdk"
@@ -79,7 +94,8 @@ func lineOutsideSDK(stack []uintptr) string {
 	for {
 		frame, more := frames.Next()
 		inSDK := strings.HasPrefix(frame.Function, sdk) && !strings.HasSuffix(frame.File, "_test.go")
-		if !inSDK || !more {
+		isBetween := strings.HasPrefix(frame.Function, "errors.") || strings.HasPrefix(frame.Function, "runtime.") // as for errors.Is and defer
+		if !inSDK && !isBetween || !more {
 			return fmt.Sprintf("%s:%d", frame.File, frame.Line)
 		}
 	}

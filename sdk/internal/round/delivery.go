@@ -59,16 +59,11 @@ func (r *Round) Send(spec DeliverySpec) *Call {
 
 // checkSameDelivery makes the flow stuck if a numbered call now stands for another delivery. One would be sent twice, and one never.
 func (r *Round) checkSameDelivery(c *Call, spec *DeliverySpec) {
-	const wayOut = "restore the old code, take clocks and random numbers from a step, and sort the keys of a map"
-	if spec.IsExact {
-		return
+	if !spec.IsExact && c.GetRecipient() != spec.Recipient {
+		r.ExitStuck("the call %q was sent to %q, but is now for %q; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
+			c.GetName(), c.GetRecipient(), spec.Recipient)
 	}
-	if c.GetRecipient() != spec.Recipient {
-		r.ExitStuck("the call %q was sent to %q, but is now for %q; %s", c.GetName(), c.GetRecipient(), spec.Recipient, wayOut)
-	}
-	if difference := spec.differenceFrom(c); difference != "" {
-		r.ExitStuck("the call %q was started with other arguments than it has now: %s; %s", c.GetName(), difference, wayOut)
-	}
+	r.checkSameArgs(c, &spec.ChildSpec)
 }
 
 // mustSendAgain reports whether a retry of the flow has taken back the failure of a delivery. A message stays failed if a

@@ -20,6 +20,8 @@ type exit struct {
 	newCall string
 	// functionStays is true if only the round has ended, and the function is blocked in park.
 	functionStays bool
+	// carriesAnswer is true if round has the answer of a step that was held back, and no other call.
+	carriesAnswer bool
 }
 
 type exitKind int
@@ -99,7 +101,8 @@ func (r *Round) callFromEntry(fn func() ([]byte, error)) ([]byte, error) {
 // checkCaller comes first in every call of a flow. It ends the calling goroutine if the function has
 // already exited, or if the call comes from a step or from another goroutine. The last two fail the round.
 func (r *Round) checkCaller() {
-	if r.exited.Load() != nil {
+	if end := r.exited.Load(); end != nil {
+		r.warnOfDroppedCall(end)
 		runtime.Goexit()
 	}
 	var misuse error

@@ -45,6 +45,11 @@ func (r *Round) finish(end *exit) *exit {
 	if end.kind == exitReturned && (end.err == nil || errors.As(end.err, &againErr)) {
 		end = r.checkSuccess(end, againErr)
 	}
+	if isPlainSuccess := end.kind == exitReturned && end.err == nil && againErr == nil; !isPlainSuccess || !r.reportCanCarryAnswer() {
+		if stop := r.storeHeldAnswer(); stop != nil {
+			return stop
+		}
+	}
 	switch {
 	case end.kind == exitParked, end.kind == exitFailed:
 		return end
@@ -86,13 +91,14 @@ func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
 	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
+	r.warnOfIgnoredFailures()
 	if size := r.StoredBytes(result); size > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", size, r.MaxBodyBytes()))
 	}
 	if againErr == nil {
 		r.pending.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
 	}
-	end := r.attachPending(&exit{kind: exitReturned, result: result})
+	end := r.attachPending(&exit{kind: exitReturned, result: result, carriesAnswer: r.heldAnswer.Load() != nil})
 	if againErr != nil && end.kind == exitReturned {
 		end.round.Again = append([]byte{}, againErr.Args...) // never nil, because nil means that the flow does not continue
 		end.round.AgainWith = againErr.Options
@@ -108,7 +114,7 @@ func (r *Round) endWithoutSuccess(functionEnd *exit) *exit {
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
 	}
-	if r.preview != nil && !r.hasUndoMarker {
+	if r.preview != nil && !r.hasUndoMarker && !r.beginLookAhead() {
 		return &exit{kind: exitParked}
 	}
 	r.undoing = true
@@ -136,7 +142,9 @@ func (r *Round) endWithoutSuccess(functionEnd *exit) *exit {
 	}
 	end := r.attachPending(&exit{kind: exitReturned, err: why})
 	if end.kind == exitReturned && r.state.GetKeepsNotes() {
-		end.round.Undoing = &heddlev1.Undoing{Functions: plan.Functions, CodeFailed: plan.CodeFailed, Moved: plan.Moved, Waived: plan.Waived, Failed: undoFailed}
+		end.round.Undoing = &heddlev1.Undoing{
+			Functions: plan.Functions, CodeFailed: plan.CodeFailed, Moved: plan.Moved, Waived: plan.Waived, Failed: undoFailed, AccountedFor: r.placesAccountedFor(),
+		}
 	}
 	return end
 }

@@ -41,6 +41,9 @@ func (r *Round) BeginHold(keeperKey, name string) string {
 
 // EndHold notes that the function no longer holds the lock for which a call has asked.
 func (r *Round) EndHold(call string) {
+	if release := r.byName[ReleaseCall(call)]; release != nil {
+		release.isAccountedFor = true // it fails if the keeper has ended, which does no harm
+	}
 	r.locks.held = slices.DeleteFunc(r.locks.held, func(held heldLock) bool { return held.call == call })
 }
 

@@ -31,6 +31,8 @@ type Gaps interface {
 	All() *heddlev1.FieldGaps
 	// Renamed returns an error if the gaps beyond those of the first read look like a renamed field.
 	Renamed(first *heddlev1.FieldGaps) error
+	// Dropped returns the path of a value for which the type has no field, although it had one at the first read, or "".
+	Dropped(first *heddlev1.FieldGaps) string
 }
 
 const renameAdvice = "keep the old name in a json tag until such flows have ended"
@@ -50,6 +52,21 @@ func (r *Round) CheckArgs(gaps Gaps) {
 		r.ExitStuck("the arguments of the flow no longer fit their type: %v; %s", err, renameAdvice)
 	}
 	r.argsGaps = first
+	if r.preview != nil {
+		r.previewDroppedField(gaps.Dropped(first))
+	}
+}
+
+// previewDroppedField adds the finding about a field of the arguments that today's type lacks. path may be empty.
+// Arguments from Again are the flow's state, and the next Again would lose that field for good.
+func (r *Round) previewDroppedField(path string) {
+	kind := Changed
+	if r.state.GetContinued() {
+		kind = DropsField
+	}
+	if path != "" {
+		r.preview.addFinding(kind, fmt.Sprintf("would ignore the field %q of their arguments, and lose it at the next Again", path))
+	}
 }
 
 // CheckMessage makes the flow stuck if a release has renamed a field of the message that a call has received.
@@ -64,7 +81,7 @@ func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 			r.addPendingBytes(proto.Size(c.Call))
 		}
 	} else if err := checkRenamedFields(gaps, first); err != nil {
-		r.ExitStuck("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
+		c.ExitUnreadable("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
 	}
 }
 

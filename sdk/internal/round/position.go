@@ -2,6 +2,7 @@ package round
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 
 	"github.com/heddle-io/heddle/internal/flow"
@@ -160,7 +161,15 @@ func (r *Round) exitIfCallRefused(name string) {
 
 // Since reports whether the flow takes the new branch of a change. If so, it adds a call as a marker, by which
 // later rounds take that branch too. Unlike other new calls, it does not stop a halted function.
-func (r *Round) Since(name string) bool {
+func (r *Round) Since(change string) bool {
+	var caller [1]uintptr
+	runtime.Callers(3, caller[:]) // the line that has called heddle.Flow.Since
+	isNew := r.takesNewBranch(change)
+	r.noteSince(change, isNew, caller[0])
+	return isNew
+}
+
+func (r *Round) takesNewBranch(name string) bool {
 	key := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SINCE}
 	if name != "" {
 		key.Name = "since " + name

@@ -66,7 +66,7 @@ func TestPreview(t *testing.T) {
 		"the same code":        {stored, nil},
 		"a new step above":     {do(step("new"), stored), []FindingKind{LateCall, StuckIfCancelled}},
 		"a removed step":       {do(undo(step("u")), child("b")), []FindingKind{Unreached}},
-		"an early return":      {do(step("a"), undo(step("u"))), []FindingKind{EndsEarly, Unreached, UnsureIfCancelled}},
+		"an early return":      {do(step("a"), undo(step("u"))), []FindingKind{EndsEarly, Unreached, StuckIfCancelled}},
 		"another type of call": {child("a"), []FindingKind{Stuck}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -35,6 +35,14 @@ const (
 	UnsureIfCancelled
 	// NotPlayed means that the preview could not play the function to its end.
 	NotPlayed
+	// Changed means that a stored call or value differs from today's in a way that the flow goes on with.
+	Changed
+	// UndoesOtherWork means that a flow with undo functions has started a named child with other arguments than today's.
+	UndoesOtherWork
+	// DropsField means that the type of the arguments lacks a field which the flow has passed to itself with Again.
+	DropsField
+	// SplitSince means that one name of a Since is false in one line and true in another.
+	SplitSince
 )
 
 // Finding is one thing that a release would do to a flow. The text is the same for all flows that it would do that to.
@@ -63,7 +71,8 @@ func Preview(ctx context.Context, handler func(context.Context, []byte) ([]byte,
 	}
 	cancel := &preview{state: stateAfterCancel(state), path: path, playsCancel: true}
 	cancel.play(ctx, handler, lease)
-	return append(next.findings, cancel.findings...)
+	isRepeat := func(f Finding) bool { return slices.Contains(next.findings, f) }
+	return append(next.findings, slices.DeleteFunc(cancel.findings, isRepeat)...)
 }
 
 // stateAfterCancel returns a copy of a state as a cancel would leave it: stopping, and with its children cancelled.
@@ -95,6 +104,8 @@ type preview struct {
 	// has moved further down. A panic there is more likely caused by the empty answers than by the release.
 	caughtUp    bool
 	hasLateCall bool
+	// looksAhead is true once the preview has seen all that is stored, and only goes on to look for a split Since.
+	looksAhead bool
 }
 
 var _ attempt.FlowBackend = (*preview)(nil)
@@ -123,11 +134,12 @@ func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.Stored
 // addFinding adds a finding, unless it is there already. The round of a cancel repeats much of
 // the other round, so it only adds the findings that are about the cancel.
 func (p *preview) addFinding(kind FindingKind, text string) {
-	if p.playsCancel && kind != StuckIfCancelled && kind != UnsureIfCancelled {
+	isAboutCancel := kind == StuckIfCancelled || kind == UnsureIfCancelled
+	if kind != SplitSince && (p.looksAhead || p.playsCancel && !isAboutCancel) {
 		return
 	}
 	// Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
-	certain := p.guesses == 0 || kind == Stuck && p.caughtUp && !p.hasLateCall
+	certain := p.guesses == 0 || kind == SplitSince || kind == Stuck && p.caughtUp && !p.hasLateCall
 	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
 		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)
@@ -157,7 +169,7 @@ func (p *preview) addLateCall(c *Call) {
 func (r *Round) guessAnswer(c *Call) {
 	p := r.preview
 	p.caughtUp = !r.position.hasStoredAhead() && r.owedRejection == nil
-	if p.caughtUp && !slices.ContainsFunc(r.calls[:len(r.state.GetCalls())], (*Call).isUnread) {
+	if p.caughtUp && !slices.ContainsFunc(r.calls[:len(r.state.GetCalls())], (*Call).isUnread) && !r.beginLookAhead() {
 		r.exitWith(&exit{kind: exitParked})
 	}
 	if p.guesses == maxGuesses {
@@ -173,6 +185,37 @@ func (r *Round) guessAnswer(c *Call) {
 	c.succeed(max(r.clockUs, c.GetDueUs()), nil)
 	c.Filling = false
 	c.guessed = true
+}
+
+// beginLookAhead reports whether the preview goes on into code that the flow has yet to come to. It does so if a Since
+// has been false, because the same name would be true there.
+func (r *Round) beginLookAhead() bool {
+	if !r.preview.looksAhead && r.habits.hasFalseSince() {
+		r.previewExit(&exit{kind: exitParked})
+		r.preview.looksAhead = true
+	}
+	return r.preview.looksAhead
+}
+
+// previewOtherEvents adds a finding if the round is a preview, and today's code waits for something else in a stored call.
+func (r *Round) previewOtherEvents(c *Call) {
+	if r.preview != nil && int(c.GetPlace()) < len(r.state.GetCalls()) {
+		name, _ := withoutNumber(c.GetName())
+		r.preview.addFinding(Changed, fmt.Sprintf(`would wait for something else at %q once they wake; any message wakes them, and so does "heddle trigger"`, name))
+	}
+}
+
+// previewOtherArgs adds a finding if the round is a preview, for a named child that was started with other arguments than today's.
+func (r *Round) previewOtherArgs(c *Call, difference string) {
+	if r.preview == nil {
+		return
+	}
+	text := fmt.Sprintf("have started %q with other arguments than it has now: %s", c.GetName(), difference)
+	if len(r.undos) == 0 && r.owedUndos.GetCount() == 0 {
+		r.preview.addFinding(Changed, text)
+		return
+	}
+	r.preview.addFinding(UndoesOtherWork, text+"; their undo functions must go by its result, or they would undo other work")
 }
 
 // isUnread reports whether the function may still come to a stored call, or to the answer of its child.

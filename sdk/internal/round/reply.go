@@ -74,6 +74,7 @@ func (r *Round) replyTo(c *Call, encode func() ([]byte, error), rejection error)
 	if c.hasReplied || followsSkippedCall {
 		return
 	}
+	r.exitIf(r.storeHeldAnswer())
 	r.checkReply(c, rejection != nil)
 	c.hasReplied = true
 	c.rejects = rejection != nil

@@ -34,6 +34,7 @@ type Round struct {
 	calls     []*Call // stored and new ones; the index is the call's place
 	byName    map[string]*Call
 	nameUses  map[string]int      // how often the function has used each name, to number repeated ones
+	ownNames  map[string]bool     // the exact names that it has used
 	mailboxes map[string]*mailbox // by signal
 	pending   pendingWrite
 
@@ -55,6 +56,7 @@ type Round struct {
 	// failuresRead are the failed calls that the function has read and that are not yet marked as used.
 	failuresRead []*Call
 
+	habits    habits
 	locks     lockState
 	residence residence
 
@@ -97,7 +99,9 @@ type Round struct {
 
 	// stepNotStored is true while a step may have had its effect, but its answer is not stored.
 	stepNotStored bool
-	hasRunStep    bool
+	// heldAnswer is the request that stores such an answer, while a strict flow holds that back.
+	heldAnswer atomic.Pointer[heddlev1.Round]
+	hasRunStep bool
 	// abandoned is true if the round has ended without waiting for its function.
 	abandoned bool
 	// checksMistakes is true in a test that looks for the mistakes which a single round hides.
@@ -142,7 +146,7 @@ func Run(ctx context.Context, rules Rules, fn func(*Round) ([]byte, error)) ([]b
 	if r.preview != nil {
 		r.previewExit(end)
 	}
-	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err}
+	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err, CarriesAnswer: end.carriesAnswer}
 	if !r.abandoned { // an abandoned function may still be running, and changing these fields
 		a.RoundResult.CutOff = r.stepNotStored
 		if r.state.GetKeepsNotes() {
@@ -206,6 +210,7 @@ func notLeasedAsFlow(a *attempt.Attempt) error {
 func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
 	r := &Round{
 		nameUses: map[string]int{},
+		ownNames: map[string]bool{},
 		beganUs:  min(a.Lease.GetRunAtUs(), state.GetNowUs()),
 		misuse:   make(chan error, 1),
 	}

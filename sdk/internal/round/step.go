@@ -41,11 +41,13 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	if c == nil {
 		r.exitIfTooLarge()
 		r.exitIfCallRefused(name)
-		if r.storesStepsFirst() {
-			c = r.addCall(name, key.Type)
-		}
 	}
-	r.prepareStep()
+	r.exitIfStepRefused()
+	hasWaited := r.takeSlot()
+	if c == nil && r.storesStepsFirst() {
+		c = r.addCall(name, key.Type)
+	}
+	r.prepareStep(hasWaited)
 	if r.preview != nil {
 		r.guessAnswer(c)
 		r.noteAnswerRead(c)
@@ -66,7 +68,7 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	} else {
 		c.succeed(r.clockUs, result)
 	}
-	r.exitIf(r.write())
+	r.exitIf(r.storeOrHoldAnswer(c))
 	if r.checksMistakes {
 		// The next round skips the step, which shows whether the function relies on variables that the step has set.
 		r.exitWith(&exit{kind: exitParked})
@@ -112,21 +114,50 @@ func (r *Round) stepContext(plain, name string) context.Context {
 	})
 }
 
-// storesStepsFirst reports whether a new step is stored before it begins, at the cost of one more commit. Otherwise a
+// storesStepsFirst reports whether a new step is stored before it begins. Otherwise a
 // step that was running when its worker died leaves no trace, and a release that renames it runs it again under another key.
 func (r *Round) storesStepsFirst() bool {
 	return r.preview != nil || r.isStrict() && !r.undoing && flow.StrictStoresStepsFirst.Applies()
 }
 
-// prepareStep stores the pending changes, because the step may depend on them. It ends the function
-// instead if no step may start: the flow is halted or paused, or its context has ended.
-func (r *Round) prepareStep() {
+// exitIfStepRefused ends a function that may run no step, because it is halted or panics.
+func (r *Round) exitIfStepRefused() {
 	if r.isHalted() && flow.StoppingMakesNoCalls.Applies() {
 		r.exitWith(&exit{kind: exitStopped})
 	}
 	r.exitIfPanicking()
+}
+
+// SlotBackend is a backend whose steps share slots with jobs. A round keeps its slot until it ends.
+type SlotBackend interface {
+	// TakeSlot takes a slot if the round has none and one is free. It reports whether the round has one.
+	TakeSlot() bool
+	// AwaitSlot waits for a slot. It returns false if the round has to end without one.
+	AwaitSlot() bool
+}
+
+// takeSlot returns once the round has a slot for a step, and reports whether it has waited for that.
+func (r *Round) takeSlot() (hasWaited bool) {
+	slots, hasSlots := r.engine.(SlotBackend)
+	if !hasSlots || slots.TakeSlot() {
+		return false
+	}
+	r.exitIf(r.writeIfNeeded()) // a reply must not wait for the slot
+	if !slots.AwaitSlot() {
+		r.exitWith(&exit{kind: exitParked})
+	}
+	return true
+}
+
+// prepareStep stores the pending changes, because the step may depend on them. It ends the function instead if the flow is paused
+// or has been cancelled, or its context has ended. After a wait it writes in any case, because only the response tells of those.
+func (r *Round) prepareStep(hasWaited bool) {
 	r.beginNewAction()
-	r.exitIf(r.writeIfNeeded())
+	if hasWaited {
+		r.exitIf(r.write())
+	} else {
+		r.exitIf(r.writeIfNeeded())
+	}
 	switch {
 	case r.ctx.Err() != nil:
 		r.exitWith(&exit{kind: exitFailed, err: context.Cause(r.ctx)})

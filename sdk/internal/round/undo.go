@@ -91,7 +91,7 @@ func (r *Round) mayLackUndo() bool {
 }
 
 // planUndoing decides which undo functions run, now that the function has ended without success. It returns an
-// error if they are not those that the flow owes, unless somebody has waived that.
+// error if they are not those that the flow owes, or would not know all that it has done, unless somebody has waived that.
 func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	registered := len(r.undos)
 	owed := int(r.owedUndos.GetCount())
@@ -110,6 +110,11 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	if difference != nil && !r.state.GetWaived() {
 		return nil, fmt.Errorf("%w%s%s", difference, flow.WaiveText, end.errorSuffix())
 	}
+	missed := r.checkNoCallIsMissed(end)
+	if missed != nil && !r.state.GetWaived() {
+		return nil, missed
+	}
+	plan.Moved = plan.Moved || missed != nil // so that the flow ends as unsure
 	plan.Functions = int32(registered)
 	plan.Waived = difference != nil
 	return plan, nil
@@ -167,6 +172,17 @@ func (r *Round) addUndoMarker(name string, plan *heddlev1.Undoing) {
 	r.editNotes(marker, func(n *heddlev1.CallNotes) { n.Undoing = plan })
 	r.undoMarker = marker.Call
 	r.hasUndoMarker = true
+}
+
+// placesAccountedFor returns the places of the calls without success that the function has cancelled, or whose outcome an undo function has read.
+func (r *Round) placesAccountedFor() *heddlev1.Places {
+	places := &heddlev1.Places{}
+	for _, c := range r.calls {
+		if c.isAccountedFor && c.isUnsuccessful() {
+			places.Places = append(places.Places, c.GetPlace())
+		}
+	}
+	return places
 }
 
 // indexUndoCall adds a stored call of an undo function to undoCalls.

@@ -138,7 +138,9 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 			r.exitWith(&exit{kind: exitStopped})
 		}
 		r.exitIfTakeIsNotRejected()
-		c.updateEvents(events, keys, timer)
+		if hasChanged := c.updateEvents(events, keys, timer); hasChanged {
+			r.previewOtherEvents(c)
+		}
 	}
 	for c.GetOutcome() == 0 {
 		r.endWaitOrPark(c, events, keys, timer)
@@ -149,24 +151,28 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 		r.ExitStuck("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
 	r.noteAnswerRead(c)
+	r.noteSignalSeen(c, events[winner].Signal)
 	if c.GetMessage() != 0 || (c.guessed && isReceive) {
 		r.noteMessageRead(c)
 	}
 	return winner, c
 }
 
-// updateEvents makes an open wait say what today's code waits for. A stored time stays as it is,
+// updateEvents makes an open wait say what today's code waits for, and reports whether that has changed it. A stored time stays as it is,
 // unless a release has removed it.
-func (c *Call) updateEvents(events []Event, keys []string, timer int) {
+func (c *Call) updateEvents(events []Event, keys []string, timer int) (hasChanged bool) {
+	hasOtherTime := (timer >= 0) != (c.GetDueUs() != 0)
 	switch {
-	case timer >= 0 && c.GetDueUs() == 0:
+	case hasOtherTime && timer >= 0:
 		c.edit().DueUs = events[timer].dueUs(c.GetAtUs())
-	case timer < 0 && c.GetDueUs() != 0:
+	case hasOtherTime:
 		c.edit().DueUs = 0
 	}
-	if c.GetType() == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents()) {
+	hasOtherEvents := c.GetType() == heddlev1.CallType_CALL_TYPE_FIRST && !slices.Equal(keys, c.GetEvents())
+	if hasOtherEvents {
 		c.edit().Events = keys
 	}
+	return hasOtherTime || hasOtherEvents
 }
 
 // eventRace is what is known of the events of an open wait.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
 // A round writes in between once its pending changes have this many bytes, or this many new nodes.
@@ -130,7 +130,7 @@ func encodeState(v any) (state []byte, err error) {
 			err = attempt.NewPanicError(p)
 		}
 	}()
-	return json.Marshal(v)
+	return jsonvalue.Marshal(v)
 }
 
 // copyToStore returns a copy of a call with the fields that a round may write. The answer of a call
@@ -162,6 +162,16 @@ func (r *Round) write() *exit {
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
 	}
+	held := r.addHeldAnswer(out)
+	end := r.send(out)
+	if end != nil && end.kind == exitFailed && r.ctx.Err() == nil {
+		r.heldAnswer.Store(held) // the engine may have refused only the rest
+	}
+	return end
+}
+
+// send is the second half of write.
+func (r *Round) send(out *heddlev1.Round) *exit {
 	res, err := r.engine.StoreCalls(r.ctx, out)
 	switch {
 	case err != nil:
@@ -186,7 +196,8 @@ func (r *Round) write() *exit {
 // writeIfNeeded is write, but does nothing if no change is pending.
 func (r *Round) writeIfNeeded() *exit {
 	owesMoreUndos := r.undosToStore() != nil && flow.UndosAreStoredBeforeSteps.Applies()
-	if len(r.pending.calls)+len(r.pending.replies) == 0 && !owesMoreUndos && !r.tagsChanged() && !r.stateChanged() {
+	hasCalls := len(r.pending.calls)+len(r.pending.replies) > 0 || r.heldAnswer.Load() != nil
+	if !hasCalls && !owesMoreUndos && !r.tagsChanged() && !r.stateChanged() {
 		return nil
 	}
 	return r.write()
@@ -254,6 +265,7 @@ func (r *Round) attachPending(end *exit) *exit {
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
 	}
+	r.addHeldAnswer(end.round)
 	if r.locks.isRenewing {
 		return end
 	}

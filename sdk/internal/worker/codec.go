@@ -218,7 +218,7 @@ func (c *jobCodec) encodeReport(plain *heddlev1.AttemptReport) *heddlev1.Attempt
 	if end.LeaseLost {
 		return nil
 	}
-	report = j.buildReport(&attempt.Output{}, end, nil)
+	report = j.buildReport(&attempt.Output{}, end.FailIfOnlyAttempt(j.Lease), nil)
 	report.CutOff = report.CutOff || !j.Lease.GetFlow() // the handler has done its work
 	return report
 }

@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -43,8 +42,12 @@ type job struct {
 	keepsNotes  bool
 	together    bool
 
-	// running is true until the handler returns, or the worker gives it up. The worker's mutex guards it.
+	// The worker's mutex guards these. running is true until the handler returns, or the worker gives it up.
 	running bool
+	hasSlot bool
+	// While the job is in the line for a slot, impatience is the timer that takes it out. A round then gets waitIsOver closed.
+	impatience *time.Timer
+	waitIsOver chan struct{}
 
 	// These are set when the attempt has ended.
 	report      *heddlev1.AttemptReport
@@ -73,7 +76,7 @@ func (j *job) Value(key any) any {
 	return j.Context.Value(key)
 }
 
-// newJob returns the job for a lease, and starts its time limits. The caller holds w.mu.
+// newJob returns the job for a lease. The caller holds w.mu.
 func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	j := &job{session: s, key: keyOf(l.GetWorkflowId(), l.GetNode(), l.GetLease()), startedAt: now, running: true}
 	j.Attempt = attempt.Attempt{Lease: l, Session: s.id, Backend: j, BaseLogger: s.w.log, NoJobLogs: s.w.cfg.NoJobLogs, ReplaceLogAttr: s.w.cfg.ReplaceLogAttr}
@@ -81,9 +84,13 @@ func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 	if codecs := s.w.cfg.Codecs; codecs != nil {
 		j.useCodecs(codecs)
 	}
-	if l.GetFlow() { // the time limits of a flow apply to each step, so the round enforces them
-		return j
-	}
+	return j
+}
+
+// startTimeLimits is called when a job gets its slot. Those of a flow apply to each step, so the round enforces them.
+func (j *job) startTimeLimits(now time.Time) {
+	l := j.Lease
+	j.startedAt = now
 	if limit, cause := attempt.TimeLimit(l); limit > 0 {
 		j.timeoutCtx, j.stopTimeout = context.WithTimeoutCause(j, limit, cause)
 	}
@@ -91,7 +98,6 @@ func newJob(s *session, l *heddlev1.Lease, now time.Time) *job {
 		j.watchdog = attempt.NewWatchdog(d, j.Cancel)
 		j.OnProgress = j.watchdog.Progress
 	}
-	return j
 }
 
 // run runs the handler.
@@ -167,7 +173,7 @@ func (j *job) buildReport(output *attempt.Output, end attempt.End, round *heddle
 		r.CutOff = j.RoundResult.CutOff
 		r.Undos = j.RoundResult.Undos
 	} else if !j.Lease.GetFlow() {
-		r.CutOff = end.Ending == heddlev1.Ending_ENDING_RELEASED // the worker's stop has interrupted the handler
+		r.CutOff = end.Interrupted
 	}
 	if end.Delay > 0 {
 		r.After = durationpb.New(end.Delay)
@@ -204,7 +210,7 @@ func (w *worker) finishJob(j *job, r *heddlev1.AttemptReport) {
 
 // wakePolls lets the current session poll for slots that have come free. The caller holds w.mu.
 func (w *worker) wakePolls() {
-	if s := w.session; s != nil && len(s.polls) < maxOpenPolls {
+	if s := w.session; s != nil && len(s.polls) < maxOpenPolls*len(s.pollsFor) {
 		s.wakePollLoop()
 	}
 }
@@ -212,6 +218,7 @@ func (w *worker) wakePolls() {
 // releaseSlot marks a job as no longer running. The caller holds w.mu.
 func (w *worker) releaseSlot(j *job) {
 	j.running = false
+	w.freeSlot(j)
 	w.runningHandlers--
 	if w.runningHandlers == 0 {
 		for _, c := range w.idleWaiters {
@@ -219,6 +226,15 @@ func (w *worker) releaseSlot(j *job) {
 		}
 		w.idleWaiters = nil
 	}
+}
+
+// giveBack reports a job as released, without waiting for its handler. The caller holds w.mu.
+func (w *worker) giveBack(j *job, why string, hasBegun bool) {
+	w.releaseSlot(j)
+	w.queueReport(j, &heddlev1.AttemptReport{
+		WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease(),
+		Ending: heddlev1.Ending_ENDING_RELEASED, Error: why, Done: j.TriedToFinishInTx(), CutOff: hasBegun,
+	})
 }
 
 // queueReport adds the report of a job to those that reportLoop sends. The caller holds w.mu.
@@ -280,5 +296,3 @@ func storableError(text string) string {
 	}
 	return textcut.ForPostgres(text)
 }
-
-var errGivenUp = errors.New("the handler did not return when the worker stopped")

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -13,7 +14,7 @@ import (
 )
 
 const (
-	// maxOpenPolls is how many polls wait at the engine at a time. While the response
+	// maxOpenPolls is how many polls of each sort wait at the engine at a time. While the response
 	// to one is on its way, the engine can give jobs to the other.
 	maxOpenPolls = 2
 	// pollWait is how long a poll waits for its first job. Some load balancers give up a call after 30 seconds.
@@ -31,6 +32,7 @@ type poll struct {
 	number  uint64
 	epoch   uint64 // the session's when the poll was sent
 	maxJobs int    // so many slots are reserved for it
+	only    heddlev1.PollFor
 	sentAt  time.Time
 	cancel  context.CancelFunc
 }
@@ -61,10 +63,10 @@ func (s *session) pollLoop(ctx context.Context) {
 	}
 }
 
-// startPoll starts a poll if one is wanted now. Otherwise it returns the wait of nextPollSize.
+// startPoll starts a poll if one is wanted now. Otherwise it returns the wait of nextPoll.
 func (s *session) startPoll(ctx context.Context) (started bool, wait time.Duration) {
 	s.w.mu.Lock()
-	maxJobs, wait := s.nextPollSize(time.Now())
+	only, maxJobs, wait := s.nextPoll(time.Now())
 	if maxJobs <= 0 {
 		s.w.mu.Unlock()
 		return false, wait
@@ -72,7 +74,7 @@ func (s *session) startPoll(ctx context.Context) (started bool, wait time.Durati
 	s.lastPoll++
 	s.lastPollAt = time.Now()
 	pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
-	p := &poll{number: s.lastPoll, epoch: s.epoch, maxJobs: maxJobs, sentAt: s.lastPollAt, cancel: cancel}
+	p := &poll{number: s.lastPoll, epoch: s.epoch, maxJobs: maxJobs, only: only, sentAt: s.lastPollAt, cancel: cancel}
 	s.polls[p.number] = p
 	e := s.w.engine
 	s.w.mu.Unlock()
@@ -81,27 +83,45 @@ func (s *session) startPoll(ctx context.Context) (started bool, wait time.Durati
 	return true, 0
 }
 
-// nextPollSize returns how many jobs a new poll should ask for. If none, wait is the time until that may
+// nextPoll returns the sort and the size of a new poll. If none is wanted, wait is the time until that may
 // change by itself, or zero if it only changes when wakePollLoop is called. The caller holds w.mu.
-func (s *session) nextPollSize(now time.Time) (n int, wait time.Duration) {
+func (s *session) nextPoll(now time.Time) (only heddlev1.PollFor, size int, wait time.Duration) {
 	w := s.w
-	if w.stopping || s.isGone || s.isDraining || len(s.polls) >= maxOpenPolls || w.reports.isFull(w.cfg.Slots) {
-		return 0, 0
-	}
-	free := w.cfg.Slots - w.runningHandlers
-	for _, p := range s.polls {
-		free -= p.maxJobs
-	}
-	if free <= 0 || s.mayHaveExpired(now) {
-		return 0, 0
+	if w.stopping || s.isGone || s.isDraining || w.reports.isFull(w.cfg.Slots) || s.mayHaveExpired(now) {
+		return only, 0, 0
 	}
 	if d := s.resumePollsAt.Sub(now); d > 0 {
+		return only, 0, d
+	}
+	for _, only := range s.pollsFor {
+		size, ownWait := s.nextPollSize(only, now)
+		if size > 0 {
+			return only, size, 0
+		}
+		if wait == 0 || ownWait > 0 && ownWait < wait {
+			wait = ownWait
+		}
+	}
+	return only, 0, wait
+}
+
+// nextPollSize is nextPoll for one sort. The caller holds w.mu.
+func (s *session) nextPollSize(only heddlev1.PollFor, now time.Time) (size int, wait time.Duration) {
+	free, wait := s.w.roomFor(only, now)
+	openPolls := 0
+	for _, p := range s.polls {
+		if p.only == only || only == heddlev1.PollFor_POLL_FOR_UNSPECIFIED {
+			openPolls++
+			free -= p.maxJobs
+		}
+	}
+	if free <= 0 || openPolls >= maxOpenPolls {
+		return 0, wait
+	}
+	if d := s.lastPollAt.Add(minPollGap).Sub(now); d > 0 && free < s.w.cfg.Slots/4 {
 		return 0, d
 	}
-	if d := s.lastPollAt.Add(minPollGap).Sub(now); d > 0 && free < w.cfg.Slots/4 {
-		return 0, d
-	}
-	if len(s.polls) == 0 && free > 1 {
+	if openPolls == 0 && free > 1 {
 		free = (free + 1) / 2 // the other half is for the second poll
 	}
 	return min(free, maxJobsPerPoll), 0
@@ -116,7 +136,7 @@ func (s *session) runPoll(ctx, pollCtx context.Context, p *poll, e *rpc.Engine) 
 	defer p.cancel()
 	w := s.w
 	res, err := rpc.API(e).Workers.Poll(pollCtx, connect.NewRequest(&heddlev1.PollRequest{
-		Session: s.id, Poll: p.number, MaxJobs: int32(p.maxJobs), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait),
+		Session: s.id, Poll: p.number, MaxJobs: int32(p.maxJobs), Queues: w.cfg.Queues, Kinds: w.kinds, Wait: durationpb.New(pollWait), Only: p.only,
 	}))
 	w.outage.NotePoll(err)
 	if err != nil {
@@ -142,12 +162,24 @@ func (s *session) handlePollResponse(p *poll, res *heddlev1.PollResponse, from *
 	case wasOpen && !s.isGone && !s.mayHaveExpired(now) && !w.stopping:
 		s.pollRetries.Reset()
 		s.pollRefusals = 0
+		if p.wasIgnored(res) {
+			s.pollsFor = pollForAll
+		}
 		s.acceptLeases(res, now)
 	case len(res.GetLeases()) > 0:
 		s.requestHeartbeat() // which shows the leader that these jobs have not started
 	}
 	s.observeEpoch(res.GetEpoch(), from)
 	s.wakePollLoop()
+}
+
+// wasIgnored reports whether a response has a lease of the other sort, which only an older leader gives.
+func (p *poll) wasIgnored(res *heddlev1.PollResponse) bool {
+	if p.only == heddlev1.PollFor_POLL_FOR_UNSPECIFIED {
+		return false
+	}
+	wantsRounds := p.only == heddlev1.PollFor_POLL_FOR_ROUNDS
+	return slices.ContainsFunc(res.GetLeases(), func(l *heddlev1.Lease) bool { return isRoundKind(l.GetKind()) != wantsRounds })
 }
 
 // acceptLeases adds the leases of a poll's response to the session, and starts their jobs. The caller holds w.mu.
@@ -167,8 +199,7 @@ func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
 		s.leased[j.key] = j
 		jobs = append(jobs, j)
 	}
-	s.w.runningHandlers += len(jobs)
-	s.w.startJobs(jobs)
+	s.w.admit(jobs, now)
 }
 
 // handlePollFailure closes a poll that has failed, and all polls with lower numbers. A heartbeat can only say up to which

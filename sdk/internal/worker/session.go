@@ -49,8 +49,9 @@ type session struct {
 	commandsSeen   uint64 // the number of the newest commands that the worker has applied
 	starved        bool   // the process is short of CPU time
 
-	polls             map[uint64]*poll // the open ones, by their numbers
-	lastPoll          uint64           // the number of the newest poll
+	polls             map[uint64]*poll   // the open ones, by their numbers
+	pollsFor          []heddlev1.PollFor // the sorts of polls to send; pollForAll if the leader does not tell them apart
+	lastPoll          uint64             // the number of the newest poll
 	lastPollAt        time.Time
 	resumePollsAt     time.Time // after a failure, no poll is sent before this time
 	lastPollFailureAt time.Time
@@ -147,6 +148,7 @@ func (w *worker) newSession(res *heddlev1.OpenSessionResponse, sentAt time.Time)
 		leased:      make(map[leaseKey]*job),
 		lastBeatAt:  sentAt,
 		polls:       make(map[uint64]*poll),
+		pollsFor:    w.pollsFor(),
 		pollRetries: *rpc.NewRetries(),
 	}
 	w.mu.Lock()
@@ -367,6 +369,7 @@ func (s *session) observeEpoch(epoch uint64, from *rpc.Engine) {
 // to other engines than from are cancelled, and then sent again. The caller holds w.mu.
 func (s *session) enterEpoch(epoch uint64, from *rpc.Engine) {
 	s.epoch = epoch
+	s.pollsFor = s.w.pollsFor()
 	s.resendProgress()
 	closedAny := false
 	for _, p := range s.polls {

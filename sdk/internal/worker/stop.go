@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -27,6 +27,7 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	for _, p := range s.polls {
 		s.closePoll(p)
 	}
+	w.emptyLine()
 	s.requestHeartbeat()
 	w.mu.Unlock()
 
@@ -44,7 +45,9 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	case <-timeout:
 		w.log.Warn("worker stopped, but the engine has not acknowledged all reports", "session", s.id)
 	}
-	if err := s.close(context.WithoutCancel(ctx)); err != nil {
+	if s.holdsOnlyAttempt() {
+		w.log.Warn("session left to expire, because closing it would let a job with one attempt begin again", "session", s.id)
+	} else if err := s.close(context.WithoutCancel(ctx)); err != nil {
 		w.log.Warn("session not closed", "session", s.id, "error", err)
 	}
 	w.log.Info("worker stopped", "session", s.id)
@@ -54,11 +57,24 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	return nil
 }
 
+// holdsOnlyAttempt reports whether the session still has the lease of a job that must not be given back.
+func (s *session) holdsOnlyAttempt() bool {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	for _, j := range s.leased {
+		if j.hasSlot && !j.isRound() && retry.FailsIfInterrupted(j.Lease.GetOptions().GetRetry()) {
+			return true
+		}
+	}
+	return false
+}
+
 // stopWithoutSession stops a worker that has no session. Handlers of a lost session may
 // still be running. They were cancelled when it was lost, so they only get the grace time.
 func (w *worker) stopWithoutSession(ctx context.Context) error {
 	w.mu.Lock()
 	w.stopping = true
+	w.emptyLine()
 	w.mu.Unlock()
 	select {
 	case <-w.whenIdle():
@@ -93,15 +109,9 @@ func (w *worker) stopHandlers(ctx context.Context, s *session, mode stopMode) (s
 	defer w.mu.Unlock()
 	stuck = w.runningHandlers // includes the handlers of lost sessions
 	for _, j := range s.leased {
-		if !j.running {
-			continue
+		if j.running {
+			w.giveBack(j, "the handler did not return when the worker stopped", true)
 		}
-		w.releaseSlot(j)
-		w.queueReport(j, &heddlev1.AttemptReport{
-			WorkflowId: j.Lease.GetWorkflowId(), Node: j.Lease.GetNode(), Lease: j.Lease.GetLease(),
-			Ending: heddlev1.Ending_ENDING_RELEASED, Error: errGivenUp.Error(),
-			Done: j.TriedToFinishInTx(), CutOff: true,
-		})
 	}
 	return stuck
 }

@@ -67,6 +67,7 @@ type worker struct {
 	idleWaiters     []chan struct{} // closed when runningHandlers reaches zero
 	reconnected     chan struct{}   // closed and replaced when a heartbeat succeeds after one has failed
 	runners         runners
+	slots           slots
 	reports         reportQueue
 
 	callCache       callCache
@@ -79,6 +80,19 @@ type worker struct {
 	failureThrottle logthrottle.Few // limits the lines about failed attempts
 	warningThrottle logthrottle.Log // limits repeated warnings
 }
+
+// pollsFor returns the sorts of polls that the worker sends. With one slot, rounds and jobs run one after the other.
+func (w *worker) pollsFor() []heddlev1.PollFor {
+	switch {
+	case w.cfg.Slots == 1 || !slices.ContainsFunc(w.kinds, isRoundKind):
+		return pollForAll
+	case !slices.ContainsFunc(w.kinds, func(kind string) bool { return !isRoundKind(kind) }):
+		return []heddlev1.PollFor{heddlev1.PollFor_POLL_FOR_ROUNDS}
+	}
+	return []heddlev1.PollFor{heddlev1.PollFor_POLL_FOR_JOBS, heddlev1.PollFor_POLL_FOR_ROUNDS}
+}
+
+var pollForAll = []heddlev1.PollFor{heddlev1.PollFor_POLL_FOR_UNSPECIFIED}
 
 // Run runs jobs until ctx ends, and then stops gracefully. If its session is lost, it opens another one.
 func Run(ctx context.Context, cfg Config) error {

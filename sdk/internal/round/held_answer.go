@@ -1,0 +1,59 @@
+package round
+
+import (
+	"slices"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// A strict flow stores each step before it begins. To make that cost no more commits, it holds back the answer of a step, and stores it
+// with the beginning of the next step, or with the report of its success. Before anything else, it stores the answer by itself.
+// So no effect ever depends on an answer that could be lost, and a fault of the code cannot make the step run again.
+
+// storeOrHoldAnswer takes the answer of a step that has just ended. It returns nil if the round may go on.
+func (r *Round) storeOrHoldAnswer(c *Call) *exit {
+	mayHold := r.storesStepsFirst() && !c.isUnsuccessful() && r.ctx.Err() == nil && !r.checksMistakes
+	if !mayHold || r.stateChanged() {
+		return r.write()
+	}
+	request, err := r.takePending() // the last write came just before the step, so this has only the answer
+	if err != nil {
+		return &exit{kind: exitStuck, err: err}
+	}
+	r.heldAnswer.Store(request)
+	return nil
+}
+
+// storeHeldAnswer stores an answer that is held back, and no other change. It returns nil if the round may go on.
+func (r *Round) storeHeldAnswer() *exit {
+	request := r.heldAnswer.Swap(nil)
+	switch {
+	case request == nil:
+		return nil
+	case r.abandoned: // the function may still be changing the round, whose failure is reported in any case
+		_, _ = r.engine.StoreCalls(r.ctx, request)
+		return nil
+	}
+	return r.send(request)
+}
+
+// addHeldAnswer moves an answer that is held back into a request, and returns what it has taken, or nil.
+func (r *Round) addHeldAnswer(request *heddlev1.Round) *heddlev1.Round {
+	held := r.heldAnswer.Swap(nil)
+	changedSince := func(step *heddlev1.Call) bool {
+		return slices.ContainsFunc(request.GetCalls(), func(c *heddlev1.Call) bool { return c.GetPlace() == step.GetPlace() })
+	}
+	if held != nil {
+		request.Calls = append(slices.DeleteFunc(slices.Clone(held.GetCalls()), changedSince), request.Calls...)
+	}
+	return held
+}
+
+// reportCanCarryAnswer reports whether the report of a success would store an answer that is held back, and nothing else.
+// If that success is refused, the failure in its place can then store the same.
+func (r *Round) reportCanCarryAnswer() bool {
+	if r.heldAnswer.Load() == nil {
+		return false
+	}
+	return len(r.pending.calls) == 0 && !r.tagsChanged() && !r.stateChanged() && !slices.ContainsFunc(r.calls, (*Call).Running)
+}

@@ -1,0 +1,69 @@
+package round
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Undo functions decide by the variables of the flow's function, such as whether the parcel has left. Each round rebuilds those
+// from the stored answers. If the function ends before it has got back to its place, they are only half rebuilt.
+
+// missedCall returns a stored step, child or ended wait that the function has ended before, or nil.
+//
+// It returns nil if a release has made a late call. A call that the release has removed may then lie ahead for ever.
+func (r *Round) missedCall() *Call {
+	if slices.ContainsFunc(r.calls, func(c *Call) bool { return c.isLate() && c.GetKind() != ClaimKind }) {
+		return nil
+	}
+	for _, c := range r.calls[r.position.highestReached+1:] {
+		isMarker := c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO
+		_, wasUnreached := slices.BinarySearch(r.state.GetUnreached(), c.GetPlace())
+		if !c.canLieAhead() && !isMarker || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
+			continue
+		}
+		for _, place := range c.GetAfter() {
+			if read := r.calls[place]; (!read.answerRead || read.isUnreadable) && read.tellsWhatHappened() {
+				return read
+			}
+		}
+		if c.tellsWhatHappened() {
+			return c
+		}
+	}
+	if awaited := r.position.unreadAwaited(); awaited != nil && awaited.tellsWhatHappened() && !r.hasUndoMarker {
+		return awaited
+	}
+	return nil
+}
+
+// tellsWhatHappened reports whether an undo function may have to know of a call: it is work, or a wait that has got its answer.
+func (c *Call) tellsWhatHappened() bool {
+	isWait := c.isWait() || flow.HasWaitNode(c.GetType())
+	hasAnswer := c.GetOutcome() != 0 && c.GetOutcome() != heddlev1.Outcome_OUTCOME_CANCELLED
+	return c.canLieAhead() && (flow.IsWork(c.GetType()) || isWait && hasAnswer)
+}
+
+// checkNoCallIsMissed returns an error if the function has undo functions, and has ended before a call that they may have to know of.
+func (r *Round) checkNoCallIsMissed(end *exit) error {
+	if len(r.undos) == 0 || !r.state.GetKeepsNotes() || !flow.UndosWaitForStoredCalls.Applies() {
+		return nil
+	}
+	missed := r.missedCall()
+	if missed == nil {
+		return nil
+	}
+	action, advice := "stops", "restore the old code, or keep it for such flows with f.Since"
+	switch {
+	case end.kind == exitStuck:
+		action, advice = "fails", "correct the code"
+	case end.newCall != "":
+		action, advice = fmt.Sprintf("stops at the new call %q", end.newCall), "wrap that call in f.Since"
+	case end.kind == exitReturned:
+		action, advice = "returns an error", "wrap the new check in f.Since"
+	}
+	return fmt.Errorf("the flow has stored the call %q, but its code now %s before it gets there, so its undo functions would not know of that call; %s%s%s",
+		missed.GetName(), action, advice, flow.UndoAnywayText, end.errorSuffix())
+}
