@@ -81,7 +81,8 @@ export class Run<R = unknown> {
     const end = await this.#waitForEnd(options, true);
     const outcome = stateOf(end.state) as Outcome;
     if (outcome !== "succeeded") {
-      throw new OutcomeError({ runId: end.continuedBy || this.id, outcome, reason: end.error, codes: end.errorCodes });
+      const { continuedBy, error, errorCodes, mayHaveRun } = end;
+      throw new OutcomeError({ runId: continuedBy || this.id, outcome, reason: error, codes: errorCodes, mayHaveRun });
     }
     const payload = await this.#client.codecs.decode(end.result);
     return this.#job ? this.#job.readResult(payload) : (decodeResult(payload) as R);

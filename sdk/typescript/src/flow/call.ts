@@ -32,6 +32,10 @@ export class Call {
   reached = false;
   /** The function has got its answer in this round. */
   answerRead = false;
+  /** The function has got stuck on its answer, and so has not seen it. */
+  isUnreadable = false;
+  /** The function has cancelled it before it got the answer, or an undo function has asked for that. */
+  isAccountedFor = false;
   /** A write that is still to come creates its node. */
   nodePending = false;
   /** The function has replied to its message in this round. */

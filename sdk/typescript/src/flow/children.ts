@@ -14,7 +14,7 @@ import { invalid } from "../values/check.js";
 import type { Duration } from "../values/duration.js";
 import type { Schema } from "../values/schema.js";
 import type { Call } from "./call.js";
-import { argsAdvice, argsDifference } from "./compare.js";
+import { argsDifference, noteOtherArgs } from "./compare.js";
 import { stuck, tooLarge } from "./exit.js";
 import { Future } from "./future.js";
 import { CallError, readAnswer } from "./read.js";
@@ -88,8 +88,8 @@ function findOrAddChild(round: Round, job: Job, key: CallKey, schema: Schema<unk
   const { name, stored } = round.findCall(key);
   round.countBytes(job.args);
   if (stored) {
-    const difference = !key.isExact && argsDifference(schema, stored.data.args, job.args);
-    if (difference) throw stuck(`the call ${quote(name)} was started with other arguments than it has now: ${difference}; ${argsAdvice}`);
+    const difference = (!key.isExact || round.preview) && argsDifference(schema, stored.data.args, job.args);
+    if (difference) noteOtherArgs(stored, key, difference);
     return stored;
   }
   round.checkSize();

@@ -2,11 +2,23 @@
 import { argsKey } from "../kinds/args-key.js";
 import { decodeValue, encodeValue } from "../values/json.js";
 import type { Schema } from "../values/schema.js";
+import type { Call } from "./call.js";
+import { stuck } from "./exit.js";
 import { describeRename, gapsOf } from "./gaps.js";
 import { applySchema, whyUnreadable } from "./read.js";
+import type { CallKey } from "./round.js";
+import { quote } from "./text.js";
 
 /** What to do about a call that has other arguments than before. */
 export const argsAdvice = "restore the old code, and take clocks and random numbers from a step";
+
+/** Takes a stored call whose arguments differ from today's. It throws, unless the call has an exact name. */
+export function noteOtherArgs(call: Call, { isExact }: CallKey, difference: string): void {
+  if (isExact) return call.round.preview?.noteOtherArgs(call, difference);
+  const name = quote(call.name);
+  const wayOut = `if it is still the same work, give it the name ${name}, which also heals a rollback; otherwise ${argsAdvice}`;
+  throw stuck(`the call ${name} was started with other arguments than it has now: ${difference}; ${wayOut}`);
+}
 
 /** Returns a text that is equal for arguments that today's schema reads as the same. An empty field counts as one that is left out. */
 export function fingerprint(schema: Schema<unknown> | undefined, args: Uint8Array): string {

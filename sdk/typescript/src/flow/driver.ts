@@ -217,7 +217,8 @@ export class Driver {
         try {
           resolve(read());
         } catch (thrown) {
-          if (thrown instanceof ExitSignal) throw thrown;
+          call.isUnreadable = thrown instanceof ExitSignal;
+          if (call.isUnreadable) throw thrown;
           promise.markHandled();
           reject(thrown);
         }

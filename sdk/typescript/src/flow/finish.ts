@@ -1,7 +1,8 @@
 // What follows the end of a flow's function: waiting for its children, undoing its work, and the report of the round.
+import { create } from "@bufbuild/protobuf";
 import { ControlError, controlOf } from "../control.js";
 import { messageOf, TimeoutError, withLocation } from "../errors.js";
-import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import { CallType, PlacesSchema } from "../gen/heddle/v1/flow_pb.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
 import { encodeValue } from "../values/json.js";
 import { encodeResult, lostResult } from "../values/result.js";
@@ -18,13 +19,16 @@ const undoFailedText = "; undoing the work has failed too: ";
 export async function finish(round: Round, functionEnd: Exit): Promise<RoundResult> {
   const end = functionEnd.type === "returned" ? await checkSuccess(round, functionEnd) : functionEnd;
   try {
+    const isPlainSuccess = end.type === "returned" && !(end.value instanceof Again);
+    if (!isPlainSuccess || !round.writer.reportCanCarryAnswer) await round.writer.storeHeldAnswer();
     if (end.type === "returned") return await succeed(round, end.value);
     // A cancel ends a stuck flow: where its function fails counts as where it stops.
     const stopsWhereCodeFails = end.type === "stuck" && round.isHalted;
     if (end.type === "failed" || end.type === "stopped" || stopsWhereCodeFails) return await endWithoutSuccess(round, end);
     return await reportOfOpenFlow(round, end);
   } catch (thrown) {
-    return reportOfOpenFlow(round, exitOf(thrown));
+    const exit = await round.writer.storeHeldAnswer().then(() => exitOf(thrown), exitOf);
+    return reportOfOpenFlow(round, exit);
   }
 }
 
@@ -55,19 +59,20 @@ async function checkSuccess(round: Round, end: Exit & { type: "returned" }): Pro
 async function succeed(round: Round, value: unknown): Promise<RoundResult> {
   const wait = waitForOpenNodes(round, mayNeverEnd);
   if (wait) return wait;
+  const carriesAnswer = round.writer.holdsAnswer;
   const write = await round.writer.takeLast();
   if (value instanceof Again) return { round: { ...write, again: value.args, againWith: value.options, tags: round.state.tags } };
   write.undos = undefined; // A flow that has succeeded owes nothing.
   const result = encodeResult(value);
   const excess = await round.excessOf(result);
-  return { round: write, result: excess ? lostResult(`the result has ${excess}`) : result };
+  return { round: write, result: excess ? lostResult(`the result has ${excess}`) : result, carriesAnswer };
 }
 
 /** Cancels the children, waits for them, and runs the undo functions. That may take several rounds, and each comes here again. */
 async function endWithoutSuccess(round: Round, end: Exit): Promise<RoundResult> {
   const { undos } = round;
   const plan = undos.plan(end);
-  if (round.preview && !undos.marker) throw new ExitSignal({ type: "rerun" });
+  if (round.preview && !undos.marker && !round.preview.beginLookAhead(round)) throw new ExitSignal({ type: "rerun" });
   round.isUndoing = true;
   const { ending, cause } = reasonOfEnd(round, end);
   let text = textOf(cause);
@@ -90,7 +95,9 @@ async function endWithoutSuccess(round: Round, end: Exit): Promise<RoundResult> 
     if (wait) return wait;
   }
   const write = await round.writer.takeLast();
-  return { round: { ...write, undoing: { ...plan, failed } }, error: new ControlError(text, { ending, cause }) };
+  const places = round.calls.filter((call) => call.isAccountedFor && call.isUnsuccessful).map((call) => call.place);
+  const undoing = { ...plan, failed, accountedFor: create(PlacesSchema, { places }) };
+  return { round: { ...write, undoing }, error: new ControlError(text, { ending, cause }) };
 }
 
 /** The error of Promise.any only says that all promises were rejected. */

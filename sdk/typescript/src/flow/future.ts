@@ -20,17 +20,24 @@ export class Future<R = unknown> {
 
   /** Waits for the end, and returns the result. It throws an OutcomeError if the child has not succeeded. */
   get(): Promise<R> {
+    if (this.call?.round.isUndoing) this.call.isAccountedFor = true;
+    return this.peek();
+  }
+
+  /** @internal Is `get` for the option undo, which leaves interrupted work alone, and so does not account for it. */
+  peek(): Promise<R> {
     const { call } = this;
     return call?.round.driver.request(() => this.#promise(call)) ?? never();
   }
 
   #promise(call: Call): Promise<R> {
-    const { driver, answers, isUndoing } = call.round;
+    const { driver, answers, writer, isUndoing } = call.round;
     if (this.#pending?.functionNumber === driver.functionNumber) return this.#pending.promise;
     if (call.isNeverStored) {
       if (!isUndoing) throw new RefusedCall(call.name);
       call.set({ outcome: Outcome.CANCELLED, error: "the flow was stopped before this call" });
     }
+    if (!call.hasEnded) writer.releaseHeldAnswer();
     const { promise, waiter } = driver.promise(call, () => this.#read(call));
     if (call.hasEnded) answers.offer(waiter);
     this.#pending = { promise, functionNumber: driver.functionNumber };
@@ -42,6 +49,8 @@ export class Future<R = unknown> {
     const { call } = this;
     call?.round.driver.request(() => {
       if (call.isNeverStored || call.hasSucceeded) return;
+      call.round.writer.releaseHeldAnswer();
+      call.isAccountedFor ||= !call.answerRead && call.round.isUndoing === call.data.undo;
       if (!call.data.used) {
         call.round.beginNewAction();
         call.markUsed();

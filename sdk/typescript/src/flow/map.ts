@@ -10,7 +10,7 @@ import { maxBytes, maxCalls } from "./bounds.js";
 import { never } from "./call-promise.js";
 import type { Call } from "./call.js";
 import { callKeyOf, checkFunction, type ChildOptions, nodeOf, whyTooLarge } from "./children.js";
-import { argsAdvice, argsDifference, fingerprint } from "./compare.js";
+import { argsAdvice, argsDifference, fingerprint, noteOtherArgs } from "./compare.js";
 import { stuck, tooLarge } from "./exit.js";
 import { describeWrongResult } from "./function-end.js";
 import { Future } from "./future.js";
@@ -101,12 +101,14 @@ function readResults<A, R>(call: Call, key: CallKey, { schemas }: Kind<A, R>, jo
   if (total !== jobs.length) throw stuck(`the call ${name} was started with ${total} arguments, but now has ${jobs.length}; ${argsAdvice}`);
 
   let members = allMembers(call);
-  const differences = members.map((member, i) => argsDifference(schemas.args, member.args, (jobs[i] as Job).args));
-  const first = differences.findIndex(Boolean);
-  if (first >= 0 && !key.isExact) {
-    throw stuck(`job ${first + 1} of the call ${name} was started with other arguments: ${differences[first]}; ${argsAdvice}`);
+  const differencesOf = (list: CallMember[]) => list.map((member, i) => argsDifference(schemas.args, member.args, (jobs[i] as Job).args));
+  let differences = differencesOf(members);
+  if (key.isExact && differences.some(Boolean)) {
+    members = inOrderOf(jobs, members, schemas.args);
+    differences = differencesOf(members);
   }
-  if (first >= 0) members = inOrderOf(jobs, members, schemas.args);
+  const first = differences.findIndex(Boolean);
+  if (first >= 0) noteOtherArgs(call, key, key.isExact ? `${differences[first]}` : `in job ${first + 1}, ${differences[first]}`);
   return members.map((member, i) => {
     if (member.outcome !== Outcome.SUCCEEDED) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
     return readResult(call, schemas.result, member.result);
@@ -138,7 +140,7 @@ async function undoMembers<R>(call: Call, schema: Schema<R> | undefined, undo: (
     allMembers(call)
       .filter((member) => member.outcome === Outcome.SUCCEEDED)
       .map((member) => readResult(call, schema, member.result));
-  const results = await new Future(call, readSuccesses).get();
+  const results = await new Future(call, readSuccesses).peek();
   for (const result of results.reverse()) {
     const value = await undo(result);
     if (describeWrongResult(value)) return value;

@@ -21,6 +21,8 @@ function countUse(uses: Map<string, number>, name: string): number {
 /** Finds the calls of a flow by name, and numbers the names that its function repeats. */
 export class Names {
   readonly #calls = new Map<string, Call>();
+  /** The exact names that the function has used. */
+  readonly ownNames = new Set<string>();
   readonly #uses = new Map<string, number>();
   /** The stored calls of undo functions, by their names with and without the number. */
   readonly #undoCalls = new Map<string, Call[]>();
@@ -41,11 +43,15 @@ export class Names {
     return this.#calls.get(name);
   }
 
-  /** Counts a use of a name, and returns the name of that call: "pay", then "pay#2", and so on. */
+  /**
+   * Counts a use of a name, and returns the name of that call: "pay", then "pay#2", and so on. It passes over those that the
+   * function has given to a call itself, so a release can give one call its number without changing the others.
+   */
   next(name: string): string {
     const plain = leaveRoomForNumber(name);
     const count = countUse(this.#uses, plain);
-    return count > 1 ? `${plain}#${count}` : plain;
+    const numbered = count > 1 ? `${plain}#${count}` : plain;
+    return this.ownNames.has(numbered) ? this.next(name) : numbered;
   }
 
   /**

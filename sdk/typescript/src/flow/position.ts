@@ -72,6 +72,12 @@ export class Position {
     return this.#unreached().some((call) => call.isWork && !call.data.undo);
   }
 
+  /** The first child for which the flow has waited since its last call, and whose answer the function has yet to get. */
+  get firstAwaited(): Call | undefined {
+    const [first] = this.#awaited.values();
+    return first;
+  }
+
   /** The name of the first call that lies ahead. */
   get nextAhead(): string {
     return [...this.#unreached(), ...this.#awaited.values()].find((call) => call.canLieAhead)?.name ?? "";

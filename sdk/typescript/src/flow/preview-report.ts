@@ -10,6 +10,10 @@ export type FindingType =
   | "reads zero"
   | "no function"
   | "not played"
+  | "split since"
+  | "drops field"
+  | "undoes other work"
+  | "changed"
   | "unreached"
   | "unsure if cancelled";
 
@@ -74,7 +78,7 @@ export class PreviewReport {
     return this.findings.filter(({ flows }) => flows.some((flow) => flow.id === jobId));
   }
 
-  /** Throws a RefusedError if the code should not be deployed. Guesses, "unreached" and "unsure if cancelled" do not count. */
+  /** Throws a RefusedError if the code should not be deployed. Guesses, "changed", "unreached" and "unsure if cancelled" do not count. */
   check(): void {
     const [first, ...others] = this.findings.filter(fails);
     if (!first) return;
@@ -98,7 +102,7 @@ export class PreviewReport {
 }
 
 function fails({ type, guess, accepted }: Finding): boolean {
-  const isHarmless = type === "unreached" || type === "unsure if cancelled" || (guess && type !== "not played");
+  const isHarmless = type === "changed" || type === "unreached" || type === "unsure if cancelled" || (guess && type !== "not played");
   return !isHarmless && !accepted;
 }
 

@@ -3,6 +3,7 @@ import type { RoundResult } from "../worker/flow-host.js";
 import type { Waiter } from "./answers.js";
 import { type Call, callTypeNames } from "./call.js";
 import { BugError, type Exit, ExitSignal } from "./exit.js";
+import { Flow } from "./flow.js";
 import { withoutNumber } from "./names.js";
 import type { Finding, FindingType } from "./preview-report.js";
 import type { Round } from "./round.js";
@@ -23,14 +24,20 @@ export class RoundPreview {
   /** No stored call lay ahead at the last guess. The preview then only looks for calls that a release has moved further down. */
   #hasCaughtUp = false;
   #hasLateCall = false;
+  /** The preview has seen all that is stored, and only goes on to look for a split since. */
+  #looksAhead = false;
+  /** For each name of a since, the first line in which it was false, and the first in which it was true. */
+  readonly #oldBranchLines = new Map<string, string>();
+  readonly #newBranchLines = new Map<string, string>();
 
   /** The round that a cancel would bring repeats much of the other one, so it only has the findings about the cancel. */
   constructor(private readonly playsCancel: boolean) {}
 
   add(type: FindingType, sentence: string): void {
-    if (this.playsCancel && type !== "stuck if cancelled" && type !== "unsure if cancelled") return;
+    const isAboutCancel = type === "stuck if cancelled" || type === "unsure if cancelled";
+    if (type !== "split since" && (this.#looksAhead || (this.playsCancel && !isAboutCancel))) return;
     // Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
-    const isCertain = this.#guesses === 0 || (type === "stuck" && this.#hasCaughtUp && !this.#hasLateCall);
+    const isCertain = this.#guesses === 0 || type === "split since" || (type === "stuck" && this.#hasCaughtUp && !this.#hasLateCall);
     const text = isCertain ? sentence : `${sentence} (a guess, from an empty answer of ${quote(this.#firstGuess)})`;
     if (!this.findings.some((finding) => finding.text === text)) this.findings.push({ type, text, guess: !isCertain });
   }
@@ -41,6 +48,39 @@ export class RoundPreview {
     const sort = callTypeNames[call.data.type]?.replace(/^an? /, "");
     const text = `would ${call.isWork ? "run" : "make"} the new ${sort} ${quote(withoutNumber(call.name))}, although they are past it`;
     if (!this.findings.some((finding) => finding.text.startsWith(text))) this.add("late call", text);
+  }
+
+  /** Each use of a name has an answer of its own. So a flow that waits between two lines with one name takes both branches. */
+  noteSince(change: string, isNew: boolean): void {
+    const line = lineThatAsksSince();
+    const [own, others] = isNew ? [this.#newBranchLines, this.#oldBranchLines] : [this.#oldBranchLines, this.#newBranchLines];
+    if (!own.has(change)) own.set(change, line);
+    const other = others.get(change);
+    if (other === undefined || other === line) return;
+    const lines = isNew ? `false at ${other} and true at ${line}` : `false at ${line} and true at ${other}`;
+    const advice = "call it once, and keep its answer in a variable";
+    this.add("split since", `would take both the old and the new branch: f.since(${quote(change)}) is ${lines}; ${advice}`);
+  }
+
+  /** Reports whether the preview goes on into code that the flow has yet to come to. It does so if a since has been false. */
+  beginLookAhead(round: Round): boolean {
+    if (!this.#looksAhead && this.#oldBranchLines.size > 0) {
+      this.noteRoundEnd(round, {});
+      this.#looksAhead = true;
+    }
+    return this.#looksAhead;
+  }
+
+  noteOtherEvents(call: Call): void {
+    const advice = 'any message wakes them, and so does "heddle trigger"';
+    this.add("changed", `would wait for something else at ${quote(withoutNumber(call.name))} once they wake; ${advice}`);
+  }
+
+  /** Takes a named child that was started with other arguments than today's. */
+  noteOtherArgs({ name, round }: Call, difference: string): void {
+    const text = `have started ${quote(name)} with other arguments than it has now: ${difference}`;
+    if (round.undos.count === 0 && !round.state.undos?.count) this.add("changed", text);
+    else this.add("undoes other work", `${text}; their undo functions must go by its result, or they would undo other work`);
   }
 
   /** Makes up one of the answers for which the flow would park. */
@@ -57,7 +97,7 @@ export class RoundPreview {
     const { round } = call;
     this.#hasCaughtUp = !round.position.hasStoredAhead && !round.replies.owesRejection;
     const hasSeenAll = this.#hasCaughtUp && !round.calls.slice(0, round.state.calls.length).some(isUnread);
-    if (hasSeenAll || this.#guesses === maxGuesses) {
+    if ((hasSeenAll && !this.beginLookAhead(round)) || this.#guesses === maxGuesses) {
       if (!this.#hasCaughtUp) this.add("not played", "cannot be previewed: the function does not get back to its stored calls");
       throw new ExitSignal({ type: "rerun" });
     }
@@ -92,6 +132,14 @@ export class RoundPreview {
       this.add("unreached", `would no longer reach ${quote(withoutNumber(data.name))}`);
     }
   }
+}
+
+/** Returns the place in the user's code that has called f.since, which is running. */
+function lineThatAsksSince(): string {
+  const trace: { stack?: string } = {};
+  Error.captureStackTrace(trace, Flow.prototype.since);
+  const frame = trace.stack?.split("\n")[1] ?? "";
+  return frame.replace(/^\s*at (.*\()?|\)$/g, "");
 }
 
 /** The function may still come to the call, or to its answer. */

@@ -114,7 +114,8 @@ export async function previewFlow(client: Client, handler: FlowHandler, open: Op
 
   const cancel = new RoundPreview(true);
   await playRound(handler, standInHost(client, open, afterCancel(state)), cancel);
-  return [...next.findings, ...cancel.findings];
+  const isRepeat = ({ text }: FlowFinding) => next.findings.some((finding) => finding.text === text);
+  return [...next.findings, ...cancel.findings.filter((finding) => !isRepeat(finding))];
 }
 
 /** Returns a state as a cancel would leave it: stopping, and with its children cancelled. */
@@ -143,6 +144,8 @@ export function standInHost(client: Client, open: OpenFlow, state: FlowState): F
     path: async () => open.path,
     nowUs: () => Number(state.nowUs),
     storedBytes: async (value) => (client.codecs.isEmpty ? value.length : 0), // A codec could write to its store.
+    takeSlot: () => true,
+    awaitSlot: async () => true,
     wrapStep: (_name, work) => work(),
     afterMessage: ignore,
     outgoingHeaders: () => ({}),

@@ -89,6 +89,12 @@ export function readArgs(round: Round, schema: Schema<unknown> | undefined): unk
   const first = state.continued ? noGaps : calls[0]?.notes.argsGaps; // What again has written counts as having no gaps.
   const { value, gaps } = readFromSender(schema, state.again ?? host.lease.args, first, "the arguments of the flow");
   round.argsGaps = first ?? gapsAtFirstRead(round, gaps, "the arguments");
+  const dropped = first && !first.tooMany ? gaps.extra.find((path) => !first.extra.includes(path)) : undefined;
+  if (dropped !== undefined) {
+    // Arguments from again are the flow's state, and the next again would lose the field for good.
+    const text = `would ignore the field ${quote(dropped)} of their arguments, and lose it at the next again`;
+    round.preview?.add(state.continued ? "drops field" : "changed", text);
+  }
   return value;
 }
 

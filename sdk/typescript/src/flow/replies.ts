@@ -72,6 +72,7 @@ export class Replies {
     // A halted function gets past start without starting anything. Its reply would promise work that nobody does.
     const followsSkippedCall = round.hasSkippedCall && !round.isUndoing && (!call.data.replied || round.undos.marker);
     if (call.hasReplied || followsSkippedCall) return;
+    round.writer.releaseHeldAnswer();
     if (!round.isUndoing) this.#check(call, "rejection" in answer);
     call.hasReplied = true;
     if (this.#owedRejection === call) this.#owedRejection = undefined;

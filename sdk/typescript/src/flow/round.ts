@@ -118,6 +118,7 @@ export class Round {
 
   /** Begins a call. It returns the full name and, unless the call is new, the stored call, which then counts as reached. */
   findCall(key: CallKey): { name: string; stored?: Call } {
+    if (key.type !== CallType.STEP) this.writer.releaseHeldAnswer();
     const name = this.#fullName(key);
     const stored = this.names.find(name);
     // If an undo function has the name, the function is halted and will not store a second call.
@@ -135,7 +136,10 @@ export class Round {
     const field = `the name of ${callTypeNames[type]}`;
     checkRequiredText(field, name, maxNameBytes);
     if (hasNode(type)) checkName(field, name);
-    if (isExact) return name;
+    if (isExact) {
+      this.names.ownNames.add(name);
+      return name;
+    }
     return this.isUndoing ? this.names.nextInUndo(name) : this.names.next(name);
   }
 
@@ -277,6 +281,12 @@ export class Round {
 
   /** Reports whether the flow takes the new branch of a change. If so, a marker makes later rounds take it too. */
   since(change: string): boolean {
+    const isNew = this.#takesNewBranch(change);
+    this.preview?.noteSince(change, isNew);
+    return isNew;
+  }
+
+  #takesNewBranch(change: string): boolean {
     checkRequiredText("the name of a since", change);
     const { name, stored } = this.findCall({ name: `since ${change}`, type: CallType.SINCE, kind: "" });
     let marker = stored;

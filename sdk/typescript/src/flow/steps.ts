@@ -88,6 +88,11 @@ export class Steps {
     round.beginNewAction();
     if (steps[0] && this.#maySkipFirstWrite(steps[0])) round.writer.holdBack(steps[0].waiter.call);
     await round.writer.write();
+    if (!round.host.takeSlot()) {
+      // Without a slot, the flow gets a new round. That sees a cancel, and may go to another worker.
+      if (!(await round.host.awaitSlot())) throw new ExitSignal({ type: "rerun" });
+      await round.writer.checkIn();
+    }
     if (round.host.abortReason) throw new ExitSignal({ type: "interrupted", error: round.host.abortReason });
     if (round.writer.isPaused) throw new ExitSignal({ type: "rerun" });
     for (const step of steps) {
@@ -132,9 +137,18 @@ export class Steps {
       if (!exitOfStep) answered.push(step.waiter);
       else if (!exit || exitOfStep.type === "interrupted" || needsLongerDelay(exitOfStep, exit)) exit = exitOfStep;
     }
-    if (answered.length > 0) await writer.write(() => answered.forEach(({ call }) => this.#unstored.delete(call)));
+    const onStored = () => answered.forEach(({ call }) => this.#unstored.delete(call));
+    if (!exit && this.#mayHoldBack(answered)) await writer.holdAnswer(onStored);
+    else if (answered.length > 0) await writer.write(onStored);
     if (exit) throw new ExitSignal(exit);
     for (const waiter of answered) answers.offer(waiter);
+  }
+
+  /** A strict flow holds back the success of a step if its function waits for nothing else. */
+  #mayHoldBack(answered: Waiter[]): boolean {
+    const { answers, host, isStrict, isUndoing } = this.round;
+    const isOnlyAnswer = answered.length === 1 && !answers.hasBranches && !this.isBusy;
+    return isStrict && !isUndoing && isOnlyAnswer && answered[0]?.call.hasSucceeded === true && !host.abortReason;
   }
 
   /** Puts the output of a step into its call. If that does not end the call, it returns how the round has to end. */

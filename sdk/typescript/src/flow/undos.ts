@@ -4,6 +4,7 @@ import { CallType, type Undos as OwedUndos, type Undoing, UndoingSchema, UndosSc
 import { maxCalls } from "./bounds.js";
 import type { Call } from "./call.js";
 import { type Exit, stuck } from "./exit.js";
+import { describeMissedCall } from "./missed.js";
 import type { Round } from "./round.js";
 import { counted, quote } from "./text.js";
 
@@ -97,16 +98,21 @@ export class Undos {
     return isOneMissing || (this.#owed.positions.includes(position.lastReached + 1) && position.hasStoredAhead);
   }
 
-  /** Decides which undo functions run. It throws if they are not those that the flow owes, unless somebody has waived that. */
+  /**
+   * Decides which undo functions run. It throws if they are not those that the flow owes, or would not know all that it has done,
+   * unless somebody has waived that.
+   */
   plan(end: Exit): Undoing {
     const begun = this.marker?.notes.undoing;
     const difference = begun ? this.#differenceFromBegun(begun) : this.#differenceFromOwed(end);
-    if (difference && !this.round.state.waived) {
-      throw stuck(difference + waiveText + ("error" in end ? `; the error is: ${messageOf(end.error)}` : ""));
-    }
+    const missed = describeMissedCall(this.round, end);
+    const error = "error" in end ? `; the error is: ${messageOf(end.error)}` : "";
+    if (difference && !this.round.state.waived) throw stuck(difference + waiveText + error);
+    if (missed && !this.round.state.waived) throw stuck(`${missed}${waiveText}, which runs its undo functions anyway${error}`);
+    const moved = this.mayLackOne || missed !== undefined; // So the flow ends as unsure.
     // Additional functions would run first, and find the answers of the others.
     const functions = Math.min(this.count, begun?.functions ?? Infinity);
-    return create(UndoingSchema, { functions, codeFailed: end.type === "stuck", moved: this.mayLackOne, waived: difference !== undefined });
+    return create(UndoingSchema, { functions, codeFailed: end.type === "stuck", moved, waived: difference !== undefined });
   }
 
   #differenceFromBegun({ functions }: Undoing): string | undefined {

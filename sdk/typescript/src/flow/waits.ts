@@ -113,7 +113,8 @@ export class Waits {
       round.answers.offer(waiter);
     } else if (!round.isHalted) {
       const wait = { waiter, events, keys, notBeforeUs: 0 };
-      updateEvents(wait);
+      const hasChanged = updateEvents(wait);
+      if (hasChanged && stored) round.preview?.noteOtherEvents(call);
       if (key.type === CallType.SLEEP) wait.notBeforeUs = Math.max(Number(call.data.dueUs), Number(call.data.atUs));
       this.#open.set(call, wait);
       this.#wantsMail ||= events.some((event) => "signal" in event);
@@ -246,10 +247,15 @@ function earliestTime(events: WaitEvent[], beganUs: number): Win | undefined {
   return earliest;
 }
 
-/** Makes an open wait say what today's code waits for. A stored time stays as it is, unless a release has removed it. */
-function updateEvents({ waiter: { call }, events, keys }: OpenWait): void {
+/**
+ * Makes an open wait say what today's code waits for, and reports whether that has changed it. A stored time stays as it is, unless
+ * a release has removed it.
+ */
+function updateEvents({ waiter: { call }, events, keys }: OpenWait): boolean {
+  const before = call.data;
   const time = earliestTime(events, Number(call.data.atUs));
   if (time && call.data.dueUs === 0n) call.edit({ dueUs: BigInt(time.atUs) });
   if (!time && call.data.dueUs !== 0n) call.edit({ dueUs: 0n });
   if (call.data.type === CallType.FIRST && keys.join("\0") !== call.data.events.join("\0")) call.edit({ events: keys });
+  return call.data !== before;
 }

@@ -27,6 +27,14 @@ const bytesPerNode = maxWriteBytes / 2000;
 
 const emptyWrite: Write = { ...create(RoundSchema), undos: undefined, awaited: undefined };
 
+/** The write that stores the answer of a step, while a strict flow holds that back. */
+interface HeldAnswer {
+  write: Write;
+  onStored: () => void;
+  /** The function has done something that must not share its write. */
+  isReleased?: boolean;
+}
+
 /** Gathers what a round changes, and stores it. Only the driver sends, so there is one request at a time. */
 export class Writer {
   /** The value that the function has published. It is encoded with each write. */
@@ -44,6 +52,7 @@ export class Writer {
   #publishedSum: Uint8Array;
   /** The requests that are sent once the function is at rest. Its calls are synchronous, and cannot wait for the engine. */
   readonly #backlog: (() => Promise<void>)[] = [];
+  #held?: HeldAnswer;
 
   constructor(private readonly round: Round) {
     this.writes = round.state.writes;
@@ -85,6 +94,7 @@ export class Writer {
   }
 
   #close(): void {
+    this.releaseHeldAnswer();
     const write = this.#takeChanges();
     if (!isEmpty(write)) this.#backlog.push(() => this.#sendAndGoOn(write));
   }
@@ -105,19 +115,74 @@ export class Writer {
   }
 
   get hasBacklog(): boolean {
-    return this.#backlog.length > 0;
+    return this.#backlog.length > 0 || this.#held?.isReleased === true;
   }
 
   async sendBacklog(): Promise<void> {
+    if (this.#held?.isReleased) await this.storeHeldAnswer();
     for (const send of this.#backlog.splice(0)) await send();
   }
 
   /** Stores the pending changes, if there are any. It throws if the round must not go on. */
   async write(onStored?: () => void): Promise<void> {
+    const write = await this.#takeAll();
+    const held = this.#addHeldAnswer(write);
+    if (isEmpty(write)) return;
+    await this.#sendAndGoOn(write, () => {
+      this.#held = undefined; // Until now, the engine could have refused the rest of the write.
+      held?.onStored();
+      onStored?.();
+    });
+  }
+
+  /** Writes even without changes, because only the answer to a write tells of a cancel or a pause. */
+  async checkIn(): Promise<void> {
+    await this.#sendAndGoOn({ ...emptyWrite });
+  }
+
+  /**
+   * Is `write` for the answer of a strict flow's step. If nothing else has changed, it holds that back for the write that begins the
+   * next step, or for the report of a success. That saves the commit which storing each step first would cost.
+   */
+  async holdAnswer(onStored: () => void): Promise<void> {
+    const write = await this.#takeAll();
+    if (write.calls.length === 1 && isEmpty({ ...write, calls: [] })) this.#held = { write, onStored };
+    else await this.#sendAndGoOn(write, onStored);
+  }
+
+  get holdsAnswer(): boolean {
+    return this.#held !== undefined;
+  }
+
+  /** The report of a success would store the held answer and no other call. A failure in its place can then store the same. */
+  get reportCanCarryAnswer(): boolean {
+    return this.holdsAnswer && !this.hasBacklog && this.#calls.size === 0 && !this.round.calls.some((call) => call.isRunning);
+  }
+
+  /** Lets the held answer be stored before what the function is about to do. The round then learns of a cancel in time. */
+  releaseHeldAnswer(): void {
+    if (this.#held) this.#held.isReleased = true;
+  }
+
+  /** Stores the held answer, and no other change. It throws if the round must not go on. */
+  async storeHeldAnswer(): Promise<void> {
+    const held = this.#held;
+    this.#held = undefined;
+    if (held) await this.#sendAndGoOn(held.write, held.onStored);
+  }
+
+  #addHeldAnswer(write: Write): HeldAnswer | undefined {
+    const unchanged = this.#held?.write.calls.filter((step) => !write.calls.some(({ place }) => place === step.place));
+    if (unchanged) write.calls.unshift(...unchanged);
+    return this.#held;
+  }
+
+  /** Sends the backlog, and returns the other pending changes. */
+  async #takeAll(): Promise<Write> {
     if (this.hasBacklog) await this.sendBacklog();
     const write = this.#takeChanges();
     if (this.published !== undefined) write.published = await this.#changedState();
-    if (!isEmpty(write)) await this.#sendAndGoOn(write, onStored);
+    return write;
   }
 
   /** Updates one stored call. It leaves out the other pending changes, which may come from faulty code. */
@@ -128,9 +193,9 @@ export class Writer {
 
   /** Returns the last write of the round, which goes with its report. */
   async takeLast(wakers?: Wakers): Promise<Write> {
-    if (this.hasBacklog) await this.sendBacklog();
-    const write = this.#takeChanges();
-    if (this.published !== undefined) write.published = await this.#changedState();
+    const write = await this.#takeAll();
+    this.#addHeldAnswer(write);
+    this.#held = undefined;
     await this.#complete(write);
     this.#addUnreached(write);
     write.awaited = wakers && awaitedOf(wakers);

@@ -91,6 +91,14 @@ export class AttemptFlowHost implements FlowHost {
     return this.#attempt.runtime.client.codecs.isEmpty ? value.length : this.#attempt.codec.storedBytes(value);
   }
 
+  takeSlot(): boolean {
+    return this.#attempt.runtime.slots.take(this.#attempt);
+  }
+
+  awaitSlot(): Promise<boolean> {
+    return this.#attempt.runtime.slots.waitForOne(this.#attempt);
+  }
+
   wrapStep<T>(name: string, work: () => Promise<T>): Promise<T> {
     return this.#attempt.wrapStep(name, work);
   }

@@ -18,6 +18,7 @@ import type { News } from "./outbox.js";
 import { reportOf } from "./report.js";
 import type { Runtime } from "./runtime.js";
 import type { Session } from "./session.js";
+import { isRoundKind } from "./slots.js";
 import type { StartedWork } from "./started-work.js";
 import type { Steps } from "./steps.js";
 import { startTimer } from "./timers.js";
@@ -39,6 +40,7 @@ export class Attempt implements RunningAttempt {
   abortReason: Error | undefined;
   /** The handler has returned, or the worker has given it up. */
   hasEnded = false;
+  hasSlot = false;
   steps: Steps | undefined;
   startedWork: StartedWork | undefined;
   news: News | undefined;
@@ -85,6 +87,15 @@ export class Attempt implements RunningAttempt {
     return this.roundResult?.parked === true;
   }
 
+  get isRound(): boolean {
+    return isRoundKind(this.lease.kind);
+  }
+
+  /** The worker's stop gives other jobs back, and they begin again. Whoever allows one attempt does not want that. */
+  get failsIfInterrupted(): boolean {
+    return !this.lease.flow && this.lease.options?.retry?.attempts === 1;
+  }
+
   /** Runs the handler, and queues the report. `now` is a time from `performance.now`. */
   async run(now: number): Promise<void> {
     if (this.abortReason) return this.#finish(reportOf(this, classify(this.abortReason, this.abortReason)));
@@ -126,6 +137,11 @@ export class Attempt implements RunningAttempt {
     const listeners = (this.#abortListeners ??= new Set());
     listeners.add(listener);
     return () => listeners.delete(listener);
+  }
+
+  /** Gives back a job that has not begun, because it has got no slot. */
+  giveBack(): void {
+    this.#finish(reportOf(this, { ending: Ending.RELEASED, error: "the steps of flows have taken all slots of the worker" }));
   }
 
   /** Gives the job back although its handler has not returned. */
@@ -213,11 +229,17 @@ export class Attempt implements RunningAttempt {
   }
 
   #reportOfFailure(thrown: unknown): AttemptReport {
-    const end = this.endAfter(thrown);
+    let end = this.endAfter(thrown);
+    const isInterrupted = end.ending === Ending.RELEASED;
+    if (isInterrupted && this.failsIfInterrupted) {
+      end = { ...end, ending: Ending.FAILED_NO_RETRY, error: `its worker has stopped during its only attempt, so it may have run: ${end.error}` };
+    }
     const report = reportOf(this, end);
     if (hasFailed(end) && !(this.abortReason instanceof LeaseLostError)) this.#logFailure(end, thrown);
     const played = this.roundResult;
-    if (!this.lease.flow) return { ...report, cutOff: end.ending === Ending.RELEASED };
+    if (!this.lease.flow) return { ...report, cutOff: isInterrupted };
+    // Middleware has failed a success. With a round, a cancel would end the flow.
+    if (played?.carriesAnswer) return { ...report, round: played.round, ending: end.ending === Ending.CANCELLED ? Ending.FAILED : end.ending };
     if (!played?.error || !played.round) return { ...report, cutOff: played?.cutOff ?? false, undos: played?.undos };
     return { ...report, round: played.round, stepTries: end.ending === Ending.FAILED ? (played.stepTries ?? 0) : 0 };
   }
@@ -255,7 +277,7 @@ export class Attempt implements RunningAttempt {
       if (this.#startedAt > 0) report.ranUs = BigInt(Math.round((now - this.#startedAt) * 1000));
       this.#session.reporter.add(this, report, now);
     }
-    this.runtime.releaseSlot();
+    this.runtime.releaseSlot(this);
   }
 
   // The time limits of a flow apply to each step, so its round enforces them.

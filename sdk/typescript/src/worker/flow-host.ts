@@ -29,6 +29,10 @@ export interface FlowHost {
   nowUs(): number;
   /** Returns the size of a value after the codecs. */
   storedBytes(value: Uint8Array): Promise<number>;
+  /** Takes a slot for steps if the round has none and one is free. It reports whether the round has one, which it keeps until it ends. */
+  takeSlot(): boolean;
+  /** Waits for a slot. It resolves to false if the round has to end without one. */
+  awaitSlot(): Promise<boolean>;
   /** Runs one try of a step inside the step middleware. */
   wrapStep<T>(name: string, work: () => Promise<T>): Promise<T>;
   /** Notes that the function reads a message, so that what follows continues the sender's trace. `isNew` is false in a replay. */
@@ -48,6 +52,8 @@ export interface RoundResult {
   error?: Error | undefined;
   /** A step may have had its effect, but its answer is not stored. */
   cutOff?: boolean | undefined;
+  /** The round of a success has the answer of the last step, and no other call. A failure in its place has to store that too. */
+  carriesAnswer?: boolean | undefined;
   /** How many undo functions were registered, for a failure without a round. */
   undos?: number | undefined;
   /** How often the step that has failed was tried. The engine chooses the delay by it. */

@@ -16,7 +16,10 @@ export interface WorkerOptions {
    * queues share the worker. Default: the queue "default".
    */
   queues?: readonly string[] | Readonly<Record<string, number>>;
-  /** How many jobs run at once. Default 100, which suits handlers that mostly wait. If they compute on the main thread, use 1. */
+  /**
+   * How many jobs run at once, and flows that run steps. The rest of a flow's function needs no slot, unless there is only one.
+   * Default 100, which suits handlers that mostly wait. If they compute on the main thread, use 1.
+   */
   slots?: number;
   /** The name that people see. Default: the host name and the process id. */
   name?: string;

@@ -38,7 +38,10 @@ export function reportOf(attempt: Attempt, end: End): AttemptReport {
 export function replaceRefusedReport(attempt: Attempt, refused: AttemptReport, why: string): AttemptReport {
   const failure = (end: End) => ({ ...reportOf(attempt, end), ranUs: refused.ranUs });
   if (refused.round?.awaited?.anyCall && attempt.grant.revision === 0) why += "; use map, or upgrade all engines of the cluster";
-  if (attempt.lease.flow) return { ...failure({ ending: Ending.FAILED, error: why }), undos: attempt.roundResult?.undos };
+  if (attempt.lease.flow) {
+    const keepsAnswer = attempt.roundResult?.carriesAnswer && refused.ending === Ending.SUCCEEDED;
+    return { ...failure({ ending: Ending.FAILED, error: why }), undos: attempt.roundResult?.undos, round: keepsAnswer ? refused.round : undefined };
+  }
   if (refused.ending !== Ending.SUCCEEDED) {
     const error = `${storableText(refused.error, 1000)} (the report was refused: ${why})`;
     return failure({ ending: Ending.FAILED, error, codes: refused.errorCodes });

@@ -15,6 +15,7 @@ import type { WorkerSettings } from "./options.js";
 import { Outbox } from "./outbox.js";
 import type { Answered, FromThread, Opened, ThreadSettings, ToThread } from "./session-messages.js";
 import { Session } from "./session.js";
+import { Slots } from "./slots.js";
 import { Wakeup } from "./timers.js";
 
 // With the defaults of stopTimeout and stopGrace, a stop takes at most 28 seconds. Kubernetes kills a program after 30.
@@ -29,6 +30,7 @@ export class Runtime {
   readonly client: Client;
   readonly settings: WorkerSettings;
   readonly link: Link;
+  readonly slots: Slots;
   readonly throttledLog: ThrottledLog;
   readonly outbox = new Outbox(this);
   readonly callCache = new CallCache();
@@ -37,8 +39,6 @@ export class Runtime {
   readonly #asyncScope = new AsyncResource("HeddleWorker");
   readonly #thread: Thread;
   #session: Session | undefined;
-  /** Handlers of lost sessions count too. */
-  #usedSlots = 0;
   #isDraining = false;
   #mustStop = false;
   #threadIsDone = false;
@@ -49,6 +49,7 @@ export class Runtime {
     this.client = client;
     this.settings = settings;
     this.link = new Link(client.connection.engines);
+    this.slots = new Slots(settings.slots, () => this.#session?.pollSoon());
     this.throttledLog = new ThrottledLog(settings.logger);
     const workerData: ThreadSettings = { connection: client.connection.settings, name: settings.name, slots: settings.slots };
     if (!import.meta.url) throw new HeddleError(`the worker cannot find the file of its thread; ${bundlerAdvice}`);
@@ -66,28 +67,33 @@ export class Runtime {
     return this.#mustStop || this.#isDraining;
   }
 
-  get freeSlots(): number {
-    return this.settings.slots - this.#usedSlots;
-  }
-
   /** Waits until the worker is asked to stop, and then stops it gracefully. */
   async run(): Promise<void> {
     const { logger } = this.settings;
     await this.changed.until(() => this.isStopping);
     logger.info(this.#mustStop ? "worker stopping" : "worker draining");
     this.#session?.closePolls();
+    this.slots.close();
     const stuck = await this.#stopHandlers();
     this.outbox.flush();
     const allIsSent = await this.changed.until(() => !this.#session?.reporter.count && this.outbox.isIdle, reportsAtStopMs);
     if (!allIsSent) logger.warn("the engine has not acknowledged all reports and log lines");
     this.link.close();
-    this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
-    const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
-    if (!isClosed) logger.warn("session not closed", { error: "no engine has answered in time" });
+    await this.#closeSession();
     await this.#thread.terminate();
     logger.info("worker stopped");
     if (this.#failure) throw this.#failure;
     if (stuck > 0) throw new ShutdownError(`${stuck} of the handlers did not return at the stop; let them watch their signal`);
+  }
+
+  async #closeSession(): Promise<void> {
+    const { logger } = this.settings;
+    if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.hasSlot && attempt.failsIfInterrupted)) {
+      return logger.warn("session left to expire, because closing it would let a job with one attempt begin again");
+    }
+    this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
+    const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
+    if (!isClosed) logger.warn("session not closed", { error: "no engine has answered in time" });
   }
 
   requestStop(): void {
@@ -105,9 +111,17 @@ export class Runtime {
     this.#thread.postMessage(message);
   }
 
-  /** Gives each attempt a slot at once, and starts them in their order. */
-  async startAttempts(attempts: Attempt[]): Promise<void> {
-    this.#usedSlots += attempts.length;
+  /** Counts each attempt at once, and starts them in their order. A job that finds no slot waits for one. */
+  startAttempts(attempts: Attempt[]): void {
+    const ready: Attempt[] = [];
+    for (const attempt of attempts) {
+      if (this.slots.admit(attempt)) ready.push(attempt);
+      else void this.slots.waitForOne(attempt).then((hasSlot) => (hasSlot ? this.#runAttempts([attempt]) : attempt.giveBack()));
+    }
+    void this.#runAttempts(ready);
+  }
+
+  async #runAttempts(attempts: Attempt[]): Promise<void> {
     let busySince = performance.now();
     for (const attempt of attempts) {
       let now = performance.now();
@@ -124,15 +138,15 @@ export class Runtime {
     }
   }
 
-  releaseSlot(): void {
-    this.#usedSlots--;
+  releaseSlot(attempt: Attempt): void {
+    this.slots.release(attempt);
     if (this.isStopping) this.changed.notify();
     else this.#session?.pollSoon();
   }
 
   // Waits for the handlers, then aborts them, and at last gives their jobs back. It returns how many have not returned.
   async #stopHandlers(): Promise<number> {
-    const isIdle = () => this.#usedSlots === 0;
+    const isIdle = () => this.slots.attempts === 0;
     await this.changed.until(() => isIdle() || this.#mustStop); // A drain has no time limit.
     await this.changed.until(isIdle, this.settings.stopTimeoutMs);
     const leased = this.#session?.leased ?? [];
@@ -140,7 +154,7 @@ export class Runtime {
     for (const attempt of leased) attempt.abort(reason);
     await nextTurn();
     await this.changed.until(isIdle, this.settings.stopGraceMs);
-    const stuck = this.#usedSlots;
+    const stuck = this.slots.attempts;
     for (const attempt of leased) attempt.giveUp();
     return stuck;
   }

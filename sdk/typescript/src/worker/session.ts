@@ -1,20 +1,22 @@
 import { setImmediate } from "node:timers";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { CancelledError } from "../errors.js";
-import { HeartbeatRequestSchema, type PollResponse, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { HeartbeatRequestSchema, PollFor, type PollResponse, WorkerService } from "../gen/heddle/v1/worker_pb.js";
 import { toHeddleError } from "../rpc/failures.js";
 import { Retries } from "../rpc/retries.js";
 import { durationProto } from "../values/duration.js";
 import { Attempt } from "./attempt.js";
 import { sharedRequests, type SharedRequests } from "./group-sender.js";
 import { leaseKey } from "./keys.js";
+import type { WorkerSettings } from "./options.js";
 import { isRefusal, isRefusedEverywhere } from "./refusals.js";
 import { Reporter } from "./reporter.js";
 import type { Runtime } from "./runtime.js";
 import type { Answered, Opened } from "./session-messages.js";
+import { isRoundKind } from "./slots.js";
 import { sharedNow } from "./timers.js";
 
-// While the answer to one poll is on its way, the engine can give jobs to the other.
+// So many of each sort are open. While the answer to one poll is on its way, the engine can give jobs to the other.
 const maxOpenPolls = 2;
 const maxJobsPerPoll = 10_000;
 // Some load balancers give up a call after 30 seconds.
@@ -25,9 +27,16 @@ interface Poll {
   number: bigint;
   /** So many slots are reserved for it. */
   maxJobs: number;
+  only: PollFor;
   request: AbortController;
   /** Cancels that have come since it was sent. One may overtake the answer with its lease, and the engine does not repeat it. */
   cancels: Set<string>;
+}
+
+/** Returns the sorts of polls that a worker sends. With one slot, rounds and jobs run one after the other. */
+function pollsFor({ slots, kinds }: WorkerSettings): PollFor[] {
+  if (slots === 1 || !kinds.some(isRoundKind)) return [PollFor.UNSPECIFIED];
+  return kinds.every(isRoundKind) ? [PollFor.ROUNDS] : [PollFor.JOBS, PollFor.ROUNDS];
 }
 
 /** The main thread's side of a session: its polls, and the leases that they have brought. */
@@ -43,6 +52,7 @@ export class Session {
   readonly #polls = new Set<Poll>();
   readonly #retries = new Retries();
   #epoch: bigint;
+  #pollsFor: PollFor[];
   #lastPoll = 0n;
   #refusals = 0;
   #isPausing = false;
@@ -55,6 +65,7 @@ export class Session {
     this.shared = sharedRequests(runtime.link, this.id);
     this.#aliveUntil = opened.aliveUntil;
     this.#epoch = opened.epoch;
+    this.#pollsFor = pollsFor(runtime.settings);
   }
 
   /** All polls up to this number are closed. */
@@ -78,6 +89,7 @@ export class Session {
       this.#retries.reset();
       this.runtime.link.reconnect(hasNewLeader);
     }
+    if (hasNewLeader) this.#pollsFor = pollsFor(this.runtime.settings);
     if (hasNewLeader) for (const attempt of this.leased) attempt.news?.resendProgress();
     for (const poll of this.#polls) for (const key of answer.cancel) poll.cancels.add(key);
     this.#cancel(new Set(answer.cancel));
@@ -104,7 +116,9 @@ export class Session {
     this.#pollIsPlanned = true;
     setImmediate(() => {
       this.#pollIsPlanned = false;
-      for (let size = this.#nextPollSize(); size > 0; size = this.#nextPollSize()) void this.#poll(size);
+      for (const only of this.#pollsFor) {
+        for (let size = this.#nextPollSize(only); size > 0; size = this.#nextPollSize(only)) void this.#poll(size, only);
+      }
     });
   }
 
@@ -113,17 +127,18 @@ export class Session {
     return !this.runtime.isStopping && sharedNow() < Atomics.load(this.#aliveUntil, 0);
   }
 
-  #nextPollSize(): number {
-    if (this.#polls.size >= maxOpenPolls || this.#isPausing || this.reporter.isFull || !this.#mayStartJobs) return 0;
-    let free = this.runtime.freeSlots;
-    for (const poll of this.#polls) free -= poll.maxJobs;
-    return Math.min(this.#polls.size === 0 ? Math.ceil(free / 2) : free, maxJobsPerPoll);
+  #nextPollSize(only: PollFor): number {
+    const open = [...this.#polls].filter((poll) => poll.only === only || only === PollFor.UNSPECIFIED);
+    if (open.length >= maxOpenPolls || this.#isPausing || this.reporter.isFull || !this.#mayStartJobs) return 0;
+    let free = this.runtime.slots.roomFor(only);
+    for (const poll of open) free -= poll.maxJobs;
+    return Math.min(open.length === 0 ? Math.ceil(free / 2) : free, maxJobsPerPoll);
   }
 
-  async #poll(maxJobs: number): Promise<void> {
+  async #poll(maxJobs: number, only: PollFor): Promise<void> {
     const { link, settings } = this.runtime;
-    const poll = { number: ++this.#lastPoll, maxJobs, request: new AbortController(), cancels: new Set<string>() };
-    const input = { session: this.id, poll: poll.number, maxJobs, queues: settings.queues, kinds: settings.kinds, wait: pollWait };
+    const poll = { number: ++this.#lastPoll, maxJobs, only, request: new AbortController(), cancels: new Set<string>() };
+    const input = { session: this.id, poll: poll.number, maxJobs, only, queues: settings.queues, kinds: settings.kinds, wait: pollWait };
     this.#polls.add(poll);
     await link.send(WorkerService.method.poll, input, pollTimeoutMs, poll.request).then(
       (answer) => this.#acceptLeases(poll, answer),
@@ -141,8 +156,11 @@ export class Session {
     const grant = { ...terms, arrivedAt: sharedNow() };
     const attempts = leases.map((lease) => new Attempt(this, lease, grant));
     for (const attempt of attempts) this.leased.add(attempt);
+    // Only an older leader gives a lease of the other sort.
+    const isOfOtherSort = ({ isRound }: Attempt) => poll.only === (isRound ? PollFor.JOBS : PollFor.ROUNDS);
+    if (attempts.some(isOfOtherSort)) this.#pollsFor = [PollFor.UNSPECIFIED];
     this.#cancel(poll.cancels);
-    void this.runtime.startAttempts(attempts);
+    this.runtime.startAttempts(attempts);
   }
 
   // The other poll is closed too, because a heartbeat can only say up to which number all are closed.

@@ -14,6 +14,7 @@ export interface Release {
   Strict: boolean;
   ClosesAccount: boolean;
   SlowUndo: boolean;
+  IsSaga: boolean;
   RenamedArgs: boolean;
   RenamedMessages: boolean;
   RenamedResults: boolean;
@@ -27,6 +28,8 @@ interface Line {
   ID: number;
   Of: number;
   N: number;
+  Unless: number;
+  AddsSignal: boolean;
   Fails: boolean;
   AsChild: boolean;
   RepliesLast: boolean;
@@ -86,6 +89,8 @@ export function handlerOf(code: Release, kind: string, ledger: Ledger): FlowHand
 class Interpreter {
   /** The calls that the function has made, after the empty name that stands for its first line. */
   readonly #calls = [""];
+  /** The effects of the statements that it has got past. */
+  readonly #variables = new Set<string>();
   readonly #unstoredSteps = new Set<string>();
 
   constructor(
@@ -107,6 +112,7 @@ class Interpreter {
         const call = line.Op === "start" || this.#makeCall(line, turn, work);
         await (call ?? this.#runStatement(line, turn, work));
         if (call) this.#calls.push(work.Effect);
+        if (line.Op === "step" || line.Op === "child") this.#setVariable(work.Effect);
       }
       for (const child of started) await child.get();
     } catch (error) {
@@ -123,6 +129,11 @@ class Interpreter {
   /** A function whose round is over still runs to its next await, but nothing that it does there counts. */
   #tell(observation: object): void {
     this.f.round.driver.request(() => this.ledger.tell(observation));
+  }
+
+  #setVariable(effect: string): void {
+    this.#variables.add(effect);
+    this.#tell({ Type: "sets a variable", Text: effect });
   }
 
   #expect(holds: boolean, violation: string): void {
@@ -166,9 +177,9 @@ class Interpreter {
       case "stepWithUndo":
         return this.step(name, work, this.#undoOption(name, work));
       case "receive":
-        return this.#receive(line);
+        return this.#receive(line, work.Effect);
       case "undo":
-        return this.undo(line, `undo ${work.Effect}`, this.#effectOf(line.Of, turn));
+        return this.undo(line, `undo ${work.Effect}`, this.#effectOf(line.Of, turn), this.#effectOf(line.Unless, turn));
       case "branch": {
         const yes = await f.step(line.Name, () => this.ledger.ask({ Type: "tosses" }) === "yes");
         this.#calls.push(work.Effect);
@@ -232,13 +243,14 @@ class Interpreter {
     }
   }
 
-  undo(line: Pick<Line, "Name" | "Fails" | "AsChild">, effect: string, of: string): void {
+  undo(line: Pick<Line, "Name" | "Fails" | "AsChild">, effect: string, of: string, unless = ""): void {
     const work = { Effect: effect, Fails: line.Fails, Undoes: true };
     this.f.undo(async () => {
+      if (this.#variables.has(unless)) return;
       if (this.code.SlowUndo) await this.f.sleep("before the undo", this.code.SleepMs);
       await (line.AsChild ? Work.run(this.f, work, { name: effect.replaceAll("/", " ") }) : this.step(line.Name, work));
     });
-    this.#tell({ Type: "registers undo", Text: effect, Of: of, Calls: this.#calls });
+    this.#tell({ Type: "registers undo", Text: effect, Of: of, Unless: unless, Calls: this.#calls });
   }
 
   #undoOption(name: string, { Effect }: Task): () => unknown {
@@ -247,15 +259,22 @@ class Interpreter {
   }
 
   /** Takes a message, rejects it if it is over the limit, and else pays it. */
-  async #receive(line: Line): Promise<void> {
+  async #receive(line: Line, effect: string): Promise<void> {
     const { f, ledger } = this;
-    const Message = signal(`signal${line.ID}`, { value: schemaOf(this.code.RenamedMessages) });
+    const options = { value: schemaOf(this.code.RenamedMessages) };
+    let Message = signal(`signal${line.ID}`, options);
     this.#tell({ Type: "awaits", Text: Message.name });
+    if (this.code.IsSaga) {
+      const Added = signal(`${Message.name} too`, options);
+      const events: Record<string, typeof Message> = line.AddsSignal ? { Message, Added } : { Message };
+      if ((await f.first(`${line.Name}?`, events)) === "Added") Message = Added;
+    }
     const message: Value | undefined = await Message.receive(f);
     const name = `message ${message?.Number}`;
     ledger.tell({ Type: "awaits" });
     ledger.tell({ Type: "reads", Text: name, Number: centsOf(message) });
     this.#calls.push(name);
+    this.#setVariable(effect);
 
     const [change] = line.Body;
     if (centsOf(message) > (change && f.since(change.Name) ? change.N : line.N)) {

@@ -1,0 +1,49 @@
+// Undo functions decide by the variables of the flow's function, such as whether the parcel has left. Each round rebuilds those
+// from the stored answers. If the function ends before it has got back to its place, they are only half rebuilt.
+import { Outcome } from "../gen/heddle/v1/common_pb.js";
+import { CallType } from "../gen/heddle/v1/flow_pb.js";
+import type { Call } from "./call.js";
+import type { Exit } from "./exit.js";
+import type { Round } from "./round.js";
+import { quote } from "./text.js";
+
+/** Says why the undo functions of a function that has ended would not know all that the flow has done, or returns undefined. */
+export function describeMissedCall(round: Round, end: Exit): string | undefined {
+  const missed = round.undos.count > 0 && findMissedCall(round);
+  if (!missed) return undefined;
+  const [action, advice] = describeEnd(end);
+  const consequence = "so its undo functions would not know of that call";
+  return `the flow has stored the call ${quote(missed.name)}, but its code now ${action} before it gets there, ${consequence}; ${advice}`;
+}
+
+function describeEnd(end: Exit): [action: string, advice: string] {
+  if (end.type === "stuck") return ["fails", "correct the code"];
+  if (end.type !== "stopped") return ["throws", "wrap the new check in f.since"];
+  if (end.newCall) return [`stops at the new call ${quote(end.newCall)}`, "wrap that call in f.since"];
+  return ["stops", "restore the old code, or keep it for such flows with f.since"];
+}
+
+/** Returns a stored step, child or ended wait that the function has ended before. */
+function findMissedCall({ calls, position, state, undos }: Round): Call | undefined {
+  // After a late call, one that the release has removed may lie ahead for ever.
+  if (calls.some((call) => call.notes.late)) return undefined;
+  const undoingBeganWithout = new Set(undos.marker ? state.unreached : []);
+  for (const call of calls.slice(position.highestReached + 1)) {
+    if ((!call.canLieAhead && call !== undos.marker) || undoingBeganWithout.has(call.place)) continue;
+    const unread = call.data.after.map((place) => calls[place]).find((read) => read && isUnseen(read) && tellsWhatHappened(read));
+    if (unread) return unread;
+    if (tellsWhatHappened(call)) return call;
+  }
+  const awaited = position.firstAwaited;
+  return awaited && tellsWhatHappened(awaited) && !undos.marker ? awaited : undefined;
+}
+
+function isUnseen(call: Call): boolean {
+  return !call.answerRead || call.isUnreadable;
+}
+
+/** An undo function may have to know of work, and of a wait that has got its answer. */
+function tellsWhatHappened(call: Call): boolean {
+  const isWait = call.isWait || call.data.type === CallType.APPROVAL;
+  return call.canLieAhead && (call.isWork || (isWait && call.hasEnded && call.data.outcome !== Outcome.CANCELLED));
+}
