@@ -29,7 +29,7 @@ TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE)
 # The race detector needs its own build of everything, so it can do without the debugger's tables.
 RACE := $(QUICKLY) $(GO) test -race -gcflags=all=-dwarf=false $(TEST_FLAGS) -timeout 30m
 # Modules of their own, so that users do not get what they require.
-SIDE_MODULES := examples/shop internal/test/drivers internal/test/newest
+SIDE_MODULES := examples/shop flowcheck internal/test/drivers internal/test/newest
 TYPESCRIPT := sdk/typescript
 
 .PHONY: help build test test-all test-long test-race test-typescript node-modules test-postgres race flakes fuzz lint generate verify bench bench-node tools ui chaos soak release image
@@ -84,10 +84,12 @@ flakes: ## run "make test" RUNS=10 times, shuffled and on BUSY processors, and c
 fuzz: ## run each fuzz target for FUZZTIME=2m
 	tools/fuzz.sh $(FUZZTIME)
 
-lint: node-modules ## golangci-lint, with the rules of .golangci.yml, and the linters of TypeScript and Python (needs Node 20.19, npm, ruff and mypy)
+lint: node-modules ## golangci-lint, with the rules of .golangci.yml, flowcheck on the examples, and the linters of TypeScript and Python (needs Node 20.19, npm, ruff and mypy)
 	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	$(BIN)/golangci-lint run ./...
 	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
+	$(GO) build -C flowcheck -ldflags=-s -o $(BIN)/
+	$(GO) vet -vettool=$(BIN)/flowcheck ./examples/...
 	cd engine/admin/ui && npm ci --silent && npm run --silent lint
 	tools/lint-python.sh
 	cd $(TYPESCRIPT) && npm run --silent check && npm run --silent lint

@@ -25,7 +25,7 @@ diff engine/admin/ui/src/gen/api.ts "$copy/engine/admin/ui/src/gen/api.ts" || { 
 diff -r sdk/typescript/src/gen "$copy/sdk/typescript/src/gen" || { echo "sdk/typescript/src/gen is stale: run make generate"; fail=1; }
 (cd "$copy/engine/admin/ui" && npm ci --silent && npm run --silent build -- "$copy/dist") || fail=1
 diff -rq engine/admin/dist "$copy/dist" || { echo "engine/admin/dist is stale: run make ui"; fail=1; }
-for module in . bench examples/shop internal/test/drivers internal/test/newest; do
+for module in . bench examples/shop flowcheck internal/test/drivers internal/test/newest; do
 	[ -f "$copy/$module/go.mod" ] || continue
 	(cd "$copy/$module" && go mod tidy -diff) || { echo "$module/go.mod is not tidy: run go mod tidy"; fail=1; }
 done

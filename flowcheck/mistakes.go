@@ -1,0 +1,186 @@
+package main
+
+import (
+	"go/ast"
+	"go/token"
+	"go/types"
+	"slices"
+	"strings"
+
+	"golang.org/x/tools/go/types/typeutil"
+)
+
+// checkFlowCode reports the mistakes in the declaration or the literal of a function that runs in each round.
+func (c *checker) checkFlowCode(function ast.Node) {
+	_, body := c.partsOf(function)
+	firstSinces := map[string]string{}
+	onStep := func(step *ast.FuncLit) { c.checkStep(step, function) }
+	c.walkOutsideSteps(body, onStep, func(node ast.Node) {
+		switch node := node.(type) {
+		case *ast.CallExpr:
+			c.checkEffect(node)
+			c.checkSince(node, firstSinces)
+		case *ast.RangeStmt:
+			c.checkLoop(node)
+		case *ast.DeferStmt:
+			c.checkDefer(node)
+		case *ast.ExprStmt:
+			c.checkDropped(node.X)
+		case *ast.AssignStmt:
+			for i, value := range node.Rhs {
+				if name, isName := node.Lhs[i].(*ast.Ident); isName && name.Name == "_" {
+					c.checkDropped(value)
+				}
+			}
+		}
+	})
+}
+
+func (c *checker) checkEffect(call *ast.CallExpr) {
+	found := c.summaryOfCall(call).Effect
+	if found.Function == "" {
+		return
+	}
+	callee := typeutil.Callee(c.info, call)
+	if callee == nil || strings.HasSuffix("."+found.Function, "."+callee.Name()) {
+		c.report(call, "%s %s", found.Function, found.Harm)
+		return
+	}
+	c.report(call, "%s calls %s, and that %s", callee.Name(), found.Function, found.Harm)
+}
+
+// checkSince reports a name that Since has been asked for in another place. firstPlaces has those places, by name.
+func (c *checker) checkSince(call *ast.CallExpr, firstPlaces map[string]string) {
+	for _, since := range c.sincesOf(call) {
+		first, isRepeated := firstPlaces[since.Name]
+		if !isRepeated {
+			firstPlaces[since.Name] = since.Place
+		} else if first != since.Place {
+			c.report(call, "f.Since(%q) is also asked at %s, and a flow that waits in between gets both answers; call it once, and keep its answer in a variable", since.Name, first)
+		}
+	}
+}
+
+// useIn returns the most that the code below a node does with a flow.
+func (c *checker) useIn(root ast.Node) (use flowUse) {
+	c.walkOutsideSteps(root, nil, func(node ast.Node) {
+		if call, isCall := node.(*ast.CallExpr); isCall {
+			use = max(use, c.summaryOfCall(call).Use)
+		}
+	})
+	return use
+}
+
+func (c *checker) checkLoop(loop *ast.RangeStmt) {
+	if c.hasRandomOrder(loop.X) && c.useIn(loop.Body) == makesCall {
+		c.report(loop, "a map has another order in each round of a flow, so the calls in this loop get each other's answers; loop over slices.Sorted(maps.Keys(m))")
+	}
+}
+
+// hasRandomOrder reports whether an expression is a map, or yields the keys or values of one without sorting them.
+func (c *checker) hasRandomOrder(expr ast.Expr) bool {
+	if _, isMap := c.info.TypeOf(expr).Underlying().(*types.Map); isMap {
+		return true
+	}
+	call, isCall := ast.Unparen(expr).(*ast.CallExpr)
+	if !isCall {
+		return false
+	}
+	function, isFunction := typeutil.Callee(c.info, call).(*types.Func)
+	if !isFunction || function.Pkg() == nil {
+		return false
+	}
+	keepsOrder := []string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}
+	return slices.Contains(keepsOrder, function.Pkg().Name()+"."+function.Name()) && c.hasRandomOrder(call.Args[0])
+}
+
+func (c *checker) checkDefer(statement *ast.DeferStmt) {
+	if c.useIn(statement.Call) > usesNoFlow {
+		c.report(statement, "a deferred call is not made if the flow is cancelled; clean up in f.Undo, and before the function returns nil")
+	}
+	onlySet := map[ast.Node]bool{}
+	for node := range ast.Preorder(statement) {
+		if assignment, isAssignment := node.(*ast.AssignStmt); isAssignment {
+			for _, target := range assignment.Lhs {
+				onlySet[target] = true
+			}
+		}
+		if name, isName := node.(*ast.Ident); isName && !onlySet[name] && c.isNamedErrorOutside(name, statement) {
+			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, as if it had succeeded; handle failures in f.Undo", name.Name)
+		}
+	}
+}
+
+// isNamedErrorOutside reports whether a name is the error result of a function around a statement.
+func (c *checker) isNamedErrorOutside(name *ast.Ident, statement ast.Stmt) bool {
+	variable, isVariable := c.info.Uses[name].(*types.Var)
+	if !isVariable || variable.Kind() != types.ResultVar || contains(statement, variable.Pos()) {
+		return false
+	}
+	return types.Identical(variable.Type(), types.Universe.Lookup("error").Type())
+}
+
+func (c *checker) checkDropped(expr ast.Expr) {
+	if _, isCall := ast.Unparen(expr).(*ast.CallExpr); isCall && isType(c.info.TypeOf(expr), sdkPath, "Future") {
+		c.report(expr, "this Future is dropped, so the flow succeeds even if the call fails; call Get, and handle the error")
+	}
+}
+
+// checkStep reports the variables of a function that one of its steps sets.
+func (c *checker) checkStep(step *ast.FuncLit, function ast.Node) {
+	checkTarget := func(target ast.Expr, counts func(*types.Var) bool) {
+		variable := c.variableOf(target)
+		if variable != nil && contains(function, variable.Pos()) && !contains(step, variable.Pos()) && counts(variable) {
+			c.report(target, "later rounds of a flow skip this step, so %s loses what the step sets; return the value from heddle.RunStep", variable.Name())
+		}
+	}
+	always := func(*types.Var) bool { return true }
+	for node := range ast.Preorder(step) {
+		switch node := node.(type) {
+		case *ast.AssignStmt:
+			for _, target := range node.Lhs {
+				checkTarget(target, always)
+			}
+		case *ast.IncDecStmt:
+			checkTarget(node.X, always)
+		case *ast.UnaryExpr:
+			if node.Op == token.AND { // as in row.Scan(&total)
+				checkTarget(node.X, func(variable *types.Var) bool { return c.isFirstSetIn(step, variable, function) })
+			}
+		}
+	}
+}
+
+// variableOf returns the variable of which an expression names a part, such as order for order.Items[0], or nil.
+func (c *checker) variableOf(expr ast.Expr) *types.Var {
+	switch expr := ast.Unparen(expr).(type) {
+	case *ast.Ident:
+		variable, _ := c.info.Uses[expr].(*types.Var)
+		return variable
+	case *ast.SelectorExpr:
+		return c.variableOf(expr.X)
+	case *ast.IndexExpr:
+		return c.variableOf(expr.X)
+	case *ast.StarExpr:
+		return c.variableOf(expr.X)
+	}
+	return nil
+}
+
+// isFirstSetIn reports whether a variable is declared without a value, and is first used in a step.
+func (c *checker) isFirstSetIn(step *ast.FuncLit, variable *types.Var, function ast.Node) bool {
+	isEmpty := false
+	for node := range ast.Preorder(function) {
+		switch node := node.(type) {
+		case *ast.ValueSpec:
+			isEmpty = isEmpty || contains(node, variable.Pos()) && len(node.Values) == 0
+		case *ast.Ident:
+			if c.info.Uses[node] == variable {
+				return isEmpty && contains(step, node.Pos())
+			}
+		}
+	}
+	return false
+}
+
+func contains(node ast.Node, at token.Pos) bool { return node.Pos() <= at && at < node.End() }

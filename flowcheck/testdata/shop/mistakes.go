@@ -1,0 +1,145 @@
+package shop
+
+import (
+	"context"
+	cryptorand "crypto/rand"
+	"database/sql"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"example.com/flows/helpers"
+	"github.com/google/uuid"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+var (
+	Pay    = heddle.NewKind[int, string]("pay")
+	Sell   = heddle.NewFlowKind[int, heddle.None]("sell")
+	Paid   = heddle.NewSignal[int]("paid")
+	client *heddle.Client
+	db     *sql.DB
+	prices interface {
+		Of(context.Context, string) int
+	}
+)
+
+func world(f *heddle.Flow) {
+	_ = time.Now()                              // want time.Now reads the clock
+	_ = time.Since(f.Now())                     // want time.Since reads the clock
+	time.Sleep(time.Second)                     // want use f.Sleep
+	_ = helpers.Stamp()                         // want Stamp calls time.Now, and that reads the clock
+	_ = rand.IntN(6)                            // want rand.IntN returns another value
+	_ = rand.N(6)                               // want rand.N returns another value
+	_ = cryptorand.Text()                       // want rand.Text returns another value
+	_ = uuid.NewString()                        // want uuid.NewString returns another value
+	_, _ = client.Submit(nil, Pay.Job(1))       // want heddle.Client.Submit talks to another system
+	_, _ = Pay.Call(nil, client, 1)             // want heddle.Kind.Call talks to another system
+	_, _ = db.Exec("DELETE FROM carts")         // want sql.DB.Exec talks to another system
+	_, _ = http.Get("http://shop.example/")     // want http.Get talks to another system
+	_ = prices.Of(context.Background(), "tea")  // want talks to another system
+	_ = countDown(3)                            // want countDown calls rand.Int
+	helpers.Twice(f, func() { _ = time.Now() }) // want reads the clock
+	f.Undo(func() error {
+		_ = time.Now() // want reads the clock
+		return nil
+	})
+}
+
+func countDown(n int) int {
+	if n > 0 {
+		return countDown(n - 1)
+	}
+	return rand.Int()
+}
+
+func register(w heddle.Registry) {
+	Sell.Do(w, func(*heddle.Flow, int) error {
+		_ = time.Now() // want reads the clock
+		return nil
+	})
+}
+
+type order struct {
+	flow  *heddle.Flow
+	total int
+}
+
+func (o *order) pay() {
+	_, _ = Pay.Run(o.flow, time.Now().Second()) // want reads the clock
+	_ = heddle.DoStep(o.flow, "total", func(context.Context) error {
+		o.total = 5 // want o loses what the step sets
+		return nil
+	})
+}
+
+func loops(f *heddle.Flow, cents map[string]int, o *order) {
+	for _, amount := range cents { // want a map has another order
+		_, _ = Pay.Run(f, amount)
+	}
+	for range maps.Keys(cents) { // want a map has another order
+		helpers.Task(f)
+	}
+	for range slices.Collect(maps.Values(cents)) { // want a map has another order
+		o.pay()
+	}
+	pause := func() { f.Sleep("pause", time.Second) }
+	for range cents { // want a map has another order
+		pause()
+	}
+}
+
+func steps(f *heddle.Flow, byName map[string]int) int {
+	var price, scanned, count int
+	_ = heddle.DoStep(f, "price", func(ctx context.Context) error {
+		price = 500                                               // want price loses what the step sets
+		count++                                                   // want count loses
+		byName["tea"] = 1                                         // want byName loses
+		return db.QueryRowContext(ctx, "SELECT 1").Scan(&scanned) // want scanned loses
+	})
+	_ = helpers.Step(f, "tax", func() error {
+		price += 95 // want price loses
+		return nil
+	})
+	return price + scanned + count
+}
+
+func defers(f *heddle.Flow, status *string) (err error) {
+	defer func() { // want sees a nil err
+		if err == nil {
+			*status = "done"
+		}
+	}()
+	defer setStatus(status, &err) // want sees a nil err
+	defer Pay.Run(f, -5)          // want a deferred call is not made
+	defer helpers.Task(f)         // want a deferred call is not made
+	defer func() {                // want a deferred call is not made
+		_ = heddle.DoStep(f, "clean up", func(context.Context) error { return nil })
+	}()
+	return nil
+}
+
+func setStatus(*string, *error) {}
+
+func sinces(f *heddle.Flow) {
+	const later = "charge later"
+	if !f.Since(later) {
+		_, _ = Pay.Run(f, 1)
+	}
+	f.Undo(func() error {
+		_ = f.Since("charge later") // want f.Since("charge later") is also asked at mistakes.go:
+		return nil
+	})
+	_ = helpers.IsV2(f)
+	_ = helpers.IsV2(f) // want f.Since("v2") is also asked
+	helpers.Task(f)
+	_ = f.Since("tasks") // want is also asked at helpers.go:
+}
+
+func futures(f *heddle.Flow) {
+	Pay.Start(f, 1)             // want this Future is dropped
+	_ = Paid.Tell(f, "bank", 1) // want this Future is dropped
+}
