@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 // auditedLines are the lines of the recipes above which the second release adds a call.
 var auditedLines = []string{
-	"ship = Ship.Start(", "if _, err := Charge.Run(", "change, ok := Changed.ReceiveWithin(", "if _, err := Book.Run(",
+	"ship = Ship.Start(", "if _, err := Charge.Run(", "change, ok := Changed.TakeWithin(", "if _, err := Book.Run(",
 	"_, err := Index.Run(", "_, err := Upload.Run(", "_, err := Series.Detach(", "results, err := Tool.Map(",
 }
 

@@ -1,11 +1,13 @@
 package docs
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -32,6 +34,8 @@ func TestTutorials(t *testing.T) {
 
 	t.Run("Go", func(t *testing.T) {
 		t.Parallel()
+		// This comes first, because the first run of go vet takes long, and the commands of a tutorial have a time limit.
+		checkRecipesWith(t, buildFlowcheck(t, bin))
 		checkout, err := filepath.Abs("..")
 		if err != nil {
 			t.Fatal(err)
@@ -68,6 +72,38 @@ func TestTutorials(t *testing.T) {
 			t.Errorf("the export lacks %q:\n%s", wantRow, account)
 		}
 	})
+}
+
+// buildFlowcheck builds the analyzer into a folder, and returns its path.
+func buildFlowcheck(t *testing.T, bin string) string {
+	t.Helper()
+	sources, err := filepath.Glob("../flowcheck/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, source := range sources {
+		read(t, source) // so that "go test" notices a change
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", "../flowcheck", "-ldflags=-s", "-o", bin).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return filepath.Join(bin, "flowcheck")
+}
+
+// checkRecipesWith runs the analyzer on the recipes and on one mistake, which must be all that it finds.
+func checkRecipesWith(t *testing.T, flowcheck string) {
+	t.Helper()
+	mistake := complete(t, "mistake", 1, "func _(f *heddle.Flow) { Pay.Start(f, Order{}) }\n")
+	args, dir := []string{"vet", "-vettool=" + flowcheck}, t.TempDir()
+	for i, source := range slices.Concat(granted(t, "recipes.md"), blocks(t, "recipes.md"), []string{mistake}) {
+		file := filepath.Join(dir, fmt.Sprintf("block%d.go", i))
+		write(t, file, []byte(source))
+		args = append(args, file)
+	}
+	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
+	if findings := regexp.MustCompile(`(?m)^[^#\n].*$`).FindAllString(string(out), -1); len(findings) != 1 || !strings.Contains(findings[0], "mistake:1") {
+		t.Errorf("flowcheck: %v\n%s", err, out)
+	}
 }
 
 // moduleDir returns an empty folder for the reader's module. Go's build cache goes by path, so it is the

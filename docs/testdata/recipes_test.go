@@ -138,6 +138,7 @@ func TestSaga(t *testing.T) {
 		{"cancelled", works, waits, func(s stage) { s.run.Cancel() }, heddle.Cancelled, heddle.MarkUndone, 1},
 		{"the parcel leaves during the cancel", works, cancelsAnd(nil), nil, heddle.Cancelled, heddle.MarkUndone, 0},
 		{"the cancel interrupts the shipping", works, cancelsAnd(context.Canceled), nil, heddle.Cancelled, heddle.MarkUndoFailed, 0},
+		{"the cancel interrupts the payment", cancelsAnd(context.Canceled), works, nil, heddle.Cancelled, heddle.MarkUnsure, 1},
 		{"the worker dies in the payment", cancelsAnd(sdktest.ErrWorkerLost), works, nil, heddle.Cancelled, heddle.MarkUnsure, 1},
 		{"the worker dies while shipping", works, cancelsAnd(sdktest.ErrWorkerLost), nil, heddle.Cancelled, heddle.MarkUndoFailed, 0},
 	} {
@@ -158,6 +159,29 @@ func TestSaga(t *testing.T) {
 			want(t, "refunds", len(sdktest.Calls(e, Refund)), c.refunds)
 		})
 	}
+}
+
+// A limit stands in for a machine that goes away: its queue hands out one job, and then none for a day.
+func TestJobsStayOnOneMachineUntilItIsGone(t *testing.T) {
+	e := checked(t)
+	e.PutLimit(heddle.Limit{Match: "queue/host-a", Rate: 1, Per: day})
+	Convert.Do(e, convert)
+	hosts := []string{"host-a", "host-b"}
+	Download.Handle(e, func(context.Context, string) (file LocalFile, _ error) {
+		file.Queue, hosts = hosts[0], hosts[1:]
+		return file, nil
+	})
+	var ran []string
+	for _, kind := range []heddle.Kind[LocalFile, heddle.None]{Encode, Deliver} {
+		kind.Do(e, func(ctx context.Context, _ LocalFile) error {
+			ran = append(ran, kind.Name()+"@"+heddle.JobInfo(ctx).Queue)
+			return nil
+		})
+	}
+	run := e.Submit(Convert.Job("talk.mov"))
+	e.Advance(time.Hour)
+	want(t, "jobs", ran, "[encode@host-a encode@host-b deliver@host-b]")
+	want(t, "outcome", run.Outcome(""), heddle.Succeeded)
 }
 
 func TestDetachedWork(t *testing.T) {

@@ -20,7 +20,7 @@ type letter struct{ To, Subject string }
 
 var (
 	// The series takes the reader's address, and returns the subject of the last mail that it has sent.
-	seriesKind = heddle.NewFlowKind[string, string]("drip.series")
+	seriesKind = heddle.NewFlowKind[string, string]("drip.series").Strict()
 	sendKind   = heddle.NewKind[letter, heddle.None]("drip.send", heddle.JobOptions{
 		Retry: &heddle.Retry{Attempts: 6, Backoff: heddle.Exponential, Initial: 100 * time.Millisecond, Max: time.Second},
 	})

@@ -13,7 +13,7 @@ const Ship = job<{ order: number; reservations: string[] }, string>("ship");
 const SoldOut = errorType("sold-out");
 
 const Cart = z.object({ items: z.array(z.string().regex(/^\P{Cc}{1,100}$/u)).min(1).max(20) });
-const Order = flow("order", { args: Cart.extend({ id: z.number() }) });
+const Order = flow("order", { strict: true, args: Cart.extend({ id: z.number() }) });
 const Paid = signal("paid", { value: z.object({ method: z.string() }) });
 
 const orderHandler = Order.handle(async (f, { id, items }) => {

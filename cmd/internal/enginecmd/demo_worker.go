@@ -24,7 +24,7 @@ func workDemo(ctx context.Context, url string, log *slog.Logger) error {
 	for _, kind := range []string{demoPrepare, demoImage, demoMail, demoReport} {
 		heddle.NewKind[demoArgs, demoResult](kind).Handle(w, runDemo)
 	}
-	heddle.NewFlowKind[string, string](demoFollow).Handle(w, followUp)
+	heddle.NewFlowKind[string, string](demoFollow).Strict().Handle(w, followUp)
 	return w.Run(ctx)
 }
 
@@ -45,8 +45,8 @@ func followUp(f *heddle.Flow, reader string) (string, error) {
 	}
 	state = "waiting for an answer"
 	name := "last call"
-	if _, ok := heddle.NewSignal[any]("answer").ReceiveWithin(f, 30*time.Second); ok {
-		f.Reply("thank you", nil)
+	if answer, ok := heddle.NewSignal[any]("answer").TakeWithin(f, 30*time.Second); ok {
+		answer.Reply("thank you", nil)
 		name = "confirmation"
 	}
 	state = "done"

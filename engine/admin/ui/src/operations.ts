@@ -43,7 +43,7 @@ const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
   ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", ofFlows: "Each goes on from where it has ended.", on: ["failed", "cancelled"] },
-  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow that is stuck, and the failing jobs inside a flow, are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
+  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow gets its next round, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
   ACTION_RETRY_FROM: {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
     text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
