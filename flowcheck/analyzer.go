@@ -25,8 +25,10 @@ type checker struct {
 
 	declarations map[*types.Func]*ast.FuncDecl
 	// closures has the function literals that are assigned to variables.
-	closures  map[types.Object]*ast.FuncLit
-	summaries map[ast.Node]*summary // by declaration or literal
+	closures map[types.Object]*ast.FuncLit
+	// stepHelpers are the local ones among them that only steps use.
+	stepHelpers map[*ast.FuncLit]bool
+	summaries   map[ast.Node]*summary // by declaration or literal
 
 	silenced []span
 	reported map[finding]bool
@@ -49,10 +51,11 @@ func checkPackage(pass *analysis.Pass) (any, error) {
 	}
 	c := &checker{
 		pass: pass, info: pass.TypesInfo, declarations: map[*types.Func]*ast.FuncDecl{}, closures: map[types.Object]*ast.FuncLit{},
-		summaries: map[ast.Node]*summary{}, reported: map[finding]bool{},
+		stepHelpers: map[*ast.FuncLit]bool{}, summaries: map[ast.Node]*summary{}, reported: map[finding]bool{},
 	}
 	for _, file := range pass.Files {
 		c.indexFunctions(file)
+		c.indexStepHelpers(file)
 		c.indexSilenced(file)
 	}
 	for _, file := range pass.Files {
@@ -108,6 +111,25 @@ func (c *checker) indexFunctions(file *ast.File) {
 	}
 }
 
+// indexStepHelpers needs the closures of the file.
+func (c *checker) indexStepHelpers(file *ast.File) {
+	ast.PreorderStack(file, nil, func(node ast.Node, outer []ast.Node) bool {
+		name, _ := node.(*ast.Ident)
+		variable := c.info.Uses[name]
+		if variable == nil || c.closures[variable] == nil || variable.Parent() == c.pass.Pkg.Scope() {
+			return true
+		}
+		isInStep := slices.ContainsFunc(outer, func(around ast.Node) bool {
+			literal, isLiteral := around.(*ast.FuncLit)
+			return isLiteral && takesContext(c.signatureOf(literal)) && !contains(literal, variable.Pos())
+		})
+		helper := c.closures[variable]
+		wasInSteps, isKnown := c.stepHelpers[helper]
+		c.stepHelpers[helper] = isInStep && (wasInSteps || !isKnown)
+		return true
+	})
+}
+
 // indexSilenced finds the code that comments have silenced.
 func (c *checker) indexSilenced(file *ast.File) {
 	lines := c.pass.Fset.File(file.Pos())
@@ -121,6 +143,7 @@ func (c *checker) indexSilenced(file *ast.File) {
 			documented[node.Doc] = node
 		default:
 			hasCode[lineOf(node.Pos())] = true
+			hasCode[lineOf(node.End())] = true
 		}
 	}
 	for _, group := range file.Comments {

@@ -13,6 +13,7 @@ const (
 	readsClock  = "reads the clock, which differs in each round of a flow; use f.Now, or a step"
 	waitsInVain = "waits anew in each round of a flow; use f.Sleep, or f.First with heddle.For"
 	isRandom    = "returns another value in each round of a flow; call it in a step, and return the value"
+	usesFiles   = "uses the files of whichever worker has the round, in each round of a flow; call it in a step or a job"
 	isClient    = "talks to another system again in each round of a flow; call it in a step or a job"
 )
 
@@ -31,6 +32,7 @@ var libraryEffects = []struct {
 	{regexp.MustCompile(`/(ulid\.Make|xid\.New|ksuid\.New|ksuid\.NewRandom)$`), isRandom},
 	{regexp.MustCompile(`^net/http\.(Client\.)?(Do|Get|Head|Post|PostForm)$`), isClient},
 	{regexp.MustCompile(`^database/sql\.(DB|Tx|Stmt)\.(Begin|Commit|Exec|Ping|Query|QueryRow)$`), isClient},
+	{regexp.MustCompile(`^os\.(Create|Mkdir|MkdirAll|Open|OpenFile|ReadDir|ReadFile|Remove|RemoveAll|Rename|Stat|WriteFile)$`), usesFiles},
 	{regexp.MustCompile(`^(net\.Dial\w*|net/smtp\.SendMail|os/exec\.Cmd\.(Run|Start|Output|CombinedOutput))$`), isClient},
 }
 

@@ -20,6 +20,7 @@ func (c *checker) checkFlowCode(function ast.Node) {
 		case *ast.CallExpr:
 			c.checkEffect(node)
 			c.checkSince(node, firstSinces)
+			c.checkMethodsAsSteps(node, function)
 		case *ast.RangeStmt:
 			c.checkLoop(node)
 		case *ast.DeferStmt:
@@ -87,25 +88,20 @@ func (c *checker) hasRandomOrder(expr ast.Expr) bool {
 		return false
 	}
 	function, isFunction := typeutil.Callee(c.info, call).(*types.Func)
-	if !isFunction || function.Pkg() == nil {
+	if !isFunction {
 		return false
 	}
 	keepsOrder := []string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}
-	return slices.Contains(keepsOrder, function.Pkg().Name()+"."+function.Name()) && c.hasRandomOrder(call.Args[0])
+	return slices.Contains(keepsOrder, function.Origin().FullName()) && c.hasRandomOrder(call.Args[0])
 }
 
 func (c *checker) checkDefer(statement *ast.DeferStmt) {
 	if c.useIn(statement.Call) > usesNoFlow {
 		c.report(statement, "a deferred call is not made if the flow is cancelled; clean up in f.Undo, and before the function returns nil")
 	}
-	onlySet := map[ast.Node]bool{}
+	onlySet := assignedIn(statement)
 	for node := range ast.Preorder(statement) {
-		if assignment, isAssignment := node.(*ast.AssignStmt); isAssignment {
-			for _, target := range assignment.Lhs {
-				onlySet[target] = true
-			}
-		}
-		if name, isName := node.(*ast.Ident); isName && !onlySet[name] && c.isNamedErrorOutside(name, statement) {
+		if name, isName := node.(*ast.Ident); isName && !slices.Contains(onlySet, ast.Expr(name)) && c.isNamedErrorOutside(name, statement) {
 			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, as if it had succeeded; handle failures in f.Undo", name.Name)
 		}
 	}
@@ -121,34 +117,65 @@ func (c *checker) isNamedErrorOutside(name *ast.Ident, statement ast.Stmt) bool 
 }
 
 func (c *checker) checkDropped(expr ast.Expr) {
-	if _, isCall := ast.Unparen(expr).(*ast.CallExpr); isCall && isType(c.info.TypeOf(expr), sdkPath, "Future") {
-		c.report(expr, "this Future is dropped, so the flow succeeds even if the call fails; call Get, and handle the error")
+	call, isCall := ast.Unparen(expr).(*ast.CallExpr)
+	if !isCall {
+		return
+	}
+	if isType(c.info.TypeOf(call), sdkPath, "Future") {
+		c.report(call, "this Future is dropped, so the flow succeeds even if the call fails; call Get, and handle the error")
+	}
+	if function, isFunction := typeutil.Callee(c.info, call).(*types.Func); isFunction && isSDK(function.Pkg()) && strings.HasPrefix(nameOf(function), "FlowKind.Again") {
+		c.report(call, "%s has no effect unless the function of the flow returns it", function.Name())
 	}
 }
 
 // checkStep reports the variables of a function that one of its steps sets.
 func (c *checker) checkStep(step *ast.FuncLit, function ast.Node) {
-	checkTarget := func(target ast.Expr, counts func(*types.Var) bool) {
-		variable := c.variableOf(target)
-		if variable != nil && contains(function, variable.Pos()) && !contains(step, variable.Pos()) && counts(variable) {
-			c.report(target, "later rounds of a flow skip this step, so %s loses what the step sets; return the value from heddle.RunStep", variable.Name())
+	targets := assignedIn(step)
+	for node := range ast.Preorder(step) {
+		address, isUnary := node.(*ast.UnaryExpr)
+		if isUnary && address.Op == token.AND && c.isFirstSetIn(step, c.variableOf(address.X), function) { // as in row.Scan(&total)
+			targets = append(targets, address.X)
 		}
 	}
-	always := func(*types.Var) bool { return true }
-	for node := range ast.Preorder(step) {
+	for _, target := range targets {
+		if variable := c.variableOf(target); variable != nil && !contains(step, variable.Pos()) {
+			c.reportIfSetByStep(target, function)
+		}
+	}
+}
+
+// checkMethodsAsSteps is checkStep for the arguments of a call such as heddle.DoStep(f, "load", order.load).
+func (c *checker) checkMethodsAsSteps(call *ast.CallExpr, function ast.Node) {
+	for _, arg := range call.Args {
+		selector, isSelector := arg.(*ast.SelectorExpr)
+		if !isSelector || !takesContext(c.signatureOf(selector)) {
+			continue
+		}
+		if method, isMethod := c.info.Uses[selector.Sel].(*types.Func); isMethod && c.summaryOfFunction(method).SetsReceiver {
+			c.reportIfSetByStep(selector.X, function)
+		}
+	}
+}
+
+// reportIfSetByStep takes what a step sets, and reports it if it belongs to a variable of the function.
+func (c *checker) reportIfSetByStep(target ast.Expr, function ast.Node) {
+	if variable := c.variableOf(target); variable != nil && contains(function, variable.Pos()) {
+		c.report(target, "later rounds of a flow skip this step, so %s loses what the step sets; return the value from heddle.RunStep", variable.Name())
+	}
+}
+
+// assignedIn returns the expressions to which the code below a node assigns.
+func assignedIn(root ast.Node) (targets []ast.Expr) {
+	for node := range ast.Preorder(root) {
 		switch node := node.(type) {
 		case *ast.AssignStmt:
-			for _, target := range node.Lhs {
-				checkTarget(target, always)
-			}
+			targets = append(targets, node.Lhs...)
 		case *ast.IncDecStmt:
-			checkTarget(node.X, always)
-		case *ast.UnaryExpr:
-			if node.Op == token.AND { // as in row.Scan(&total)
-				checkTarget(node.X, func(variable *types.Var) bool { return c.isFirstSetIn(step, variable, function) })
-			}
+			targets = append(targets, node.X)
 		}
 	}
+	return targets
 }
 
 // variableOf returns the variable of which an expression names a part, such as order for order.Items[0], or nil.
@@ -167,8 +194,11 @@ func (c *checker) variableOf(expr ast.Expr) *types.Var {
 	return nil
 }
 
-// isFirstSetIn reports whether a variable is declared without a value, and is first used in a step.
+// isFirstSetIn reports whether a variable is declared without a value, and is first used in a step. The variable may be nil.
 func (c *checker) isFirstSetIn(step *ast.FuncLit, variable *types.Var, function ast.Node) bool {
+	if variable == nil {
+		return false
+	}
 	isEmpty := false
 	for node := range ast.Preorder(function) {
 		switch node := node.(type) {

@@ -23,6 +23,8 @@ type summary struct {
 	Sinces []sincePlace
 	// ReturnedSince is the name of the Since whose answer it only hands on. Each call of it is then a place of that Since.
 	ReturnedSince string
+	// SetsReceiver is true of a method that assigns to a part of its receiver.
+	SetsReceiver bool
 	// StepParams are the indexes of the parameters that it calls only inside a step.
 	StepParams []int
 }
@@ -67,6 +69,10 @@ func (c *checker) summaryOfCall(call *ast.CallExpr) *summary {
 	if !isFunction {
 		return summaryOfSignature(types.ExprString(call.Fun), c.signatureOf(call.Fun))
 	}
+	return c.summaryOfFunction(function)
+}
+
+func (c *checker) summaryOfFunction(function *types.Func) *summary {
 	function = function.Origin()
 	if declaration := c.declarations[function]; declaration != nil {
 		return c.summaryOfBody(declaration)
@@ -117,6 +123,11 @@ func (c *checker) summaryOfBody(function ast.Node) *summary {
 		s.Effect = effect{}
 	}
 	s.ReturnedSince = c.returnedSince(body)
+	if receiver := signature.Recv(); receiver != nil {
+		_, isPointer := receiver.Type().(*types.Pointer)
+		isOfReceiver := func(target ast.Expr) bool { return c.variableOf(target) == receiver && !c.isSilenced(target) }
+		s.SetsReceiver = isPointer && slices.ContainsFunc(assignedIn(body), isOfReceiver)
+	}
 	for i, param := range slices.Collect(signature.Params().Variables()) {
 		if _, isFunction := param.Type().Underlying().(*types.Signature); isFunction && s.IsFlowCode && !usedOutsideSteps[param] {
 			s.StepParams = append(s.StepParams, i)
@@ -152,7 +163,7 @@ func (c *checker) walkOutsideSteps(root ast.Node, onStep func(*ast.FuncLit), vis
 		if node == nil || isLiteral && takesFlow(c.signatureOf(literal)) {
 			return false
 		}
-		if passedAsStep[node] || isLiteral && takesContext(c.signatureOf(literal)) {
+		if passedAsStep[node] || c.stepHelpers[literal] || isLiteral && takesContext(c.signatureOf(literal)) {
 			if isLiteral && onStep != nil {
 				onStep(literal)
 			}

@@ -47,7 +47,7 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 }
 
 // Strict returns the kind with a rule that protects open flows from releases. Use it for every kind. A flow that is
-// past a line makes no new call there, and does not succeed. If it has an undo function, it does not fail there either. It is stuck
+// past a line makes no new call there, and does not succeed. If it has an undo function, it does not fail above stored work either. It is stuck
 // until the code is restored, or the change is wrapped in [Flow.Since]. So a renamed step does not run twice.
 // The rule holds where the function is registered with the kind that Strict returns.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {

@@ -122,9 +122,18 @@ func decodeOrExitStuck[R any](c *round.Call, stored []byte) R {
 	return v
 }
 
+// asReplayed returns a copy of the job that is not refused for arguments which JSON empties. An earlier release may have
+// stored its call, and that flow has to go on. If the call is new, the job itself is refused when it is added.
+func (j Job) asReplayed() *Job {
+	if jsonvalue.IsEmptied(j.err) {
+		j.err = nil
+	}
+	return &j
+}
+
 // callKeyOf checks a job, and returns the key of the call that starts it.
 func callKeyOf(f *Flow, job *Job, t heddlev1.CallType) round.CallKey {
-	if err := job.check(); err != nil {
+	if err := job.asReplayed().check(); err != nil {
 		f.round.ExitStuck("%v", err)
 	}
 	key := round.CallKey{Name: cmp.Or(job.opts.Name, strings.ReplaceAll(job.kind, "/", "-")), IsExact: job.hasOwnName, Type: t, Kind: job.kind}

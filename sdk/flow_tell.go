@@ -57,7 +57,7 @@ func (s Signal[T]) TellParent(f *Flow, value T, opts ...TellOptions) *Future[str
 // TellOrStart is [Signal.Tell] for the run that holds the unique key of a flow, and starts the flow if no run does. As with
 // [Signal.PostOrStart], a message that the run leaves unread starts another run.
 func (s Signal[T]) TellOrStart(f *Flow, flow Job, value T, opts ...TellOptions) *Future[string] {
-	if err := flow.checkStartedByMessage(); err != nil {
+	if err := flow.asReplayed().checkStartedByMessage(); err != nil {
 		f.round.ExitStuck("tell %s: %v", s.name, err)
 	}
 	return s.tell(f, &recipient{start: &flow}, value, opts)

@@ -37,6 +37,8 @@ const (
 	FindingDropsField FindingType = "drops field"
 	// FindingUndoesOtherWork means that a flow with undo functions has started a named child with other arguments than it has now.
 	FindingUndoesOtherWork FindingType = "undoes other work"
+	// FindingSkipsWork means that a strict flow would leave out a stored step or child, as after the rollback of a Since.
+	FindingSkipsWork FindingType = "skips work"
 	// FindingChanged means that a wait or arguments differ from the stored ones, and that the flow would go on.
 	FindingChanged FindingType = "changed"
 	// FindingUnreached means that the function would leave out a stored call.

@@ -86,7 +86,7 @@ func (v *Views) Flow(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceG
 		resp.Waiting = wait.text
 		resp.Signals = wait.signals
 	}
-	if err := v.showFlowCalls(ctx, id, req, head.Unreached, resp, now); err != nil {
+	if err := v.showFlowCalls(ctx, id, req, row.Flags, head.Unreached, resp, now); err != nil {
 		return nil, err
 	}
 	if err := v.showFlowMessages(ctx, id, req, head.Passed, resp); err != nil {

@@ -21,8 +21,8 @@ import (
 )
 
 // showFlowCalls adds a page of a flow's calls to the response. unreached has the places of the stored
-// calls that lie ahead of the flow's last round.
-func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, unreached []int32, resp *heddlev1.FlowServiceGetResponse, now time.Time) error {
+// calls that lie ahead of the flow's last round. flags are those of its row.
+func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.FlowServiceGetRequest, flags int32, unreached []int32, resp *heddlev1.FlowServiceGetResponse, now time.Time) error {
 	limit, maxBytes, err := flowLimit("max_calls", req.GetMaxCalls())
 	if err != nil {
 		return err
@@ -40,12 +40,14 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 	byPlace := map[int32]*heddlev1.FlowCall{}
 	byNode := map[int32]*heddlev1.FlowCall{}
 	var nodes []int32
+	// A strict flow also stores a step that a cancel or a pause then keeps from beginning.
+	mayHaveLostStep := flags&(tables.FlagCutOff|tables.FlagCancelled) != 0 || resp.Job.GetMark() > heddlev1.Mark_MARK_UNDONE
 	for _, r := range rows {
 		stored, err := tables.DecodeCall(r.Body, r.Notes)
 		if err != nil {
 			return fmt.Errorf("calls of flow %s: %w", id, err)
 		}
-		c := callFromStored(stored, resp, maxBytes)
+		c := callFromStored(stored, resp, maxBytes, mayHaveLostStep)
 		c.Node = r.Child
 		if c.Node != 0 && !stored.GetUnfilled() {
 			c.Result = r.Result
@@ -122,7 +124,7 @@ func (v *Views) showChildTroubles(ctx context.Context, id uid.Workflow, byNode m
 
 // callFromStored converts a stored call to a call of the API. Its state may depend on that of its flow,
 // which resp has. A result above maxBytes is left out.
-func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, maxBytes int32) *heddlev1.FlowCall {
+func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, maxBytes int32, mayHaveLostStep bool) *heddlev1.FlowCall {
 	call := &heddlev1.FlowCall{
 		Place:      c.GetPlace(),
 		Name:       c.GetName(),
@@ -147,9 +149,9 @@ func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, max
 		call.Result = c.GetResult()
 	}
 	if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP && c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
-		// A strict flow stores a step before it begins. If that has neither an answer nor an error, its attempt was lost.
+		// A strict flow stores a step before it begins. If that has neither an answer nor an error, its attempt may have been lost.
 		unanswered := c.GetOutcome() == 0 && c.GetError() == "" && resp.Job.State != heddlev1.State_STATE_RUNNING
-		call.MayHaveRun = unanswered || c.GetNotes().GetCutOff()
+		call.MayHaveRun = unanswered && mayHaveLostStep || c.GetNotes().GetCutOff()
 	}
 	switch {
 	case c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO:

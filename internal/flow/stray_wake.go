@@ -9,7 +9,7 @@ import "time"
 const StrayWakeGap = time.Minute
 
 // NextStrayWake returns when a stray message that comes now wakes its flow. last is the previous result for that flow, or zero.
-// The wake is put off and never dropped, because a worker with the old code may have got the last one.
+// A wake that comes too soon is put off, because a worker with the old code may have got the last one.
 func NextStrayWake(last, now time.Time) time.Time {
 	switch next := last.Add(StrayWakeGap); {
 	case last.After(now):

@@ -3,6 +3,7 @@ package sdktest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -114,6 +115,28 @@ func TestSilentMistakesBecomeWarningsWithTheirLine(t *testing.T) {
 	}
 }
 
+// hiddenPrice has no content at first, as if an earlier release had stored it. It gets some in the second round.
+type hiddenPrice struct{ cents int }
+
+func TestEmptiedArgumentsAreRefusedOnlyInNewCalls(t *testing.T) {
+	d, price := newDeployment(t), hiddenPrice{}
+	bill := heddle.NewKind[hiddenPrice, heddle.None]("bill")
+	sdktest.Stub(d.Engine, bill, heddle.None{})
+	d.deploy(func(f *heddle.Flow, _ int) error {
+		f.Publish(&price)
+		_, errRun := bill.Run(f, price)
+		_, errMap := bill.Map(f, []hiddenPrice{price})
+		_, errDetach := bill.Detach(f, price)
+		f.Sleep("wait", time.Hour)
+		_ = d.step(f, fmt.Sprint(errors.Join(errRun, errMap, errDetach)))
+		_, err := bill.Run(f, price)
+		return err
+	})
+	price.cents = 500
+	d.Advance(time.Hour)
+	d.isStuck("hiddenPrice would arrive empty", "<nil>")
+}
+
 func TestAwaitingARunWithoutAResultWarns(t *testing.T) {
 	d := newDeployment(t)
 	sdktest.Stub(d.Engine, decline, heddle.None{})
@@ -211,6 +234,20 @@ func TestThePreviewNamesWhatAReleaseChanges(t *testing.T) {
 				t.Errorf("%v\n%v", report.Err(), report)
 			}
 		})
+	}
+}
+
+// The same happens if a Since that has moved the payment is rolled back, or is removed too early.
+func TestThePreviewFailsIfAStrictFlowWouldLeaveOutItsPayment(t *testing.T) {
+	d := newDeployment(t)
+	d.kind = d.kind.Strict()
+	d.lines("pay", "wait")
+	d.kind.Do(d, func(f *heddle.Flow, _ int) error {
+		f.Sleep("wait", time.Hour)
+		return d.step(f, "pay late")
+	})
+	if report := d.Preview(); report.Err() == nil || !slices.Equal(typesOf(report.Findings), []heddle.FindingType{heddle.FindingSkipsWork}) {
+		t.Errorf("%v\n%v", report.Err(), report)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -74,6 +75,18 @@ func (o *order) pay() {
 		o.total = 5 // want o loses what the step sets
 		return nil
 	})
+}
+
+func (o *order) load(context.Context) error {
+	o.total = 500
+	return nil
+}
+
+func methodAsStep(f *heddle.Flow) {
+	var o order
+	_ = heddle.DoStep(f, "load", o.load) // want o loses what the step sets
+	_, _ = os.ReadFile("prices.csv")     // want os.ReadFile uses the files
+	Sell.Again(o.total)                  // want Again has no effect
 }
 
 func loops(f *heddle.Flow, cents map[string]int, o *order) {

@@ -21,6 +21,8 @@ func handler(context.Context) (time.Time, error) { return time.Now(), nil }
 
 func inSteps(f *heddle.Flow, request struct{ Cents int }) {
 	_, _ = heddle.RunStep(f, "now", handler)
+	stamp := func() string { return time.Now().String() }
+	_, _ = heddle.RunStep(f, "stamp", func(context.Context) (string, error) { return stamp(), nil })
 	_ = helpers.Step(f, "dice", func() error { return errors.New(time.Now().String()) })
 	seed, _ := heddle.RunStep(f, "seed", func(ctx context.Context) (seed uint64, err error) {
 		attempts++
@@ -69,6 +71,10 @@ func silenced(f *heddle.Flow) {
 	_ = helpers.Excused()
 	Pay.Start(f, 1) //flowcheck:ignore Nothing depends on it.
 	_ = time.Now()  // want reads the clock
+	f.Undo(func() error {
+		return nil
+	}) //flowcheck:ignore
+	_ = time.Now() // want reads the clock
 	//flowcheck:ignore
 	Pay.Start(f, 2)
 	_ = time.Now() // want reads the clock

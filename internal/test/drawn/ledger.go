@@ -430,7 +430,7 @@ func (c *Case) checkPreview(flows map[string]Flow) {
 		return
 	}
 	warns := func(f heddle.Finding) bool {
-		return f.Type != heddle.FindingChanged && f.Type != heddle.FindingUnreached && f.Type != heddle.FindingUnsureIfCancelled
+		return !slices.Contains([]heddle.FindingType{heddle.FindingChanged, heddle.FindingSkipsWork, heddle.FindingUnreached, heddle.FindingUnsureIfCancelled}, f.Type)
 	}
 	for _, path := range slices.Sorted(maps.Keys(p.before)) {
 		before, now := p.before[path], flows[path]

@@ -1,6 +1,7 @@
 package usertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -96,6 +97,40 @@ func TestARoundDoesNotWaitForJobs(t *testing.T) {
 	p.ends(stepsRun, heddle.Succeeded)
 	if _, most := running.counts(); most != 2 || steps.Load() != flowsWithSteps {
 		t.Errorf("%d steps have run, and at most %d steps and jobs at once", steps.Load(), most)
+	}
+}
+
+// The flows go on until the jobs have run, so their steps always stand in line.
+func TestABacklogOfStepsDoesNotKeepOutJobs(t *testing.T) {
+	p := open(t)
+	busy, mail := heddle.NewFlowKind[int, heddle.None]("busy").Strict(), heddle.NewKind[int, heddle.None]("mail")
+	var running crowd
+	var steps atomic.Int32
+	p.work(heddle.WorkerConfig{Slots: 2}, func(w *heddle.Worker) {
+		mail.Do(w, func(context.Context, int) error {
+			running.enter()()
+			return nil
+		})
+		busy.Do(w, func(f *heddle.Flow, n int) error {
+			err := heddle.DoStep(f, "step", func(context.Context) error {
+				running.enter()()
+				steps.Add(1)
+				return nil
+			})
+			return cmp.Or(err, busy.Again(n))
+		})
+	})
+	flows, mails := heddle.NewWorkflow("flows"), heddle.NewWorkflow("mails")
+	for n := range 50 {
+		flows.Add(busy.Job(n))
+		mails.Add(mail.Job(n))
+	}
+	flowsRun := p.submit(flows)
+	p.until("the steps to stand in line", func() bool { return steps.Load() > 10 })
+	p.ends(p.submit(mails), heddle.Succeeded)
+	p.ok(flowsRun.Cancel(p.ctx))
+	if _, most := running.counts(); most > 2 {
+		t.Errorf("%d steps and jobs ran at once", most)
 	}
 }
 

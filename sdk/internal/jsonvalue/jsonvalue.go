@@ -7,8 +7,10 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -16,7 +18,18 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Marshal is json.Marshal, but returns an error if a part of the value that has content would arrive empty, or not at all.
+// EmptiedError says that a part of a value which has content would arrive empty, or not at all.
+type EmptiedError string
+
+func (e EmptiedError) Error() string { return string(e) }
+
+// IsEmptied reports whether an error is or wraps an EmptiedError.
+func IsEmptied(err error) bool {
+	_, isEmptied := errors.AsType[EmptiedError](err)
+	return isEmptied
+}
+
+// Marshal is json.Marshal, but may also return an EmptiedError. The JSON then comes with it, since earlier releases have stored that.
 func Marshal(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil || v == nil {
@@ -29,10 +42,7 @@ func Marshal(v any) ([]byte, error) {
 	}
 	var found losses
 	found.walk(reflect.ValueOf(v))
-	if found.emptied != nil {
-		return nil, found.emptied
-	}
-	return body, nil
+	return body, found.emptied
 }
 
 // reportedFields has the results that NewlyDroppedField has returned.
@@ -56,13 +66,24 @@ func NewlyDroppedField(v any) string {
 type losses struct {
 	emptied error
 	dropped string
+
+	depth     int
+	isTooDeep bool
 }
 
-// walk visits the parts of a value that encoding/json writes. That has accepted the value, so they have no cycle.
+// maxDepth ends the walk of a cycle through fields that JSON leaves out because their names clash.
+const maxDepth = 10_000
+
+// walk visits the parts of a value that encoding/json writes.
 func (l *losses) walk(v reflect.Value) {
-	if l.emptied != nil || !v.IsValid() || encodesItself(v.Type(), v.CanAddr()) {
+	if l.depth == maxDepth {
+		l.isTooDeep = true
+	}
+	if l.emptied != nil || l.isTooDeep || !v.IsValid() || encodesItself(v.Type(), v.CanAddr()) {
 		return
 	}
+	l.depth++
+	defer func() { l.depth-- }()
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		l.walk(v.Elem())
@@ -89,45 +110,64 @@ func canHoldStructs(t reflect.Type) bool {
 
 func (l *losses) walkStruct(v reflect.Value) {
 	if message := asMessage(v); message != nil && isLostInJSON(message) {
-		l.emptied = fmt.Errorf("encoding/json cannot carry this %v, which is a protobuf message; pass the result of protojson.Marshal as a json.RawMessage", v.Type())
+		l.emptied = EmptiedError(fmt.Sprintf("encoding/json cannot carry this %v, which is a protobuf message; pass the result of protojson.Marshal as a json.RawMessage", v.Type()))
 		return
 	}
-	hasOwnFields, hiddenField := l.walkFields(v)
+	hasOwnFields, hiddenField := l.walkFields(v, nil)
 	switch {
 	case hiddenField == "" || l.emptied != nil:
 	case hasOwnFields && l.dropped == "":
 		l.dropped = hiddenField
 	case !hasOwnFields && encodesItself(v.Type(), true):
-		l.emptied = fmt.Errorf("a %v would arrive empty, because only a pointer to it has a JSON form; use a pointer", v.Type())
+		l.emptied = EmptiedError(fmt.Sprintf("a %v would arrive empty, because only a pointer to it has a JSON form; use a pointer", v.Type()))
 	case !hasOwnFields:
-		l.emptied = fmt.Errorf(`a %v would arrive empty, because JSON leaves out unexported fields; export them, or leave the value out with the tag json:"-"`, v.Type())
+		l.emptied = EmptiedError(fmt.Sprintf(`a %v would arrive empty, because JSON leaves out unexported fields; export them, or leave the value out with the tag json:"-"`, v.Type()))
 	}
 }
 
 // walkFields walks the fields of a struct, with those of the structs that it embeds. It reports whether JSON has any of them, and names
-// an unexported one that is set.
-func (l *losses) walkFields(v reflect.Value) (hasOwnFields bool, hiddenField string) {
-	if isBookkeeping(v.Type()) {
+// an unexported one that is set. outer has the structs that embed this one.
+func (l *losses) walkFields(v reflect.Value, outer []reflect.Type) (hasOwnFields bool, hiddenField string) {
+	if isBookkeeping(v.Type()) || slices.Contains(outer, v.Type()) {
 		return false, ""
 	}
 	isMessage := reflect.PointerTo(v.Type()).Implements(messageType)
 	for field, value := range v.Fields() {
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		inner := reflect.Indirect(value)
+		isEmbeddedStruct := field.Anonymous && inner.Kind() == reflect.Struct
 		switch {
 		case field.Tag.Get("json") == "-":
-		case field.Anonymous && name == "" && inner.Kind() == reflect.Struct:
-			hasPromoted, hidden := l.walkFields(inner)
+		case isEmbeddedStruct && nameInTag(field) == "":
+			hasPromoted, hidden := l.walkFields(inner, append(outer, v.Type()))
 			hasOwnFields = hasOwnFields || hasPromoted
 			hiddenField = cmp.Or(hiddenField, hidden)
-		case field.IsExported():
+		case field.IsExported() || isEmbeddedStruct:
 			hasOwnFields = true
-			l.walk(value)
+			if !isShadowed(field, outer) {
+				l.walk(value)
+			}
 		case hiddenField == "" && !isMessage && !isBookkeeping(field.Type) && !value.IsZero():
 			hiddenField = v.Type().String() + "." + field.Name
 		}
 	}
 	return hasOwnFields, hiddenField
+}
+
+func nameInTag(field reflect.StructField) string {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return name
+}
+
+// isShadowed reports whether JSON has a field of an outer struct in the place of this one.
+func isShadowed(field reflect.StructField, outer []reflect.Type) bool {
+	for _, t := range outer {
+		for other := range t.Fields() {
+			if other.IsExported() && cmp.Or(nameInTag(other), other.Name) == cmp.Or(nameInTag(field), field.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isBookkeeping reports whether a type holds nothing that anybody would send, such as a mutex.

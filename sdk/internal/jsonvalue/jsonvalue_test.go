@@ -31,6 +31,23 @@ type withCache struct {
 
 type embedding struct{ withCache }
 
+type failure struct{ Err error }
+
+type shadowing struct {
+	failure
+	Err string
+}
+
+type tagged struct {
+	withCache `json:"order"`
+}
+
+type ring struct {
+	*ring
+	cache int
+	ID    string
+}
+
 // filledDynamic is like a message of the opaque API: it keeps its values out of exported fields.
 func filledDynamic() *dynamicpb.Message {
 	message := dynamicpb.NewMessage((&durationpb.Duration{}).ProtoReflect().Descriptor())
@@ -43,9 +60,12 @@ func TestValuesThatArriveWholeKeepTheirBytes(t *testing.T) {
 	locked := &guarded{Count: 1}
 	locked.mu.Lock()
 	defer locked.mu.Unlock()
+	cycle := &ring{cache: 1}
+	cycle.ring = cycle
 	for _, value := range []any{
 		nil, 1, "{}", struct{}{}, map[string]struct{}{"a": {}}, money{}, []money{{}}, (*money)(nil), locked,
 		time.Now(), big.NewInt(5), netip.MustParseAddr("127.0.0.1"), json.RawMessage("{}"), withCache{"a", 1}, embedding{withCache{"a", 1}},
+		shadowing{failure{errors.New("no")}, "no"}, tagged{withCache{ID: "a"}}, cycle,
 		durationpb.New(time.Minute), &emptypb.Empty{}, &heddlev1.NodeSpec{}, &heddlev1.JobSpec{Kind: "mail"},
 		struct {
 			Price money `json:"-"`

@@ -327,8 +327,12 @@ func (c *Call) NoteOtherArgs(isExact bool, difference string) {
 		r.previewOtherArgs(c, difference)
 		return
 	}
-	c.ExitUnreadable("the call %[1]q was started with other arguments than it has now: %s; if it is still the same work, give it the Name %[1]q, which also heals a rollback; "+
-		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", c.GetName(), difference)
+	wayOut := fmt.Sprintf("if it is still the same work, give it the Name %q, which also heals a rollback", c.GetName())
+	if c.GetUndo() {
+		wayOut += "; to run it with the new arguments, give it another Name"
+	}
+	c.ExitUnreadable("the call %q was started with other arguments than it has now: %s; %s; "+
+		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", c.GetName(), difference, wayOut)
 }
 
 // Start returns the call that starts a child. It never waits, and does not stop a halted function:

@@ -43,6 +43,8 @@ const (
 	DropsField
 	// SplitSince means that one name of a Since is false in one line and true in another.
 	SplitSince
+	// SkipsWork is Unreached for a step or a child of a strict flow. The code may do the same work further down, under another name.
+	SkipsWork
 )
 
 // Finding is one thing that a release would do to a flow. The text is the same for all flows that it would do that to.
@@ -139,7 +141,7 @@ func (p *preview) addFinding(kind FindingKind, text string) {
 		return
 	}
 	// Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
-	certain := p.guesses == 0 || kind == SplitSince || kind == Stuck && p.caughtUp && !p.hasLateCall
+	certain := p.guesses == 0 || kind == SplitSince || kind == SkipsWork || kind == Stuck && p.caughtUp && !p.hasLateCall
 	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
 		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)
@@ -262,7 +264,11 @@ func (r *Round) previewExit(end *exit) {
 	for _, c := range r.calls {
 		if !c.reached && !c.GetUndo() && !unreachedBefore[c.GetPlace()] && c.GetType() != heddlev1.CallType_CALL_TYPE_SINCE {
 			name, _ := withoutNumber(c.GetName())
-			p.addFinding(Unreached, fmt.Sprintf("would no longer reach %q", name))
+			kind, advice := Unreached, ""
+			if r.isStrict() && flow.IsWork(c.GetType()) {
+				kind, advice = SkipsWork, ", and might do its work again under another name; keep it for such flows with f.Since"
+			}
+			p.addFinding(kind, fmt.Sprintf("would no longer reach %q%s", name, advice))
 		}
 	}
 }

@@ -113,6 +113,12 @@ func (r *Round) addPublishedState(out *heddlev1.Round) error {
 // publishedState encodes the state, or returns why the engine cannot store it.
 func (r *Round) publishedState() ([]byte, error) {
 	state, err := encodeState(r.pending.published)
+	if jsonvalue.IsEmptied(err) { // no flow reads its published state, so that must not hold one up
+		if _, warned := warnedLines.LoadOrStore(r.attempt.Lease.GetKind()+err.Error(), true); !warned {
+			r.warnAt(nil, "a part of the published state is lost", "error", err)
+		}
+		err = nil
+	}
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the published state cannot be encoded: %v", err)

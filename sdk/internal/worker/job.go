@@ -44,7 +44,7 @@ type job struct {
 
 	// The worker's mutex guards these. running is true until the handler returns, or the worker gives it up.
 	running bool
-	hasSlot bool
+	gotSlot bool // it stays true after the slot is free again
 	// While the job is in the line for a slot, impatience is the timer that takes it out. A round then gets waitIsOver closed.
 	impatience *time.Timer
 	waitIsOver chan struct{}

@@ -14,6 +14,9 @@ import (
 // cancel that would free a slot. So a worker polls for rounds separately, and a round takes a slot at its first step.
 //
 // A step does not wait for the slots that polls have reserved. A job may therefore arrive when none is free.
+//
+// Steps that wait get free slots first. But a backlog of them must not keep out all jobs, so while jobs hold less than
+// half of the slots, a free one is offered to them.
 
 const (
 	// minRounds is how many rounds a worker takes at once if it has fewer slots.
@@ -24,6 +27,8 @@ const (
 	stalledRounds = 1000
 	// jobPatience is how long a job waits for a slot before it is given back.
 	jobPatience = time.Second
+	// offerTime is how long a slot is kept free for a job. If none comes, the poll stays open, and no further slot is offered.
+	offerTime = 250 * time.Millisecond
 	// A step waits for stepPatience, plus patiencePerWaiter for each one that is waiting already. Then its flow gets a new round,
 	// which sees a cancel, and may go to another worker.
 	stepPatience      = 3 * time.Second
@@ -32,13 +37,23 @@ const (
 
 // slots counts the slots of a worker. The worker's mutex guards it.
 type slots struct {
-	used int
+	used, usedByJobs int
+	// offer is the timer that ends the offer of a slot to jobs, or nil.
+	offer *time.Timer
 	// line has the jobs that wait for a slot, and then the rounds by their priority.
 	line []*job
 	// rounds counts the rounds that are running, with or without a slot.
 	rounds int
 	// lastStepAt is when a round has last got a slot.
 	lastStepAt time.Time
+}
+
+// offered returns how many free slots only a job may take.
+func (s *slots) offered() int {
+	if s.offer != nil {
+		return 1
+	}
+	return 0
 }
 
 func isRoundKind(kind string) bool { return strings.HasPrefix(kind, flow.Prefix) }
@@ -52,10 +67,10 @@ func (w *worker) roomFor(only heddlev1.PollFor, now time.Time) (freeLeases int, 
 	case heddlev1.PollFor_POLL_FOR_UNSPECIFIED:
 		return w.cfg.Slots - w.runningHandlers, 0
 	case heddlev1.PollFor_POLL_FOR_JOBS:
-		return w.cfg.Slots - w.slots.used - len(w.slots.line), 0
+		return max(w.cfg.Slots-w.slots.used-len(w.slots.line), w.slots.offered()), 0
 	}
 	freeLeases = max(w.cfg.Slots, minRounds) - w.slots.rounds
-	if freeLeases > 0 || w.slots.used < w.cfg.Slots {
+	if freeLeases > 0 || w.hasSlotForStep() {
 		return freeLeases, 0
 	}
 	if wait := w.slots.lastStepAt.Add(stalledAfter).Sub(now); wait > 0 {
@@ -79,18 +94,21 @@ func (w *worker) admit(jobs []*job, now time.Time) {
 		}
 		return false
 	}))
+	w.passSlotsOn()
 }
 
 // giveSlot lets a job or a round have a free slot. The caller holds w.mu.
 func (w *worker) giveSlot(j *job, now time.Time) {
 	w.slots.used++
-	j.hasSlot = true
+	j.gotSlot = true
 	if !j.isRound() {
+		w.slots.usedByJobs++
+		w.endOffer()
 		j.startTimeLimits(now)
 		return
 	}
 	w.slots.lastStepAt = now
-	if w.slots.used == w.cfg.Slots {
+	if !w.hasSlotForStep() {
 		w.wakePolls() // so that the poll loop notices if the steps stall
 	}
 }
@@ -126,7 +144,7 @@ func (w *worker) leaveLine(j *job) {
 	switch {
 	case j.isRound():
 		close(j.waitIsOver)
-	case j.hasSlot:
+	case j.gotSlot:
 		w.startJobs([]*job{j})
 	default:
 		w.giveBack(j, "the steps of flows have taken all slots of the worker", false)
@@ -146,11 +164,62 @@ func (w *worker) freeSlot(j *job) {
 	if j.isRound() {
 		w.slots.rounds--
 	}
-	if !j.hasSlot {
+	if !j.gotSlot {
 		return
 	}
 	w.slots.used--
-	for len(w.slots.line) > 0 && w.slots.used < w.cfg.Slots {
+	if !j.isRound() {
+		w.slots.usedByJobs--
+	}
+	if w.mustOfferSlot() {
+		w.offerSlot()
+	}
+	w.passSlotsOn()
+}
+
+// mustOfferSlot reports whether the steps in the line would keep the worker from asking for jobs. The caller holds w.mu.
+func (w *worker) mustOfferSlot() bool {
+	s := &w.slots
+	if len(s.line) == 0 || !s.line[0].isRound() || s.offer != nil || s.usedByJobs >= w.cfg.Slots/2 || w.session == nil {
+		return false
+	}
+	for _, p := range w.session.polls {
+		if p.only == heddlev1.PollFor_POLL_FOR_JOBS {
+			return false
+		}
+	}
+	return slices.Contains(w.session.pollsFor, heddlev1.PollFor_POLL_FOR_JOBS)
+}
+
+// offerSlot keeps a free slot for a job, for a short time. The caller holds w.mu.
+func (w *worker) offerSlot() {
+	var offer *time.Timer
+	offer = time.AfterFunc(offerTime, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.slots.offer == offer {
+			w.endOffer()
+			w.passSlotsOn()
+		}
+	})
+	w.slots.offer = offer
+	w.wakePolls()
+}
+
+// endOffer lets steps have the slot that was offered to jobs, if there is one. The caller holds w.mu.
+func (w *worker) endOffer() {
+	if w.slots.offer != nil {
+		w.slots.offer.Stop()
+		w.slots.offer = nil
+	}
+}
+
+// hasSlotForStep reports whether a slot is free, and not offered to jobs. The caller holds w.mu.
+func (w *worker) hasSlotForStep() bool { return w.slots.used+w.slots.offered() < w.cfg.Slots }
+
+// passSlotsOn gives the free slots to the first in the line. The caller holds w.mu.
+func (w *worker) passSlotsOn() {
+	for len(w.slots.line) > 0 && w.hasSlotForStep() {
 		next := w.slots.line[0]
 		if next.running && next.Cause() == nil {
 			w.giveSlot(next, time.Now())
@@ -171,10 +240,10 @@ func (j *job) TakeSlot() bool {
 
 // takeFreeSlot is TakeSlot for a caller that holds w.mu.
 func (w *worker) takeFreeSlot(j *job) bool {
-	if !j.hasSlot && j.running && w.slots.used < w.cfg.Slots {
+	if !j.gotSlot && j.running && w.hasSlotForStep() {
 		w.giveSlot(j, time.Now())
 	}
-	return j.hasSlot
+	return j.gotSlot
 }
 
 // AwaitSlot implements round.SlotBackend.
@@ -183,7 +252,7 @@ func (j *job) AwaitSlot() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.takeFreeSlot(j) || w.stopping {
-		return j.hasSlot
+		return j.gotSlot
 	}
 	j.waitIsOver = make(chan struct{})
 	w.joinLine(j, stepPatience+patiencePerWaiter*time.Duration(len(w.slots.line)))
@@ -194,5 +263,5 @@ func (j *job) AwaitSlot() bool {
 	}
 	w.mu.Lock()
 	w.leaveLine(j)
-	return j.hasSlot
+	return j.gotSlot
 }

@@ -62,7 +62,7 @@ func (s *session) holdsOnlyAttempt() bool {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	for _, j := range s.leased {
-		if j.hasSlot && !j.isRound() && retry.FailsIfInterrupted(j.Lease.GetOptions().GetRetry()) {
+		if j.gotSlot && !j.isRound() && retry.FailsIfInterrupted(j.Lease.GetOptions().GetRetry()) {
 			return true
 		}
 	}

@@ -46,6 +46,21 @@ test("a flow replies and is cancelled while jobs hold all slots, and its steps w
   assert.deepEqual({ steps, most }, { steps: 120, most: 2 });
 });
 
+test("a backlog of steps does not keep out jobs", async (t) => {
+  const standInLine = gate();
+  let steps = 0;
+  const busy = Stepper.handle(async (f) => {
+    await f.step("step", () => void (++steps > 10 && standInLine.open()));
+    return Stepper.again(undefined);
+  });
+  const { client, queue } = await startWorker(t, [busy, Long.stub()], { slots: 2 });
+  const flows = await client.submit(workflow("flows").addAll(Array.from({ length: 50 }, () => Stepper.job(undefined, { queue }))));
+  await standInLine.opened;
+  const jobs = await client.submit(workflow("jobs").addAll(Array.from({ length: 50 }, (_, n) => Long.job(n, { queue }))));
+  assert.equal(await jobs.wait(), "succeeded");
+  await flows.cancel();
+});
+
 for (const obeys of [true, false]) {
   test(`a stop fails a job with one attempt whose handler ${obeys ? "obeys" : "ignores"} it`, async (t) => {
     const started = gate();

@@ -16,7 +16,8 @@ export const argsAdvice = "restore the old code, and take clocks and random numb
 export function noteOtherArgs(call: Call, { isExact }: CallKey, difference: string): void {
   if (isExact) return call.round.preview?.noteOtherArgs(call, difference);
   const name = quote(call.name);
-  const wayOut = `if it is still the same work, give it the name ${name}, which also heals a rollback; otherwise ${argsAdvice}`;
+  const runAnew = call.data.undo ? "; to run it with the new arguments, give it another name" : "";
+  const wayOut = `if it is still the same work, give it the name ${name}, which also heals a rollback${runAnew}; otherwise ${argsAdvice}`;
   throw stuck(`the call ${name} was started with other arguments than it has now: ${difference}; ${wayOut}`);
 }
 

@@ -13,6 +13,7 @@ export type FindingType =
   | "split since"
   | "drops field"
   | "undoes other work"
+  | "skips work"
   | "changed"
   | "unreached"
   | "unsure if cancelled";

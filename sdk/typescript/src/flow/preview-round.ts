@@ -37,7 +37,8 @@ export class RoundPreview {
     const isAboutCancel = type === "stuck if cancelled" || type === "unsure if cancelled";
     if (type !== "split since" && (this.#looksAhead || (this.playsCancel && !isAboutCancel))) return;
     // Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
-    const isCertain = this.#guesses === 0 || type === "split since" || (type === "stuck" && this.#hasCaughtUp && !this.#hasLateCall);
+    const needsNoAnswers = type === "split since" || type === "skips work";
+    const isCertain = this.#guesses === 0 || needsNoAnswers || (type === "stuck" && this.#hasCaughtUp && !this.#hasLateCall);
     const text = isCertain ? sentence : `${sentence} (a guess, from an empty answer of ${quote(this.#firstGuess)})`;
     if (!this.findings.some((finding) => finding.text === text)) this.findings.push({ type, text, guess: !isCertain });
   }
@@ -127,9 +128,11 @@ export class RoundPreview {
       this.add("unsure if cancelled", 'would be marked "unsure" if cancelled: the release has changed what surrounds an undo function');
     }
     const unreachedBefore = new Set(round.state.unreached);
-    for (const { reached, data } of round.calls) {
+    for (const { reached, data, isWork } of round.calls) {
       if (reached || data.undo || data.type === CallType.SINCE || unreachedBefore.has(data.place)) continue;
-      this.add("unreached", `would no longer reach ${quote(withoutNumber(data.name))}`);
+      const text = `would no longer reach ${quote(withoutNumber(data.name))}`;
+      if (!round.isStrict || !isWork) this.add("unreached", text);
+      else this.add("skips work", `${text}, and might do its work again under another name; keep it for such flows with f.since`);
     }
   }
 }

@@ -40,7 +40,8 @@ export class Attempt implements RunningAttempt {
   abortReason: Error | undefined;
   /** The handler has returned, or the worker has given it up. */
   hasEnded = false;
-  hasSlot = false;
+  /** It stays true after the slot is free again. */
+  gotSlot = false;
   steps: Steps | undefined;
   startedWork: StartedWork | undefined;
   news: News | undefined;

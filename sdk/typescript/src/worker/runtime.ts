@@ -49,7 +49,11 @@ export class Runtime {
     this.client = client;
     this.settings = settings;
     this.link = new Link(client.connection.engines);
-    this.slots = new Slots(settings.slots, () => this.#session?.pollSoon());
+    this.slots = new Slots(
+      settings.slots,
+      () => this.#session?.pollSoon(),
+      () => this.#session?.lacksPollForJobs ?? false,
+    );
     this.throttledLog = new ThrottledLog(settings.logger);
     const workerData: ThreadSettings = { connection: client.connection.settings, name: settings.name, slots: settings.slots };
     if (!import.meta.url) throw new HeddleError(`the worker cannot find the file of its thread; ${bundlerAdvice}`);
@@ -88,7 +92,7 @@ export class Runtime {
 
   async #closeSession(): Promise<void> {
     const { logger } = this.settings;
-    if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.hasSlot && attempt.failsIfInterrupted)) {
+    if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.gotSlot && attempt.failsIfInterrupted)) {
       return logger.warn("session left to expire, because closing it would let a job with one attempt begin again");
     }
     this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
@@ -116,7 +120,7 @@ export class Runtime {
     const ready: Attempt[] = [];
     for (const attempt of attempts) {
       if (this.slots.admit(attempt)) ready.push(attempt);
-      else void this.slots.waitForOne(attempt).then((hasSlot) => (hasSlot ? this.#runAttempts([attempt]) : attempt.giveBack()));
+      else void this.slots.waitForOne(attempt).then((gotSlot) => (gotSlot ? this.#runAttempts([attempt]) : attempt.giveBack()));
     }
     void this.#runAttempts(ready);
   }

@@ -68,6 +68,11 @@ export class Session {
     this.#pollsFor = pollsFor(runtime.settings);
   }
 
+  /** The worker polls for jobs apart from rounds, and has no such poll open. */
+  get lacksPollForJobs(): boolean {
+    return this.#pollsFor.includes(PollFor.JOBS) && ![...this.#polls].some(({ only }) => only === PollFor.JOBS);
+  }
+
   /** All polls up to this number are closed. */
   get pollsClosed(): bigint {
     const [oldest] = this.#polls;

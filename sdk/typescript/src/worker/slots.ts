@@ -2,6 +2,9 @@
 // cancel that would free a slot. So a worker polls for rounds separately, and a round takes a slot at its first step.
 //
 // A step does not wait for the slots that polls have reserved. A job may therefore arrive when none is free.
+//
+// Steps that wait get free slots first. But a backlog of them must not keep out all jobs, so while jobs hold less than
+// half of the slots, a free one is offered to them.
 import { performance } from "node:perf_hooks";
 import { PollFor } from "../gen/heddle/v1/worker_pb.js";
 import type { Attempt } from "./attempt.js";
@@ -15,6 +18,8 @@ const stalledAfterMs = 1000;
 const stalledRounds = 1000;
 /** How long a job waits for a slot before it is given back. */
 const jobPatienceMs = 1000;
+/** How long a slot is kept free for a job. If none comes, the poll stays open, and no further slot is offered. */
+const offerMs = 250;
 // A step waits for some seconds, and longer if others are waiting already. Then its flow gets a new round.
 const stepPatienceMs = 3000;
 const patiencePerWaiterMs = 10;
@@ -38,24 +43,39 @@ export class Slots {
   attempts = 0;
   #rounds = 0;
   #used = 0;
+  #usedByJobs = 0;
+  /** It is set while a free slot is offered to jobs. */
+  #stopOfferTimer: (() => void) | undefined;
   /** Jobs come first, and then rounds by their priority. */
   readonly #line: Waiter[] = [];
   #lastStepAt = -Infinity;
   #isClosed = false;
   #stopStallTimer?: () => void;
 
-  /** `onRoom` is called when there may be room for more rounds, although none has ended. */
+  /**
+   * `onRoom` is called when there may be room for more rounds, although none has ended. `lacksPollForJobs` reports whether the
+   * worker sends such polls, and has none open.
+   */
   constructor(
     private readonly size: number,
     private readonly onRoom: () => void,
+    private readonly lacksPollForJobs: () => boolean,
   ) {}
+
+  get #offered(): number {
+    return this.#stopOfferTimer ? 1 : 0;
+  }
+
+  get #hasSlotForStep(): boolean {
+    return this.#used + this.#offered < this.size;
+  }
 
   /** Returns how many more leases of a sort the worker can take. */
   roomFor(only: PollFor): number {
     if (only === PollFor.UNSPECIFIED) return this.size - this.attempts;
-    if (only === PollFor.JOBS) return this.size - this.#used - this.#line.length;
+    if (only === PollFor.JOBS) return Math.max(this.size - this.#used - this.#line.length, this.#offered);
     const room = Math.max(this.size, minRounds) - this.#rounds;
-    if (room > 0 || this.#used < this.size) return room;
+    if (room > 0 || this.#hasSlotForStep) return room;
     const stalledInMs = this.#lastStepAt + stalledAfterMs - performance.now();
     if (stalledInMs <= 0) return Math.min(room + stalledRounds, minRounds);
     this.#stopStallTimer ??= startTimer(stalledInMs, () => {
@@ -75,12 +95,17 @@ export class Slots {
 
   /** Gives an attempt a slot if it has none and one is free. It reports whether the attempt has one. */
   take(attempt: Attempt): boolean {
-    if (attempt.hasSlot || attempt.hasEnded || this.#used >= this.size) return attempt.hasSlot;
-    attempt.hasSlot = true;
+    const isFree = attempt.isRound ? this.#hasSlotForStep : this.#used < this.size;
+    if (attempt.gotSlot || attempt.hasEnded || !isFree) return attempt.gotSlot;
+    attempt.gotSlot = true;
     this.#used++;
-    if (!attempt.isRound) return true;
+    if (!attempt.isRound) {
+      this.#usedByJobs++;
+      this.#endOffer();
+      return true;
+    }
     this.#lastStepAt = performance.now();
-    if (this.#used === this.size) this.onRoom(); // So the session notices if the steps stall.
+    if (!this.#hasSlotForStep) this.onRoom(); // So the session notices if the steps stall.
     return true;
   }
 
@@ -100,16 +125,30 @@ export class Slots {
       const waiter = { attempt, leave, rank: attempt.isRound ? attempt.lease.priority : -1 };
       this.#line.splice(this.#line.findLastIndex(({ rank }) => rank <= waiter.rank) + 1, 0, waiter);
     });
-    return attempt.hasSlot;
+    return attempt.gotSlot;
   }
 
   /** Takes back what an attempt that has ended was counted for, and passes its slot on to the first in the line. */
   release(attempt: Attempt): void {
     this.attempts--;
     if (attempt.isRound) this.#rounds--;
-    if (!attempt.hasSlot) return;
+    if (!attempt.gotSlot) return;
     this.#used--;
-    for (let next = this.#line[0]; next && this.#used < this.size; next = this.#line[0]) {
+    if (!attempt.isRound) this.#usedByJobs--;
+    const keepsJobsOut = this.#line[0]?.attempt.isRound && this.#usedByJobs < Math.floor(this.size / 2) && this.lacksPollForJobs();
+    if (keepsJobsOut) this.#stopOfferTimer ??= startTimer(offerMs, () => this.#endOffer());
+    this.#passSlotsOn();
+  }
+
+  #endOffer(): void {
+    if (!this.#stopOfferTimer) return;
+    this.#stopOfferTimer();
+    this.#stopOfferTimer = undefined;
+    this.#passSlotsOn();
+  }
+
+  #passSlotsOn(): void {
+    for (let next = this.#line[0]; next && this.#hasSlotForStep; next = this.#line[0]) {
       this.take(next.attempt);
       next.leave();
     }
@@ -119,6 +158,7 @@ export class Slots {
   close(): void {
     this.#isClosed = true;
     this.#stopStallTimer?.();
+    this.#stopOfferTimer?.();
     while (this.#line[0]) this.#line[0].leave();
   }
 }
