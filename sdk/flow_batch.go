@@ -192,10 +192,8 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 		members = inOrderOf[A](encoded, members)
 		i, difference = firstDifferingArgs[A](members, encoded)
 	}
-	if difference != "" && key.IsExact {
-		c.NoteOtherArgs(true, difference)
-	} else if difference != "" {
-		c.NoteOtherArgs(false, fmt.Sprintf("in job %d, %s", i+1, difference))
+	if difference != "" {
+		c.NoteOtherArgs(key.IsExact, fmt.Sprintf("job %d of the call", i+1), difference)
 	}
 	results := make([]R, len(args))
 	for i, m := range members {

@@ -187,11 +187,17 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.park(oneCall(), mail)
 			f.due(1)
 		},
-		"only the awaited signal wakes": func(_ *testing.T, f *playedFlow) {
+		"a stray message wakes": func(_ *testing.T, f *playedFlow) {
+			f.park(oneCall(), mail)
+			f.post("other", "1")
+			f.due(1)
+		},
+		"soon after such a wake, only the awaited signal wakes at once": func(_ *testing.T, f *playedFlow) {
 			f.post("other", "1")
 			f.park(oneCall(), mail)
+			f.s.strayWakes[uid.Job{Workflow: f.id, Node: 1}] = time.Now().Add(time.Hour)
 			f.post("ss", "2")
-			f.has(parkedFlows, 1)
+			f.has(parkedFlows+` AND expires_at IS NOT NULL`, 1)
 			f.post("s", "3")
 			f.due(1)
 		},

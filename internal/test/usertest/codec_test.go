@@ -119,6 +119,9 @@ func handleNotes(w heddle.Registry) {
 	handleNotebook(w)
 }
 
+// survivesAStop is for a noteEcho that a stop interrupts. With one attempt, it would fail.
+var survivesAStop = heddle.JobOptions{Retry: tries(2, time.Hour)}
+
 // handleNotebook registers a flow that passes each message through a step, a child and a Map, and replies with all that it has so far.
 // It replies in a later round than the one that has received the message, and so writes that call again.
 func handleNotebook(w heddle.Registry) {
@@ -130,7 +133,7 @@ func handleNotebook(w heddle.Registry) {
 				return all, nil
 			}
 			note = must(heddle.RunStep(f, "copy", func(context.Context) (sealedNote, error) { return note, nil }))
-			note = must(noteEcho.Run(f, note))
+			note = must(noteEcho.Run(f, note, survivesAStop))
 			all.Text += must(noteEcho.Map(f, []sealedNote{note}))[0].Text
 			f.Reply(all, nil)
 		}
@@ -296,7 +299,7 @@ func TestCodecWhoseStoreIsDownLetsAWorkerStop(t *testing.T) {
 	p := open(t)
 	store := &outageStore{}
 	store.failingPuts.Store(1 << 30)
-	run := p.submit(noteEcho.Job(sealedNote{"kept"}))
+	run := p.submit(noteEcho.Job(sealedNote{"kept"}, survivesAStop))
 	stop, complaint := p.workWith(p.clientWith(store.codec(1)), func(w heddle.Registry) {
 		noteEcho.Handle(w, func(_ context.Context, note sealedNote) (sealedNote, error) { return note, nil })
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
 )
@@ -64,7 +65,7 @@ func TestDoneByAnAttemptThatWasGivenUp(t *testing.T) {
 	ctx, stop := context.WithCancel(p.ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- old.Run(ctx) }()
-	run := p.submit(book.Job("A-1"))
+	run := p.submit(book.Job("A-1", heddle.JobOptions{Retry: tries(2, time.Hour)})) // with one attempt, the stop would fail it
 	<-begun
 	stop()
 	if err := <-ended; !errors.Is(err, heddle.ErrShutdown) {
@@ -83,7 +84,7 @@ func TestDoneByAnAttemptThatWasGivenUp(t *testing.T) {
 			return "new", err
 		})
 	})
-	<-waits
+	await.Receive(t, "the new attempt", waits)
 	close(commit)
 	if err := <-wrote; err != nil {
 		t.Fatalf("the old attempt: %v", err)

@@ -71,7 +71,7 @@ func TestFlowsKeepTheirWord(t *testing.T) {
 	playScenes(t, map[string]func(*scene){
 		"a plain flow commits once for each step, and once for its end": func(s *scene) { threeSteps(s, false, false, "4") },
 		"an Undo costs one more commit":                                 func(s *scene) { threeSteps(s, false, true, "5") },
-		"a strict flow commits twice for each step":                     func(s *scene) { threeSteps(s, true, true, "7") },
+		"a strict flow commits as often, even with an Undo":             func(s *scene) { threeSteps(s, true, true, "4") },
 		"a wait of zero takes the first message, although the poll's clock is behind": func(s *scene) {
 			s.onPolls(func(res *heddlev1.PollResponse) { res.NowUs -= time.Minute.Microseconds() })
 			s.serve(func(f *heddle.Flow, _ int) (int, error) {

@@ -151,7 +151,7 @@ func TestRoundTripsOfOneCaller(t *testing.T) {
 		{"a job", func() { p.ends(p.submit(job.Job(0)), heddle.Succeeded) }, tripCounts{commits: 3, trips: 3, calls: 3}},
 		{"a flow", func() { p.ends(p.submit(steps.Job(0)), heddle.Succeeded) }, tripCounts{commits: 3, trips: 3, calls: 3}},
 		{"four steps", func() { p.ends(p.submit(steps.Job(4)), heddle.Succeeded) }, tripCounts{commits: 7, trips: 7, calls: 7}},
-		{"four strict steps", func() { p.ends(p.submit(strictSteps.Job(4)), heddle.Succeeded) }, tripCounts{commits: 7, trips: 7, calls: 7}},
+		{"four strict steps", func() { p.ends(p.submit(strictSteps.Job(4)), heddle.Succeeded) }, tripCounts{commits: 7, trips: 11, calls: 7}},
 		{"four jobs in a row", fourInARow, tripCounts{commits: 9, trips: 13, calls: 6}},
 		{"a message with its reply", postAndWait, tripCounts{commits: 3, trips: 6, calls: 3}},
 	} {

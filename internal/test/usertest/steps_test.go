@@ -3,7 +3,7 @@ package usertest
 import (
 	"context"
 	"errors"
-	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -128,7 +128,7 @@ func TestStepMistakes(t *testing.T) {
 			return err
 		}, "its result cannot be stored: json: unsupported type: func()"},
 		{"cannot be read", func(ctx context.Context) error {
-			_, err := heddle.Step(ctx, "e", func(context.Context) (error, error) { return fmt.Errorf("x"), nil })
+			_, err := heddle.Step(ctx, "e", func(context.Context) (error, error) { return &url.Error{Op: "get"}, nil })
 			return err
 		}, "its result cannot be stored: json: cannot unmarshal"},
 		{"too large", func(ctx context.Context) error {

@@ -316,12 +316,13 @@ func (r *Round) checkSameArgs(c *Call, child *ChildSpec) {
 		return
 	}
 	if difference := child.differenceFrom(c); difference != "" {
-		c.NoteOtherArgs(child.IsExact, difference)
+		c.NoteOtherArgs(child.IsExact, "the call", difference)
 	}
 }
 
 // NoteOtherArgs takes a stored call whose arguments differ from today's. The flow is stuck, unless the call has an exact name.
-func (c *Call) NoteOtherArgs(isExact bool, difference string) {
+// part is what has those arguments, such as "job 2 of the call".
+func (c *Call) NoteOtherArgs(isExact bool, part, difference string) {
 	r := c.round
 	if isExact {
 		r.previewOtherArgs(c, difference)
@@ -331,8 +332,8 @@ func (c *Call) NoteOtherArgs(isExact bool, difference string) {
 	if c.GetUndo() {
 		wayOut += "; to run it with the new arguments, give it another Name"
 	}
-	c.ExitUnreadable("the call %q was started with other arguments than it has now: %s; %s; "+
-		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", c.GetName(), difference, wayOut)
+	c.ExitUnreadable("%s %q was started with other arguments than it has now: %s; %s; "+
+		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", part, c.GetName(), difference, wayOut)
 }
 
 // Start returns the call that starts a child. It never waits, and does not stop a halted function:

@@ -13,12 +13,12 @@ import { quote } from "./text.js";
 export const argsAdvice = "restore the old code, and take clocks and random numbers from a step";
 
 /** Takes a stored call whose arguments differ from today's. It throws, unless the call has an exact name. */
-export function noteOtherArgs(call: Call, { isExact }: CallKey, difference: string): void {
+export function noteOtherArgs(call: Call, { isExact }: CallKey, difference: string, part = "the call"): void {
   if (isExact) return call.round.preview?.noteOtherArgs(call, difference);
   const name = quote(call.name);
   const runAnew = call.data.undo ? "; to run it with the new arguments, give it another name" : "";
   const wayOut = `if it is still the same work, give it the name ${name}, which also heals a rollback${runAnew}; otherwise ${argsAdvice}`;
-  throw stuck(`the call ${name} was started with other arguments than it has now: ${difference}; ${wayOut}`);
+  throw stuck(`${part} ${name} was started with other arguments than it has now: ${difference}; ${wayOut}`);
 }
 
 /** Returns a text that is equal for arguments that today's schema reads as the same. An empty field counts as one that is left out. */

@@ -108,7 +108,7 @@ function readResults<A, R>(call: Call, key: CallKey, { schemas }: Kind<A, R>, jo
     differences = differencesOf(members);
   }
   const first = differences.findIndex(Boolean);
-  if (first >= 0) noteOtherArgs(call, key, key.isExact ? `${differences[first]}` : `in job ${first + 1}, ${differences[first]}`);
+  if (first >= 0) noteOtherArgs(call, key, `${differences[first]}`, `job ${first + 1} of the call`);
   return members.map((member, i) => {
     if (member.outcome !== Outcome.SUCCEEDED) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
     return readResult(call, schemas.result, member.result);
