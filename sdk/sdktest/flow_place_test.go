@@ -75,6 +75,22 @@ func TestUndoFunctionsWaitUntilTheFlowIsBackAtItsPlace(t *testing.T) {
 	}
 }
 
+func TestAnUndoingThatBeganAtAnUnreadableAnswerGoesOn(t *testing.T) {
+	d := newDeployment(t)
+	sdktest.Stub(d.Engine, payBack, heddle.None{})
+	d.deploy(func(f *heddle.Flow, _ int) error {
+		f.Undo(func() error {
+			_, err := payBack.Run(f, "order")
+			return err
+		})
+		_, err := heddle.RunStep(f, "pay", func(context.Context) (string, error) { return strings.Repeat("x", 2<<20), nil })
+		return err
+	})
+	d.isStuck(`the answer of the call "pay"`, "")
+	d.cancel()
+	d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "")
+}
+
 func TestANewCheckDoesNotFailAStrictFlowThatIsPastIt(t *testing.T) {
 	d := newDeployment(t)
 	d.kind = d.kind.Strict()

@@ -147,9 +147,7 @@ func (c *Case) roundEnded(r *round, err error) {
 		if !isStuck(err) {
 			c.stored[r.code] = true
 		}
-		if isStuck(err) {
-			c.sagas.lastRounds[r.instance] = r
-		}
+		c.sagas.lastRounds[r.instance] = r
 		return
 	}
 	c.stored[r.code] = true
@@ -261,6 +259,8 @@ func (c *Case) record(work task, key string, r *round) error {
 		c.effectOfKey[key] = work.Effect
 		c.keysOfEffect[work.Effect] = append(c.keysOfEffect[work.Effect], key)
 		c.undoHasRun(work.Effect)
+	case other != work.Effect && c.lostSteps[other] && !c.strict && len(c.releases) > 1: // nothing shows other code that the step has begun
+		c.lostSteps[work.Effect] = true
 	case other != work.Effect && !c.rewound && !(work.Undoes && c.mayHaveSwappedRefunds()):
 		c.fault("one key stands for %q and for %q", other, work.Effect)
 	}

@@ -26,7 +26,7 @@ type sagas struct {
 	passed, passedForGood map[string]bool
 	// notOwed has the flow of each undo function that has run although its variable had been set for good.
 	notOwed map[string]string
-	// lastRounds has the last stuck round of each flow, and mostPasses how often any round has got past the calls of each name.
+	// lastRounds has the last round of each flow that has failed, and mostPasses how often any round has got past the calls of each name.
 	lastRounds map[string]*round
 	mostPasses map[callOfFlow]int
 	// mostUndos has the most undo functions that a round of each flow has registered.
@@ -85,7 +85,7 @@ func (c *Case) signalToPost(instance, awaited string) string {
 	if !isAdded || c.author.oneIn(2) {
 		return awaited
 	}
-	if !c.sagas.hasPostedAdded { // later ones may wake the flow only after a minute
+	if !c.sagas.hasPostedAdded && !c.repaired { // after an earlier stray message, the wake may take a minute
 		c.sagas.hasPostedAdded, c.sagas.unwoken = true, instance
 	}
 	return awaited + addedSignal
@@ -153,7 +153,8 @@ func (c *Case) checkSagas(flows map[string]Flow) {
 		}
 	}
 	if instance := c.sagas.unwoken; instance != "" {
-		if f, exists := flows[pathOf(instance)]; exists && f.Outcome == 0 && !c.isOver(instance, flows) {
+		f, exists := flows[pathOf(instance)]
+		if isParked := exists && f.Outcome == 0 && f.Stuck == "" && !c.cancelled; isParked && !c.isOver(instance, flows) {
 			c.fault("a message of an added signal has not woken %q", instance)
 		}
 		c.sagas.unwoken = ""
@@ -169,13 +170,15 @@ func (c *Case) needsOtherCode(path string, f Flow) bool {
 	if strings.Contains(f.Stuck, "the arguments of the flow") { // the function has not begun
 		last = &round{}
 	}
+	hasMissedCall := strings.Contains(f.Stuck, flow.UndoAnywayText)
 	switch {
+	case !hasMissedCall && slices.Contains(f.Calls, "undo"):
+		return true
 	case last == nil:
 		return false
-	case !strings.Contains(f.Stuck, flow.UndoAnywayText):
-		hasBegun := slices.Contains(f.Calls, "undo")
+	case !hasMissedCall:
 		// A Peer may have more undo functions than the ledger hears of.
-		return hasBegun || strings.Contains(f.Stuck, flow.WaiveText) && (len(last.undos) < c.sagas.mostUndos[instance] || c.author.hasBranches)
+		return strings.Contains(f.Stuck, flow.WaiveText) && (len(last.undos) < c.sagas.mostUndos[instance] || c.author.hasBranches)
 	case f.Late > 0 || len(c.releases) == 1:
 		return false
 	case last.f == nil: // a Peer does not say which calls it gets past

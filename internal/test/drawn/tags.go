@@ -29,6 +29,7 @@ func (r *round) tag(s *statement) {
 // checkTags: a waiting flow shows the last value that its function has set. No release makes it show an older one.
 func (c *Case) checkTags(flows map[string]Flow) {
 	mayGoBack := c.repaired || c.edits[remove] || c.edits[move] || c.edits[changeTurns]
+	mayGoBack = mayGoBack || c.edits[addWait] && len(c.releases) > 2 // the manual says so of further waits above a flow's place
 	for _, path := range slices.Sorted(maps.Keys(flows)) {
 		flow, before := flows[path], c.tagShown[path]
 		var now progress

@@ -24,8 +24,9 @@ func (r *Round) missedCall() *Call {
 		if !c.canLieAhead() && !isMarker || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
 			continue
 		}
+		beganStuck := c.GetNotes().GetUndoing().GetCodeFailed() // so the function could not read its last answer then either
 		for _, place := range c.GetAfter() {
-			if read := r.calls[place]; (!read.answerRead || read.isUnreadable) && read.tellsWhatHappened() {
+			if read := r.calls[place]; (!read.answerRead || read.isUnreadable && !beganStuck) && read.tellsWhatHappened() {
 				return read
 			}
 		}

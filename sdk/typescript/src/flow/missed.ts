@@ -30,16 +30,14 @@ function findMissedCall({ calls, position, state, undos }: Round): Call | undefi
   const undoingBeganWithout = new Set(undos.marker ? state.unreached : []);
   for (const call of calls.slice(position.highestReached + 1)) {
     if ((!call.canLieAhead && call !== undos.marker) || undoingBeganWithout.has(call.place)) continue;
+    const beganStuck = call.notes.undoing?.codeFailed; // So the function could not read its last answer then either.
+    const isUnseen = (read: Call) => !read.answerRead || (read.isUnreadable && !beganStuck);
     const unread = call.data.after.map((place) => calls[place]).find((read) => read && isUnseen(read) && tellsWhatHappened(read));
     if (unread) return unread;
     if (tellsWhatHappened(call)) return call;
   }
   const awaited = position.firstAwaited;
   return awaited && tellsWhatHappened(awaited) && !undos.marker ? awaited : undefined;
-}
-
-function isUnseen(call: Call): boolean {
-  return !call.answerRead || call.isUnreadable;
 }
 
 /** An undo function may have to know of work, and of a wait that has got its answer. */

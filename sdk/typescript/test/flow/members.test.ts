@@ -62,7 +62,7 @@ function inUndo(use: Use): Use {
 test("the lists have every member of a flow and a future", () => {
   const listed = { ...waits, ...work, ...withoutPromise, ...allowedInSteps };
   const members = [Flow, Future].flatMap(({ prototype }) => Object.getOwnPropertyNames(prototype));
-  assert.deepEqual(members.filter((name) => !(name in listed)), ["toJSON"]);
+  assert.deepEqual(members.filter((name) => !(name in listed)), ["peek", "toJSON"]); // Users call neither.
 });
 
 test("nothing runs after a wait that is not awaited", async () => {
