@@ -13,7 +13,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// relay makes the two actors of a stage take turns. Only the poll that has the baton reaches the engine, and
+// relay makes the two actors of a stage take turns. Of the polls for rounds, only that with the baton reaches the engine, and
 // the baton changes sides whenever that poll gets a round of a top-level flow.
 type relay struct {
 	batons [2]chan struct{} // for the actors, in the order of the stage's proxies
@@ -32,7 +32,8 @@ func (r *relay) side() int { return int(r.rounds.Load() % 2) }
 // forward sends a call to the engine when its turn has come. A nil relay holds nothing back.
 func (r *relay) forward(from *proxy, c *call) (*response, error) {
 	ctx := c.context()
-	if r == nil || c.name() != "Poll" {
+	poll, isPoll := c.request.(*heddlev1.PollRequest)
+	if r == nil || !isPoll || poll.GetOnly() == heddlev1.PollFor_POLL_FOR_JOBS {
 		return c.forward(ctx)
 	}
 	select {

@@ -178,7 +178,8 @@ func (e *flowEngine) probeMethod(t *testing.T, m protoreflect.MethodDescriptor, 
 	for _, p := range probes[name] {
 		for run := range shared.runs {
 			f := shared
-			if p.audited != "" || p.after != "" || p.setUp[0] != "" {
+			wakesFlow := name == "WorkflowService/Post"
+			if p.audited != "" || p.after != "" || p.setUp[0] != "" || wakesFlow {
 				f = e.start(t, shared.shape)
 				e.bring(t, f, p.after)
 			}

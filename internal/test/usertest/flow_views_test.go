@@ -196,6 +196,9 @@ func TestAFlowShowsItsCallsAndWhatItWaitsFor(t *testing.T) {
 
 	old := viewed(p, flows.Get, &heddlev1.FlowServiceGetRequest{Id: first.ID()})
 	id := old.GetLastRun()
+	p.until("the round that the unread message has caused", func() bool {
+		return viewed(p, flows.Get, &heddlev1.FlowServiceGetRequest{Id: id}).GetWaiting() != ""
+	})
 	f := viewed(p, flows.Get, &heddlev1.FlowServiceGetRequest{Id: id})
 	if f.GetFirstRun() != first.ID() || f.GetPreviousRun() != old.GetNextRun() || f.GetNextRun() != "" || id == old.GetNextRun() {
 		t.Errorf("runs: first %v, last %v", old, f)
