@@ -32,6 +32,7 @@ type shop struct {
 	mu     sync.Mutex
 	done   map[string]map[string]int // how often each task of an order has succeeded
 	mended map[string]bool           // orders whose tasks no longer fail
+	rounds map[string]int            // how often the function of each order has begun
 }
 
 // order is the argument of a flow. Its story says how it goes.
@@ -51,7 +52,7 @@ func newShop(t *testing.T) *shop {
 	// Nothing gets another attempt by itself, so every run comes to rest.
 	opts := heddle.JobOptions{Retry: &heddle.Retry{Attempts: 3, Backoff: heddle.Fixed, Initial: time.Hour}}
 	s := &shop{
-		url: url, e: e, client: sdkClient(t, url), done: map[string]map[string]int{}, mended: map[string]bool{},
+		url: url, e: e, client: sdkClient(t, url), done: map[string]map[string]int{}, mended: map[string]bool{}, rounds: map[string]int{},
 		work: heddle.NewKind[task, heddle.None]("work", opts), sell: heddle.NewFlowKind[order, heddle.None]("sell", opts),
 	}
 	w := heddle.NewWorker(s.client, heddle.WorkerConfig{Logger: slog.New(slog.DiscardHandler)})
@@ -90,7 +91,16 @@ func (s *shop) ledger(key string) map[string]int {
 	return maps.Clone(s.done[key])
 }
 
+func (s *shop) roundsOf(key string) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.rounds[key]
+}
+
 func (s *shop) flow(f *heddle.Flow, o order) error {
+	s.mu.Lock()
+	s.rounds[o.Key]++
+	s.mu.Unlock()
 	run := func(name, fault string) error {
 		_, err := s.work.Run(f, task{o.Key, name, fault}, heddle.JobOptions{Name: name})
 		return err

@@ -26,6 +26,8 @@ type dryRun struct {
 type trial struct {
 	dry  func(*scene) dryRun
 	real func(*scene) (int64, error)
+	// onlyWakes is true if a round of a flow is change enough.
+	onlyWakes bool
 }
 
 const uncounted = -1
@@ -68,7 +70,9 @@ func TestEachDryRunAgreesWithItsRealRun(t *testing.T) {
 			}
 			t.Run(name+" on "+story, func(t *testing.T) {
 				t.Parallel()
-				s.stage(t, story).hold(trials[name])
+				c := trials[name]
+				c.onlyWakes = strings.Contains(strings.ToLower(name), "run_now") || strings.Contains(name, "trigger")
+				s.stage(t, story).hold(c)
 			})
 		}
 	}
@@ -118,6 +122,7 @@ func eachCommand(cmd *cobra.Command, do func(*cobra.Command)) {
 // hold checks that a dry run changes nothing, and that the real run does what it has announced.
 func (s *scene) hold(c trial) {
 	before, workBefore, callsBefore := s.rest(), s.ledger(s.key), s.calls()
+	roundsBefore := s.roundsOf(s.key)
 	dry := c.dry(s)
 	if after := s.rest(); looks(after) != looks(before) {
 		s.t.Fatalf("the dry run has changed\n%sto\n%s", looks(before), looks(after))
@@ -130,6 +135,7 @@ func (s *scene) hold(c trial) {
 		repeats += int64(work[name] - times)
 	}
 	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore) || s.calls() != callsBefore
+	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore
 	switch futile := strings.Contains(dry.notes, "would only end it as before"); {
 	case futile && dry.jobs == 0:
 		if !maps.Equal(work, workBefore) || after[1].GetState() != before[1].GetState() {
