@@ -166,7 +166,8 @@ func (s *engineStage) lastRun() *heddle.Run {
 	return s.c.Run(id)
 }
 
-// Settle waits until no job is due, no timer is running, all that was sent has arrived, and each stuck flow has had two more rounds.
+// Settle waits until no job is due, no timer is running, all that was sent has arrived, and each stuck flow has had three more turns.
+// One may have begun with the old code, and a command may raise the turn without a round.
 // It does not wait for the later wake of a message that the flow does not await.
 func (s *engineStage) Settle() {
 	firstTurn := map[string]int{}
@@ -188,7 +189,7 @@ func (s *engineStage) Settle() {
 			if _, seen := firstTurn[job]; !seen || !stuck {
 				firstTurn[job] = turn
 			}
-			busy = busy || turn < firstTurn[job]+2
+			busy = busy || turn < firstTurn[job]+3
 			return nil
 		})
 		if s.check(err) && busy {
