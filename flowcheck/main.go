@@ -3,8 +3,8 @@
 //
 //	go vet -vettool=$(which flowcheck) ./...
 //
-// A comment that begins with //flowcheck:ignore silences it: for its own line, for the next line if it stands alone, or for a
-// whole function if it is in that function's comment.
+// To suppress a finding, add the comment //flowcheck:ignore at the end of its line or on the line above. In the comment of a
+// function, it applies to the whole function.
 package main
 
 import "golang.org/x/tools/go/analysis/singlechecker"

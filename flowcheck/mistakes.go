@@ -178,7 +178,7 @@ func assignedIn(root ast.Node) (targets []ast.Expr) {
 	return targets
 }
 
-// variableOf returns the variable of which an expression names a part, such as order for order.Items[0], or nil.
+// variableOf returns the variable that an expression starts with, such as order in order.Items[0], or nil.
 func (c *checker) variableOf(expr ast.Expr) *types.Var {
 	switch expr := ast.Unparen(expr).(type) {
 	case *ast.Ident:

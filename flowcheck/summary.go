@@ -45,7 +45,7 @@ const (
 
 // effect is a function that reads or changes the world.
 type effect struct {
-	// Function is its name, or empty if there is no effect.
+	// Function is the name of that function. If it is empty, there is no effect.
 	Function string
 	// Harm completes the sentence, and names the way out.
 	Harm string
@@ -57,7 +57,7 @@ type sincePlace struct{ Name, Place string }
 func (c *checker) summaryOfCall(call *ast.CallExpr) *summary {
 	callee := typeutil.Callee(c.info, call)
 	if literal, isLiteral := ast.Unparen(call.Fun).(*ast.FuncLit); isLiteral {
-		return &summary{Use: c.summaryOfBody(literal).Use} // the rest is found where the literal stands
+		return &summary{Use: c.summaryOfBody(literal).Use} // its body is checked with the enclosing function
 	}
 	if literal := c.closures[callee]; callee != nil && literal != nil {
 		if callee.Parent() == c.pass.Pkg.Scope() || takesFlow(c.signatureOf(literal)) {

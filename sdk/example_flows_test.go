@@ -46,7 +46,7 @@ func ExampleFlowKind() {
 	// Your guide is still waiting, Grace
 }
 
-// There is no flight, so the flow releases whatever it has booked.
+// The flight is sold out, so the flow releases whatever it has booked.
 func ExampleFlow_Undo() {
 	trip := heddle.NewFlowKind[string, heddle.None]("trip").Strict()
 	book := heddle.NewKind[string, heddle.None]("book")

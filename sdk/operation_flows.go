@@ -42,8 +42,8 @@ func (c *Client) RetryFlowsFrom(ctx context.Context, f JobFilter, call string, o
 }
 
 // RunJobsNow makes the jobs due that match the filter and are scheduled for later or waiting to retry. If the filter
-// is about flows, such as by their kind or their call, it also gives those a round, and makes the jobs inside them due that
-// are waiting to retry. It does not cut the sleep of a flow short.
+// is about flows, such as by their kind or their call, it also wakes them, and ends the retry delays of the jobs inside
+// them. It does not cut the sleep of a flow short.
 //
 // It returns once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
 // It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.

@@ -161,7 +161,7 @@ func TestSaga(t *testing.T) {
 	}
 }
 
-// A limit stands in for a machine that goes away: its queue hands out one job, and then none for a day.
+// A rate limit simulates a machine that goes down: only one job from its queue can start each day.
 func TestJobsStayOnOneMachineUntilItIsGone(t *testing.T) {
 	e := checked(t)
 	e.PutLimit(heddle.Limit{Match: "queue/host-a", Rate: 1, Per: day})

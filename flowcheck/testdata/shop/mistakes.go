@@ -1,3 +1,4 @@
+// Package shop is input for the analyzer, and never runs. The mistakes in it, such as a sleep, are deliberate.
 package shop
 
 import (

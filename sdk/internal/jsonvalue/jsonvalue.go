@@ -35,7 +35,8 @@ func Marshal(v any) ([]byte, error) {
 	if err != nil || v == nil {
 		return body, err
 	}
-	// Behind an interface, the type says nothing. But an emptied struct leaves one of these traces.
+	// Behind an interface, the type says nothing. But an emptied struct is written as {}, and an opaque
+	// protobuf message may show only fields of the generator, whose names begin with XXX_.
 	mayLose := hasHiddenFields(reflect.TypeOf(v)) || bytes.Contains(body, []byte("{}")) || bytes.Contains(body, []byte(`"XXX_`))
 	if !mayLose {
 		return body, nil

@@ -203,8 +203,8 @@ type JobServiceClient interface {
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
-	// RunNow makes a scheduled or retryable job due. It gives a parked flow a round, and makes the jobs inside it due that are
-	// waiting to retry, at any depth. It does not cut a sleep short.
+	// RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
+	// at any depth. It does not cut a sleep short.
 	RunNow(context.Context, *connect.Request[v1.JobServiceRunNowRequest]) (*connect.Response[v1.JobServiceRunNowResponse], error)
 	// RetryWith retries a job that has failed or was cancelled, with other arguments. Its stored steps stay.
 	// The job keeps the old arguments, and who changed them.
@@ -349,8 +349,8 @@ type JobServiceHandler interface {
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
-	// RunNow makes a scheduled or retryable job due. It gives a parked flow a round, and makes the jobs inside it due that are
-	// waiting to retry, at any depth. It does not cut a sleep short.
+	// RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
+	// at any depth. It does not cut a sleep short.
 	RunNow(context.Context, *connect.Request[v1.JobServiceRunNowRequest]) (*connect.Response[v1.JobServiceRunNowResponse], error)
 	// RetryWith retries a job that has failed or was cancelled, with other arguments. Its stored steps stay.
 	// The job keeps the old arguments, and who changed them.

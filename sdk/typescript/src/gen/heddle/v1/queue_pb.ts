@@ -1152,8 +1152,8 @@ export const JobService: GenService<{
     output: typeof JobServiceRelativesResponseSchema;
   },
   /**
-   * RunNow makes a scheduled or retryable job due. It gives a parked flow a round, and makes the jobs inside it due that are
-   * waiting to retry, at any depth. It does not cut a sleep short.
+   * RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
+   * at any depth. It does not cut a sleep short.
    *
    * @generated from rpc heddle.v1.JobService.RunNow
    */
