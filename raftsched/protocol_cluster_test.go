@@ -134,6 +134,7 @@ func TestSchedule12(t *testing.T) {
 				committed := make(chan error, 1)
 				go func() {
 					_, ok, err := r.db.write(epoch, leases[0], "p0", func() error {
+						p.pause(true)
 						close(reached)
 						return p.gate()
 					}, func(*dispatch.Row) bool { return true })
@@ -142,9 +143,8 @@ func TestSchedule12(t *testing.T) {
 					}
 					committed <- err
 				}()
-				p.pause(true)
-				r.alone(old, true)
 				<-reached
+				r.alone(old, true)
 				time.AfterFunc(pause, func() { p.pause(false) })
 				next := r.lead(old)
 				k.w = next.at()
