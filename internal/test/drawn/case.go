@@ -95,6 +95,8 @@ type Case struct {
 	inTurns           bool
 	edits             map[edit]bool
 	eventsLeft        int
+	// isChecking keeps events away while the flows are checked.
+	isChecking bool
 	ledger
 	// wanted has the signal that each flow is waiting for, and messages counts those that were posted.
 	wanted   map[string]string
@@ -119,15 +121,12 @@ func Play(stage Stage, seed uint64, prefix string, now time.Time) error {
 	c.submitOthers()
 	stage.Start(c.handlers(), c.submission())
 	for range 40 {
-		c.settle()
-		flows := stage.Flows()
-		c.checkAtRest(flows)
+		flows := c.settleAndCheck()
 		if len(c.violations()) > 0 || !c.moveAtRest(flows) {
 			break
 		}
 	}
-	c.settle()
-	c.checkAtRest(stage.Flows())
+	c.settleAndCheck()
 	stage.Command(Force, "")
 	if faults := c.violations(); len(faults) > 0 {
 		return fmt.Errorf("seed %d: %s\n\t%s", seed, strings.Join(faults, "; "), strings.Join(c.story, "\n\t"))
@@ -135,11 +134,21 @@ func Play(stage Stage, seed uint64, prefix string, now time.Time) error {
 	return nil
 }
 
-// settle lets the stage settle, and again if an event has come meanwhile, which may have deployed other code.
-func (c *Case) settle() {
-	for before, left := -1, c.eventsToCome(); left != before; before, left = left, c.eventsToCome() {
+// settleAndCheck lets the stage settle, checks the flows at rest, and returns them. A stuck flow goes on having
+// rounds. They must bring no event during the check, or it would judge the flows by what came after it read them.
+func (c *Case) settleAndCheck() map[string]Flow {
+	for !c.isChecking {
+		before := c.eventsToCome()
 		c.stage.Settle()
+		c.mu.Lock()
+		c.isChecking = c.eventsLeft == before // an event may have deployed other code, which has to settle too
+		c.mu.Unlock()
 	}
+	flows := c.stage.Flows()
+	c.checkAtRest(flows)
+	defer c.lock()()
+	c.isChecking = false
+	return flows
 }
 
 func (c *Case) eventsToCome() int {
@@ -255,7 +264,7 @@ func (c *Case) toss() bool {
 // eventComes reports, one time in n, that an event is to happen now.
 func (c *Case) eventComes(n int) bool {
 	defer c.lock()()
-	if c.eventsLeft == 0 || !c.author.oneIn(n) {
+	if c.eventsLeft == 0 || c.isChecking || !c.author.oneIn(n) {
 		return false
 	}
 	c.eventsLeft--
