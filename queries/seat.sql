@@ -2,9 +2,17 @@
 -- name: Seat :one
 SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat WHERE one;
 
+-- Only other replicas look at the beat, so a holder that is alone just reads. A replica adds its row before its first look.
 -- name: BeatSeat :one
-UPDATE seat SET beat = beat + 1, workers = @workers WHERE one AND term = @term AND holder = @name::text
-RETURNING cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features;
+WITH beaten AS (
+    UPDATE seat s SET beat = s.beat + 1, workers = @workers
+     WHERE s.one AND s.term = @term AND s.holder = @name::text
+       AND (s.workers <> @workers OR EXISTS (SELECT FROM replicas r WHERE r.name <> @name::text AND r.seen_at > now() - interval '1 min'))
+    RETURNING s.cluster_id, s.term, s.beat, s.holder, s.workers, s.features
+)
+SELECT b.cluster_id, b.term, b.beat, coalesce(b.holder, '')::text AS holder, b.workers, b.features FROM beaten b
+UNION ALL
+SELECT u.cluster_id, u.term, u.beat, coalesce(u.holder, ''), u.workers, u.features FROM seat u WHERE u.one AND NOT EXISTS (SELECT FROM beaten);
 
 -- name: TakeSeat :one
 SELECT heddle_take_seat(@name, @term, @beat);

@@ -179,7 +179,8 @@ func (s *Seat) look() {
 	}
 	s.mu.Lock()
 	s.terms += uint64(max(found.term-s.now.term, 0))
-	if s.now == found {
+	reignsHere := s.reign != nil && s.reign.term == found.term // it does not beat while it is alone
+	if s.now == found && !reignsHere {
 		s.unmoved++
 	} else {
 		s.unmoved = 0
@@ -229,9 +230,7 @@ func (s *Seat) read(ctx context.Context) (state, error) {
 	s.mu.Unlock()
 	if r != nil && r.ctx.Err() == nil {
 		row, err := s.sql.BeatSeat(ctx, db.BeatSeatParams{Term: r.term, Name: s.cfg.Self.Name, Workers: s.cfg.Workers()})
-		if !errors.Is(err, pgx.ErrNoRows) {
-			return stateOf(db.SeatRow(row)), err
-		}
+		return stateOf(db.SeatRow(row)), err
 	}
 	row, err := s.sql.Seat(ctx)
 	return stateOf(row), err

@@ -297,6 +297,29 @@ func TestSilenceIsNoDeath(t *testing.T) {
 	}
 }
 
+// A holder that is alone writes nothing, and a newcomer still does not take it for dead.
+func TestTheHolderBeatsOnlyForOthers(t *testing.T) {
+	server := open(t, enginetest.Database(t))
+	a := join(t, server, "a", nil)
+	a.look()
+	a.begins()
+	a.look()
+	alone := a.now
+	a.looks(patientLooks)
+	if a.now != alone || !a.leads() {
+		t.Fatalf("the seat has changed from %+v to %+v", alone, a.now)
+	}
+	b := join(t, server, "b", nil)
+	b.cut["a"] = true
+	for range patientLooks + 1 {
+		b.look()
+		a.look()
+	}
+	if b.leads() || !a.leads() {
+		t.Error("the newcomer has taken the seat")
+	}
+}
+
 // A holder that is late but still answers calls gets more time.
 func TestSlowHolder(t *testing.T) {
 	server := open(t, enginetest.Database(t))

@@ -34,8 +34,15 @@ func (q *Queries) AppendToSeat(ctx context.Context, arg AppendToSeatParams) erro
 }
 
 const beatSeat = `-- name: BeatSeat :one
-UPDATE seat SET beat = beat + 1, workers = $1 WHERE one AND term = $2 AND holder = $3::text
-RETURNING cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features
+WITH beaten AS (
+    UPDATE seat s SET beat = s.beat + 1, workers = $1
+     WHERE s.one AND s.term = $2 AND s.holder = $3::text
+       AND (s.workers <> $1 OR EXISTS (SELECT FROM replicas r WHERE r.name <> $3::text AND r.seen_at > now() - interval '1 min'))
+    RETURNING s.cluster_id, s.term, s.beat, s.holder, s.workers, s.features
+)
+SELECT b.cluster_id, b.term, b.beat, coalesce(b.holder, '')::text AS holder, b.workers, b.features FROM beaten b
+UNION ALL
+SELECT u.cluster_id, u.term, u.beat, coalesce(u.holder, ''), u.workers, u.features FROM seat u WHERE u.one AND NOT EXISTS (SELECT FROM beaten)
 `
 
 type BeatSeatParams struct {
@@ -53,6 +60,7 @@ type BeatSeatRow struct {
 	Features  []byte
 }
 
+// Only other replicas look at the beat, so a holder that is alone just reads. A replica adds its row before its first look.
 func (q *Queries) BeatSeat(ctx context.Context, arg BeatSeatParams) (BeatSeatRow, error) {
 	row := q.db.QueryRow(ctx, beatSeat, arg.Workers, arg.Term, arg.Name)
 	var i BeatSeatRow
