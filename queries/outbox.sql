@@ -19,7 +19,7 @@ SELECT (r.ord)::int4 AS ord
  WHERE NOT EXISTS (SELECT FROM outbox o WHERE o.workflow_id = r.id AND o.node = r.node AND o.place = r.place OFFSET 0);
 
 -- name: DueDeliveries :many
--- The oldest rows that are not delayed: as many as begin within so many bytes. behind: an earlier row of the lane is delayed.
+-- The oldest rows that are not delayed, from a number on: as many as begin within so many bytes. behind: an earlier row of the lane is delayed.
 -- gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force (32), or is stopping (16384).
 SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coalesce(o.parent, 0)::int4 AS parent,
        coalesce(o.delivered_to, '')::text AS delivered_to, o.author, o.restriction, o.body,
@@ -28,8 +28,15 @@ SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coale
             SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & 32 = 0 AND (o.undo OR j.flags & 16384 = 0) OFFSET 0)))::bool AS gives_up,
        EXISTS (SELECT FROM submissions) AS inbox_has_rows
   FROM (SELECT d.*, sum(octet_length(d.body)) OVER (ORDER BY d.number) - octet_length(d.body) AS before
-          FROM (SELECT * FROM outbox i WHERE NOT i.delayed ORDER BY i.number LIMIT @max_rows) d) o
+          FROM (SELECT * FROM outbox i WHERE NOT i.delayed AND i.number >= @first::int8 ORDER BY i.number LIMIT @max_rows) d) o
  WHERE o.before < @bytes::int8 ORDER BY o.number;
+
+-- name: OutboxWriters :many
+-- The open transactions that may have added rows. Each takes this lock before it draws a number, and keeps it until it has ended.
+-- A transaction that is prepared for a two-phase commit has lost its name.
+SELECT (CASE WHEN l.pid IS NULL THEN 'prepared' ELSE l.virtualtransaction END)::text AS writer FROM pg_catalog.pg_locks l
+ WHERE l.locktype = 'relation' AND l.relation = 'outbox'::regclass AND l.mode = 'RowExclusiveLock'
+   AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = current_database());
 
 -- name: MarkDelivered :execrows
 -- Each row moves into a lane of its own, so that it holds up no other while it waits for the lock of its sender.

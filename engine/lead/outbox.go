@@ -30,18 +30,23 @@ func (l *Leader) deliverOutbox(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "delivery of the outbox")
 	hasDelayed := true // an earlier leader may have left some
 	var resumeAt time.Time
+	var cursor store.OutboxCursor
 	for {
 		var found bool
 		failed, stop := loop.try(ctx, func() (err error) {
+			reign, leading := l.cfg.Reign()
+			if !leading {
+				return api.ErrNotLeader
+			}
 			if begin := time.Now(); hasDelayed && !begin.Before(resumeAt) {
-				hasDelayed, err = l.store.ResumeOutbox(ctx)
+				hasDelayed, err = l.store.ResumeOutbox(ctx, reign, &cursor)
 				if err != nil {
 					return err
 				}
 				resumeAt = time.Now().Add(max(minResumePause, min(resumePauseFactor*time.Since(begin), InboxPoll)))
 			}
 			var delayed bool
-			found, delayed, err = l.deliverDueRows(ctx)
+			found, delayed, err = l.deliverDueRows(ctx, reign, &cursor)
 			hasDelayed = hasDelayed || delayed
 			return err
 		})
@@ -65,14 +70,10 @@ type delivery struct {
 }
 
 // deliverDueRows delivers the oldest rows that are due. It reports whether it has found any, and delayed any.
-func (l *Leader) deliverDueRows(ctx context.Context) (found, delayed bool, err error) {
-	rows, inboxHasRows, err := l.store.ReadOutbox(ctx)
+func (l *Leader) deliverDueRows(ctx context.Context, reign model.Reign, cursor *store.OutboxCursor) (found, delayed bool, err error) {
+	rows, inboxHasRows, err := l.store.ReadOutbox(ctx, cursor)
 	if err != nil || len(rows) == 0 {
 		return false, false, err
-	}
-	reign, leading := l.cfg.Reign()
-	if !leading {
-		return false, false, api.ErrNotLeader
 	}
 	if inboxHasRows {
 		l.drainInbox(ctx)
@@ -92,7 +93,7 @@ func (l *Leader) deliverDueRows(ctx context.Context) (found, delayed bool, err e
 	l.postMu.Lock()
 	defer l.postMu.Unlock()
 	mark := l.node.Begin()
-	delayed, effects, err := l.store.AnswerOutbox(ctx, reign, rows)
+	delayed, effects, err := l.store.AnswerOutbox(ctx, reign, cursor, rows)
 	l.afterTx(mark, &effects, err)
 	return true, delayed, err
 }

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -57,11 +60,15 @@ type storedRestriction struct {
 
 // ReadOutbox returns the oldest rows that are due. Those behind a delayed row have an error already. inboxHasRows
 // says that some of their recipients may not have been imported yet.
-func (s *Store) ReadOutbox(ctx context.Context) (rows []*OutboxRow, inboxHasRows bool, err error) {
-	due, err := s.queries.DueDeliveries(ctx, db.DueDeliveriesParams{MaxRows: maxOutboxRows, Bytes: maxOutboxBytes})
+func (s *Store) ReadOutbox(ctx context.Context, cursor *OutboxCursor) (rows []*OutboxRow, inboxHasRows bool, err error) {
+	if err := cursor.beforeRead(ctx, s.queries); err != nil {
+		return nil, false, fmt.Errorf("find the writers of the outbox: %w", err)
+	}
+	due, err := s.queries.DueDeliveries(ctx, db.DueDeliveriesParams{First: cursor.from, MaxRows: maxOutboxRows, Bytes: maxOutboxBytes})
 	if err != nil {
 		return nil, false, fmt.Errorf("read the outbox: %w", err)
 	}
+	cursor.afterRead(due)
 	for _, d := range due {
 		row := &OutboxRow{Number: d.Number, Lane: d.Lane, Parent: d.Parent, Author: d.Author, Body: d.Body, GivesUp: d.GivesUp, Address: d.DeliveredTo}
 		if d.WorkflowID != nil {
@@ -83,8 +90,16 @@ func (s *Store) ReadOutbox(ctx context.Context) (rows []*OutboxRow, inboxHasRows
 }
 
 // ResumeOutbox makes the first delayed row of each lane due again, and reports whether there was any.
-func (s *Store) ResumeOutbox(ctx context.Context) (bool, error) {
-	resumed, err := s.queries.ResumeDelayed(ctx)
+// It is fenced, because the cursor of a later leader would not find a row that an earlier one resumes.
+func (s *Store) ResumeOutbox(ctx context.Context, reign model.Reign, cursor *OutboxCursor) (bool, error) {
+	cursor.rewind()
+	var resumed int64
+	err := s.Pipeline(ctx, reign, func(b *pgx.Batch) {
+		b.Queue(db.ResumeDelayedSQL).Exec(func(tag pgconn.CommandTag) error {
+			resumed = tag.RowsAffected()
+			return nil
+		})
+	})
 	if err != nil {
 		return false, fmt.Errorf("resume the outbox: %w", err)
 	}

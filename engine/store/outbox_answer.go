@@ -29,10 +29,10 @@ const (
 
 // AnswerOutbox removes the rows that were delivered or refused, gives their calls the answer and wakes their flows.
 // It delays all other rows, and reports whether there are any. It must not run at the same time as Post.
-func (s *Store) AnswerOutbox(ctx context.Context, reign model.Reign, rows []*OutboxRow) (delayed bool, effects model.Effects, err error) {
-	removed, effects, err := s.tryAnswer(ctx, reign, rows)
+func (s *Store) AnswerOutbox(ctx context.Context, reign model.Reign, cursor *OutboxCursor, rows []*OutboxRow) (delayed bool, effects model.Effects, err error) {
+	removed, effects, err := s.tryAnswer(ctx, reign, cursor, rows)
 	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the senders that are still locked
-		removed, effects, err = s.tryAnswer(ctx, reign, rows)
+		removed, effects, err = s.tryAnswer(ctx, reign, cursor, rows)
 	}
 	if err != nil {
 		return false, effects, err
@@ -61,7 +61,7 @@ func (s *Store) auditPost(ctx context.Context, row *OutboxRow) {
 }
 
 // tryAnswer is one transaction of AnswerOutbox. It returns the rows that it has removed, by their numbers.
-func (s *Store) tryAnswer(ctx context.Context, reign model.Reign, rows []*OutboxRow) (map[int64]*OutboxRow, model.Effects, error) {
+func (s *Store) tryAnswer(ctx context.Context, reign model.Reign, cursor *OutboxCursor, rows []*OutboxRow) (map[int64]*OutboxRow, model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return nil, model.Effects{}, err
@@ -97,8 +97,12 @@ func (s *Store) tryAnswer(ctx context.Context, reign model.Reign, rows []*Outbox
 		removed[row.Number] = row
 	}
 	tx.queue(db.AnswerCallsSQL, answers.Numbers, answers.Bodies)
-	queueOutboxChanges(tx, rows, removed)
+	var resumed int64
+	queueOutboxChanges(tx, rows, removed, &resumed)
 	effects, err := graphs.decideAndCommit(ctx, tx, writer)
+	if resumed > 0 || err != nil {
+		cursor.rewind()
+	}
 	return removed, effects, err
 }
 
@@ -177,8 +181,9 @@ func refusalCode(err error) string {
 	return "failed_precondition"
 }
 
-// queueOutboxChanges removes some rows and delays the others. A lane of which nothing is delayed now moves on.
-func queueOutboxChanges(tx *pipelinedTx, rows []*OutboxRow, removed map[int64]*OutboxRow) {
+// queueOutboxChanges removes some rows and delays the others. A lane of which nothing is delayed now moves on:
+// resumed gets the number of its delayed rows that become due.
+func queueOutboxChanges(tx *pipelinedTx, rows []*OutboxRow, removed map[int64]*OutboxRow, resumed *int64) {
 	moving := map[int64]bool{}
 	for _, row := range removed {
 		moving[row.Lane] = true
@@ -192,5 +197,5 @@ func queueOutboxChanges(tx *pipelinedTx, rows []*OutboxRow, removed map[int64]*O
 	}
 	tx.queue(db.RemoveDeliveriesSQL, slices.Collect(maps.Keys(removed)))
 	tx.queue(db.DelayDeliveriesSQL, delayed)
-	tx.queue(db.ResumeLanesSQL, slices.Collect(maps.Keys(moving)), resumedRowsOfLane)
+	tx.queueCounted(resumed, db.ResumeLanesSQL, slices.Collect(maps.Keys(moving)), resumedRowsOfLane)
 }

@@ -8,5 +8,6 @@ const (
 	AnswerCallsSQL      = answerCalls
 	RemoveDeliveriesSQL = removeDeliveries
 	DelayDeliveriesSQL  = delayDeliveries
+	ResumeDelayedSQL    = resumeDelayed
 	ResumeLanesSQL      = resumeLanes
 )
