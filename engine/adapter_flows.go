@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // flowReader implements api.Flows. It adds two things to flows.Reader: a round may only read while its lease is
@@ -28,6 +29,11 @@ func (r flowReader) Read(ctx context.Context, lease api.LeaseRef, selection mode
 		return nil, err
 	}
 	return r.Reader.Read(ctx, lease.Job, selection)
+}
+
+// TakeReadAhead implements api.Flows.
+func (r flowReader) TakeReadAhead(epoch, session uint64, lease fsm.Lease) (*heddlev1.FlowState, model.CallSelection) {
+	return r.store.TakeReadAhead(epoch, session, lease)
 }
 
 // IsLeased implements api.Flows.

@@ -56,6 +56,12 @@ SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn;
 
+-- What FinishNodes will return if these jobs succeed with results that fit into their rows.
+-- name: NodesAfterSuccess :many
+SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0) | 256)::int4 AS flags, j.join_k, j.life, j.released_by, (j.turn + 1)::int4 AS turn
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL;
+
 -- Attempts that did not finish their job: it waits again, and the attempt is
 -- kept. A job that was told to cancel is left alone, it does not run again;
 -- so is a row whose being alone or in a graph is not as the caller saw it.

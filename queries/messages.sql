@@ -6,11 +6,12 @@
 -- name: FindAddressees :many
 -- Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
 -- submitted alone, or with SubmitAfter; graph_flags then has 4096. holds: the run has the key, perhaps before it is created.
+-- Both flags have no other bit, so that the row stays the same from one message to the next.
 SELECT a.ord, t.id AS run, s.scope, k.work,
        (k.workflow_id IS NOT NULL AND (k.expires_at IS NULL OR k.expires_at > now() OR j.flags IS NOT NULL))::bool AS holds,
-       coalesce(j.flags, f.flags, 0)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
+       (coalesce(j.flags, f.flags, 0) & 4096)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
        (w.id IS NOT NULL)::bool AS graph,
-       (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN w.flags | 4096 ELSE coalesce(w.flags, 0) END)::int4 AS graph_flags,
+       (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN 4096 ELSE coalesce(w.flags, 0) & 4096 END)::int4 AS graph_flags,
        heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
   FROM (SELECT unnest(@ords::int4[])::int4 AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@keys::text[]) AS key,
                unnest(@signals::text[]) AS signal, unnest(@messages::text[]) AS message) a

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // Flows reads the calls, messages and published state of flows.
@@ -23,6 +24,9 @@ type Flows interface {
 	Read(ctx context.Context, lease LeaseRef, selection model.CallSelection) (*heddlev1.FlowState, error)
 	// ReadGroup reads several flows at once, and returns nil for those that need Read. The caller checks their leases.
 	ReadGroup(ctx context.Context, reads []model.FlowRead) ([]*heddlev1.FlowState, error)
+	// TakeReadAhead returns the state for a new lease, and which calls that has, if it was read when the flow was woken.
+	// Otherwise the state is nil.
+	TakeReadAhead(epoch, session uint64, lease fsm.Lease) (*heddlev1.FlowState, model.CallSelection)
 	// IsLeased reports whether a lease is still valid.
 	IsLeased(lease LeaseRef) bool
 	// KeepsNotes reports whether every engine that may lead stores the notes of flows.

@@ -37,6 +37,7 @@ func (s *workerService) Poll(ctx context.Context, req *connect.Request[heddlev1.
 	return connect.NewResponse(&heddlev1.PollResponse{
 		Epoch:         epoch,
 		Leases:        leases,
+		States:        s.statesReadAhead(epoch, poll.Session, grants),
 		NowUs:         s.scheduler.Now(),
 		MaxBody:       announcedMaxBody(s.limits),
 		KeepsNotes:    hasFlows && s.flows.KeepsNotes(),

@@ -27,7 +27,7 @@ func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev
 	if len(reports) > maxItemsPerCall {
 		return nil, wire.Invalid("reports", "%d reports are over the limit of %d", len(reports), maxItemsPerCall)
 	}
-	valid, faults, err := s.convertReports(ctx, reports)
+	valid, faults, err := s.convertReports(ctx, m.GetSession(), reports)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (s *workerService) Report(ctx context.Context, req *connect.Request[heddlev
 // convertReports returns the valid reports in their order, and what is wrong with the others by
 // their index. err is set if a read has failed. No report is to blame for that, so the whole call
 // must fail, and the worker sends it again.
-func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.AttemptReport) (valid []model.Report, faults itemFaults, err error) {
+func (s *workerService) convertReports(ctx context.Context, session uint64, reports []*heddlev1.AttemptReport) (valid []model.Report, faults itemFaults, err error) {
 	valid = make([]model.Report, 0, len(reports))
 	parents := &parentResolver{reader: s.reader}
 	resolve := func(id uid.Workflow, path string) (dag.ID, error) { return parents.resolve(ctx, id, path) }
@@ -77,6 +77,9 @@ func (s *workerService) convertReports(ctx context.Context, reports []*heddlev1.
 		}
 		if fault == nil && report.Round != nil {
 			fault = s.authorizeDeliveries(ctx, message.GetRound(), &report)
+		}
+		if fault == nil && report.Round != nil {
+			report.Round.NextRead, fault = convertNextRead(session, message.GetNextRead())
 		}
 		if parents.readErr != nil {
 			return nil, nil, parents.readErr

@@ -22,6 +22,12 @@ type FlowRead struct {
 	Calls CallSelection
 }
 
+// NextRead says which calls a session will read if it gets the next round of a flow.
+type NextRead struct {
+	Session uint64
+	Calls   CallSelection
+}
+
 // Round is what a round of a flow asks to store. heddle.v1.Round describes the fields in detail.
 type Round struct {
 	// Writes is how many writes of its flow the round knows. If the flow has had more, the round is outdated.
@@ -35,6 +41,7 @@ type Round struct {
 	Unreached *heddlev1.Places   // the stored calls that the round has not come to; if nil, the stored list stays
 	Stopping  bool               // the round knows that its flow is stopping
 	Awaited   *heddlev1.Awaited  // what the flow waits for, or nil
+	NextRead  *NextRead          // nil unless the worker wants the state with its next lease
 	// Deliveries are what its calls put into the outbox.
 	Deliveries []Delivery
 	// ContinueArgs are the arguments of the next run or lap. They are nil unless the function has returned Again.

@@ -74,7 +74,7 @@ func (f *flush) queueCallKeyReads(tx *pipelinedTx, graphs *graphSet, p *roundsPl
 	if len(flows.ids) == 0 {
 		return
 	}
-	queueQuery(tx, db.FlowHistoriesQuery, flows.ids, flows.nodes).forEach(func(r db.FlowHistoriesView) {
+	queueQuery(tx, db.FlowHistoriesQuery, flows.ids, flows.nodes).expect(rowsReadAhead(tx.hop, db.FlowHistoriesQuery, flows)).forEach(func(r db.FlowHistoriesView) {
 		facts := &graphs.get(r.WorkflowID()).idempotencyFacts
 		if facts.laps == nil {
 			facts.laps = map[dag.ID]int32{}

@@ -39,7 +39,7 @@ func (f *flush) queueConflictReads(tx *pipelinedTx, plan *roundsPlan) {
 		}
 	}
 	if len(p.Ords) > 0 {
-		queueQuery(tx, db.CallsInTheWayQuery, p.Ords, p.Ids, p.Nodes, p.Places, p.Names).forEach(func(row db.CallsInTheWayView) {
+		queueQuery(tx, db.CallsInTheWayQuery, p.Ords, p.Ids, p.Nodes, p.Places, p.Names).expect(tx.hop.expectedConflicts(&p)).forEach(func(row db.CallsInTheWayView) {
 			plan.items[row.Ord()].conflicts.add(row)
 		})
 	}

@@ -20,7 +20,7 @@ func queueMailboxReads(tx *pipelinedTx, flows jobList) map[uid.Job]flow.Mailbox 
 	for i, id := range flows.ids {
 		mailboxes[uid.Job{Workflow: id, Node: flows.nodes[i]}] = flow.Mailbox{}
 	}
-	queueQuery(tx, db.MailboxSizesQuery, flows.ids, flows.nodes).forEach(func(row db.MailboxSizesView) {
+	queueQuery(tx, db.MailboxSizesQuery, flows.ids, flows.nodes).expect(rowsReadAhead(tx.hop, db.MailboxSizesQuery, flows)).forEach(func(row db.MailboxSizesView) {
 		job := uid.Job{Workflow: row.ID(), Node: row.Node()}
 		mailboxes[job][row.Signal()] = flow.Unread{Messages: int(row.Messages()), Bytes: int(row.Bytes())}
 	})

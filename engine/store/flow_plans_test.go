@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -24,6 +25,8 @@ func TestPlansOfFlows(t *testing.T) {
 		db.FlowHeadSQL, db.ReadCallsSQL, db.ReadVerdictsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
 		string(db.AnsweredDeliveriesQuery), db.CancelDeliverySQL, db.MarkDeliveredSQL, db.AnswerCallsSQL,
+		string(db.NodesAfterSuccessQuery), fmt.Sprintf(checkSQL, db.FlowRowsSQL, 3), fmt.Sprintf(checkSQL, db.CallsInTheWaySQL, 6),
+		fmt.Sprintf(checkSQL, db.HaveMailSQL, 6), fmt.Sprintf(checkSQL, db.FindAddresseesSQL, 7),
 		db.RemoveDeliveriesSQL, db.DelayDeliveriesSQL, db.ResumeLanesSQL,
 	} {
 		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.flushPool, sql), -1) {

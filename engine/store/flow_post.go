@@ -52,24 +52,28 @@ func flowToStart(post *model.Post) *model.Job {
 }
 
 // tryPost is one transaction of Post. It returns model.ErrFlowLocked if it has waited in vain for the lock of a flow.
-func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post, now time.Time) ([]model.Posted, model.Effects, error) {
-	tx, err := s.begin(ctx, &reign)
-	if err != nil {
-		return nil, model.Effects{}, err
-	}
-	defer tx.close()
+func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Post, now time.Time) (results []model.Posted, effects model.Effects, err error) {
+	err = s.inHop(ctx, reign, len(posts), func(tx *pipelinedTx) (err error) {
+		results, effects, err = s.postIn(ctx, tx, posts, now)
+		return s.suspectIfTimedOut(err, tx.lockedRuns) // a hop that assumes rows waits for its locks only when it commits
+	})
+	return results, effects, err
+}
+
+func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post, now time.Time) ([]model.Posted, model.Effects, error) {
 	graphs := s.newGraphSet()
-	results, todo, mailboxes, err := s.findAndLockAddressees(ctx, tx, graphs, posts)
+	found, mailboxes, err := s.findAndLockAddressees(ctx, tx, graphs, posts)
 	if err != nil {
 		return nil, model.Effects{}, err
 	}
 
+	results := found.results
 	var messages messageParams
 	var later laterWakes
 	writer := &decisionWriter{}
 	stored := map[model.MessageKey]bool{} // a second message with the same key is a repeat
 	refused := refusedSignals{}
-	for _, i := range todo {
+	for _, i := range found.todo {
 		post := &posts[i]
 		result := &results[i]
 		key := model.MessageKey{Scope: result.Scope, Signal: post.Signal, ID: post.ID}
@@ -91,7 +95,7 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 		}
 		messages.add(&message, result, id)
 		stored[key] = true
-		s.recentAddressees.put(post, to)
+		s.recentAddressees.put(post, recentAddressee{flow: to, lookup: found.rowOfSingle})
 		mailbox.Add(post.Signal, len(post.Value)) // so that the next message is checked against a mailbox that has this one
 		writer.effects.Touched = append(writer.effects.Touched, result.Run)
 
@@ -119,39 +123,47 @@ func (s *Store) tryPost(ctx context.Context, reign model.Reign, posts []model.Po
 }
 
 // findAndLockAddressees does what findAddressees and lockAddressees do, and refuses the messages that their senders may
-// not post. That takes two round trips, or one if the flow is expected.
-func (s *Store) findAndLockAddressees(ctx context.Context, tx *pipelinedTx, graphs *graphSet, posts []model.Post) (results []model.Posted, todo []int, mailboxes map[uid.Job]flow.Mailbox, err error) {
+// not post. That takes two round trips, or one if the flow is expected. A hop may save the one that locks.
+func (s *Store) findAndLockAddressees(ctx context.Context, tx *pipelinedTx, graphs *graphSet, posts []model.Post) (found *addressees, mailboxes map[uid.Job]flow.Mailbox, err error) {
 	expected, isExpected := s.takeExpectedAddressee(posts)
-	var lockedEarly jobList
 	if isExpected {
-		lockedEarly.add(expected.Workflow, dag.ID(expected.Node))
+		var lockedEarly jobList
+		lockedEarly.add(expected.flow.Workflow, dag.ID(expected.flow.Node))
 		mailboxes = queueAddresseeLocks(tx, graphs, lockedEarly)
 	}
-	results, todo, err = findAddressees(ctx, tx, posts)
+	found, err = findAddressees(ctx, tx, posts, expected.expectedLookup(tx.hop))
 	if err != nil {
-		return nil, nil, nil, s.suspectIfTimedOut(err, lockedEarly)
+		return nil, nil, err
 	}
-	todo, err = denyForeignAddressees(ctx, db.New(tx.conn), posts, results, todo)
+	found.todo, err = denyForeignAddressees(ctx, db.New(tx.conn), posts, found.results, found.todo)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
 	if isExpected {
-		if len(todo) > 0 && addresseeOf(&posts[0], &results[0]) != expected {
-			return nil, nil, nil, errAddresseeChanged
+		if len(found.todo) > 0 && addresseeOf(&posts[0], &found.results[0]) != expected.flow {
+			return nil, nil, errAddresseeChanged
 		}
-		return results, todo, mailboxes, nil
+		return found, mailboxes, nil
 	}
-	todo, err = s.suspectedRuns.skipStillLocked(ctx, tx, results, todo)
+	found.todo, err = s.suspectedRuns.skipStillLocked(ctx, tx, found.results, found.todo)
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
-	mailboxes, err = s.lockAddressees(ctx, tx, graphs, distinctAddressees(posts, results, todo))
-	return results, todo, mailboxes, err
+	mailboxes, err = s.lockAddressees(ctx, tx, graphs, distinctAddressees(posts, found.results, found.todo))
+	return found, mailboxes, err
 }
 
-// findAddressees finds the run that each message is for, without taking locks. It completes the results of the messages
-// that are repeats or are refused, and returns the indexes of the others in todo.
-func findAddressees(ctx context.Context, tx *pipelinedTx, posts []model.Post) (results []model.Posted, todo []int, err error) {
+// addressees is what findAddressees has found.
+type addressees struct {
+	// results are complete for the messages that are repeats or are refused. todo has the indexes of the others.
+	results []model.Posted
+	todo    []int
+	// rowOfSingle is the row of FindAddressees if there is only one message.
+	rowOfSingle db.Record
+}
+
+// findAddressees finds the run that each message is for, without taking locks.
+func findAddressees(ctx context.Context, tx *pipelinedTx, posts []model.Post, expected expectation) (*addressees, error) {
 	var p db.FindAddresseesParams
 	for i, post := range posts {
 		p.Ords = append(p.Ords, int32(i))
@@ -161,10 +173,14 @@ func findAddressees(ctx context.Context, tx *pipelinedTx, posts []model.Post) (r
 		p.Signals = append(p.Signals, post.Signal)
 		p.Messages = append(p.Messages, post.ID)
 	}
-	results = make([]model.Posted, len(posts))
-	queueQuery(tx, db.FindAddresseesQuery, p.Ords, p.Ids, p.Nodes, p.Keys, p.Signals, p.Messages).forEach(func(row db.FindAddresseesView) {
+	found := &addressees{results: make([]model.Posted, len(posts))}
+	query := queueQuery(tx, db.FindAddresseesQuery, p.Ords, p.Ids, p.Nodes, p.Keys, p.Signals, p.Messages).expect(expected)
+	if len(posts) == 1 {
+		query = query.keepRowIn(&found.rowOfSingle)
+	}
+	query.forEach(func(row db.FindAddresseesView) {
 		i := int(row.Ord())
-		result := &results[i]
+		result := &found.results[i]
 		result.Scope = row.Scope()
 		if isRepeat := !row.PostedToIsNull(); isRepeat {
 			result.Run = row.PostedTo()
@@ -173,12 +189,12 @@ func findAddressees(ctx context.Context, tx *pipelinedTx, posts []model.Post) (r
 		result.Run = row.Run()
 		result.Err = checkAddressee(&posts[i], row)
 		if result.Err == nil {
-			todo = append(todo, i)
+			found.todo = append(found.todo, i)
 		}
 	})
-	err = tx.send(ctx)
-	slices.Sort(todo)
-	return results, todo, err
+	err := tx.sendOrAssume(ctx)
+	slices.Sort(found.todo)
+	return found, err
 }
 
 // checkAddressee returns an error unless what was found for a message is an open flow.
@@ -236,7 +252,7 @@ func (s *Store) lockAddressees(ctx context.Context, tx *pipelinedTx, graphs *gra
 		return nil, nil
 	}
 	mailboxes := queueAddresseeLocks(tx, graphs, flows)
-	return mailboxes, s.suspectIfTimedOut(tx.send(ctx), flows)
+	return mailboxes, s.suspectIfTimedOut(tx.sendOrAssume(ctx), flows.ids)
 }
 
 // queueAddresseeLocks queues the statements of lockAddressees. The map is filled when they are sent.
@@ -247,10 +263,10 @@ func queueAddresseeLocks(tx *pipelinedTx, graphs *graphSet, flows jobList) map[u
 	return queueMailboxReads(tx, flows)
 }
 
-// suspectIfTimedOut returns model.ErrFlowLocked if err says that the locks of flows took too long, and otherwise err.
-func (s *Store) suspectIfTimedOut(err error, flows jobList) error {
-	if len(flows.ids) > 0 && pg.Code(err) == pg.CodeLockTimeout {
-		s.suspectedRuns.add(flows.ids)
+// suspectIfTimedOut returns model.ErrFlowLocked if err says that the locks of runs took too long, and otherwise err.
+func (s *Store) suspectIfTimedOut(err error, runs []uid.Workflow) error {
+	if len(runs) > 0 && pg.Code(err) == pg.CodeLockTimeout {
+		s.suspectedRuns.add(runs)
 		return model.ErrFlowLocked
 	}
 	return err

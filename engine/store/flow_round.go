@@ -143,12 +143,12 @@ func (f *flush) queueMailReads(tx *pipelinedTx, plan *roundsPlan) {
 		}
 	}
 	if p := &awaited; len(p.Ords) > 0 {
-		queueQuery(tx, db.HaveMailQuery, p.Ords, p.Ids, p.Nodes, p.Signals, beingTaken).forEach(func(row db.HaveMailView) {
+		queueQuery(tx, db.HaveMailQuery, p.Ords, p.Ids, p.Nodes, p.Signals, beingTaken).expect(tx.hop.expectedNews(p.Ids)).forEach(func(row db.HaveMailView) {
 			plan.items[row.Ord()].hasAwaitedMail = true
 		})
 	}
 	if p := &received; len(p.Ords) > 0 {
-		queueQuery(tx, db.DroppedMessagesQuery, p.Ords, p.Ids, p.Nodes, p.Numbers).forEach(func(row db.DroppedMessagesView) {
+		queueQuery(tx, db.DroppedMessagesQuery, p.Ords, p.Ids, p.Nodes, p.Numbers).expect(noRows).forEach(func(row db.DroppedMessagesView) {
 			plan.items[row.Ord()].receivesDroppedMail = true
 		})
 	}

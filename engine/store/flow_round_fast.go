@@ -109,6 +109,8 @@ func (f *flush) writeSimpleRounds(ctx context.Context, todo []int) (unsettled []
 	}
 	defer tx.close()
 
+	tx.noteLocks(rounds.workflows)
+	tx.noteLocks(rounds.loneFlows)
 	paused := map[uid.Workflow]bool{}
 	if len(rounds.workflows) > 0 {
 		queueQuery(tx, db.LockWorkflowsQuery, slices.Compact(rounds.workflows)).forEach(func(row db.LockWorkflowsView) {

@@ -59,6 +59,9 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 		p.addRareWrite(db.SetUndosSQL, id, node, round.Undos.GetCount(), round.Undos.GetPositions())
 	}
 	p.writer.effects.Touched = append(p.writer.effects.Touched, id)
+	if len(p.flush.items) <= maxHopItems {
+		p.flowRow.writtenReport = p.rememberReport(round)
+	}
 	return p.addDeliveries(round)
 }
 

@@ -24,6 +24,8 @@ type flowRow struct {
 
 	// update is set by the roundPlanner, and is nil again once flowWrites has taken it.
 	update *roundUpdate
+	// writtenReport is set if a hop stores a round of the flow.
+	writtenReport *writtenReport
 }
 
 // roundUpdate is what the report of a round changes in the row of its flow.
@@ -78,7 +80,7 @@ func (graphs *graphSet) queueFlowLocks(tx *pipelinedTx, jobs jobList) {
 //
 // A lone flow may become part of a graph between those two locks. Its workflow is not locked then, so it is left out.
 func (graphs *graphSet) queueFlowReads(tx *pipelinedTx, jobs jobList) {
-	queueQuery(tx, db.FlowRowsQuery, jobs.ids, jobs.nodes).forEach(func(row db.FlowRowsView) {
+	queueQuery(tx, db.FlowRowsQuery, jobs.ids, jobs.nodes).expect(rowsReadAhead(tx.hop, db.FlowRowsQuery, jobs)).forEach(func(row db.FlowRowsView) {
 		g := graphs.get(row.WorkflowID())
 		_, hasRoot := g.rows[dag.Root]
 		isLone := row.BatchIsNull()

@@ -13,12 +13,11 @@ import (
 // Wake makes parked flows due for a round. It ignores jobs that are not open. To wake a flow without a cause does no
 // harm: its round finds nothing new, and parks it again.
 func (s *Store) Wake(ctx context.Context, reign model.Reign, jobs []uid.Job) (model.Effects, error) {
-	tx, err := s.begin(ctx, &reign)
-	if err != nil {
-		return model.Effects{}, err
-	}
-	defer tx.close()
-	effects, err := s.newGraphSet().wake(ctx, tx, jobs)
+	var effects model.Effects
+	err := s.inHop(ctx, reign, len(jobs), func(tx *pipelinedTx) (err error) {
+		effects, err = s.newGraphSet().wake(ctx, tx, jobs)
+		return err
+	})
 	if err != nil {
 		return model.Effects{}, fmt.Errorf("wake %d flows: %w", len(jobs), err)
 	}
@@ -32,7 +31,7 @@ func (graphs *graphSet) wake(ctx context.Context, tx *pipelinedTx, jobs []uid.Jo
 		flows.add(job.Workflow, dag.ID(job.Node))
 	}
 	graphs.queueFlowLocks(tx, flows)
-	if err := tx.send(ctx); err != nil {
+	if err := tx.sendOrAssume(ctx); err != nil {
 		return model.Effects{}, err
 	}
 	for _, job := range jobs {
@@ -49,6 +48,7 @@ func (graphs *graphSet) decideAndCommit(ctx context.Context, tx *pipelinedTx, wr
 	if err := graphs.decideWakes(ctx, tx, writer); err != nil {
 		return model.Effects{}, err
 	}
+	tx.readAheadAtCommit(graphs, writer)
 	if err := tx.commit(ctx); err != nil {
 		return model.Effects{}, err
 	}

@@ -17,14 +17,20 @@ import (
 //
 // If all items are about plain lone jobs, the transaction is one round trip. Otherwise, the first round trip locks the
 // workflows, moves the ended jobs to the history and reads what surrounds them. Then the rules decide, and the last round
-// trip writes their decisions and commits.
+// trip writes their decisions and commits. A hop may save the first one.
 func (f *flush) write(ctx context.Context, todo []int) (unsettled []int, err error) {
+	err = f.store.inHop(ctx, f.reign, len(f.items), func(tx *pipelinedTx) (err error) {
+		for _, i := range todo {
+			f.flushed[i] = model.Flushed{} // an earlier try may have decided by wrong rows
+		}
+		unsettled, err = f.writeIn(ctx, tx, todo)
+		return err
+	})
+	return unsettled, err
+}
+
+func (f *flush) writeIn(ctx context.Context, tx *pipelinedTx, todo []int) (unsettled []int, err error) {
 	plan := f.sortIntoPlan(todo)
-	tx, err := f.store.begin(ctx, &f.reign)
-	if err != nil {
-		return nil, err
-	}
-	defer tx.close()
 	graphs := f.store.newGraphSet()
 	writer := &decisionWriter{}
 	needsRules := len(plan.workflowsToLock) > 0
@@ -155,12 +161,8 @@ func (f *flush) sortIntoPlan(todo []int) *flushPlan {
 			plan.nodes.params.add(item, &plan.largeResults)
 			plan.nodes.unconfirmed.add(item.Job, i)
 			endsInWorkflow[item.Job.Workflow]++
-			if item.Flags&tables.FlagChildren != 0 {
-				plan.nodes.edges.Ids = append(plan.nodes.edges.Ids, item.Job.Workflow)
-				plan.nodes.edges.Nodes = append(plan.nodes.edges.Nodes, item.Job.Node)
-			}
-			if item.Batch > 0 && item.Flags&tables.FlagCall == 0 { // the "batch" of a call is its flow
-				batchesWithEnds[uid.Job{Workflow: item.Job.Workflow, Node: item.Batch}] = true
+			if batch, hasBatch := plan.nodes.addJob(item.Job, item.Batch, item.Flags); hasBatch {
+				batchesWithEnds[batch] = true
 			}
 		}
 	}
@@ -192,6 +194,16 @@ func (plan *flushPlan) addLocksAndCleanup(item *model.Finish) {
 	}
 }
 
+// addJob asks for the edges from a job that ends, if it has any. It returns the job's batch, unless that is the root.
+func (e *nodeEnds) addJob(job uid.Job, batchNode, flags int32) (batch uid.Job, hasBatch bool) {
+	if flags&tables.FlagChildren != 0 {
+		e.edges.Ids = append(e.edges.Ids, job.Workflow)
+		e.edges.Nodes = append(e.edges.Nodes, job.Node)
+	}
+	isCall := flags&tables.FlagCall != 0 // the "batch" of a call is its flow
+	return uid.Job{Workflow: job.Workflow, Node: batchNode}, batchNode > 0 && !isCall
+}
+
 // addBatch asks for a batch of which members end. The edges from it are read only if it may end too, that is, if it
 // has no more open members than jobs of its workflow end.
 func (e *nodeEnds) addBatch(batch uid.Job, endsInWorkflow int32) {
@@ -211,7 +223,7 @@ func (plan *flushPlan) queueEndsAndRequeues(tx *pipelinedTx) {
 		tx.queueCounted(&lone.rowsMoved, db.FinishLoneSQL, lone.params.loneArgs(nil)...)
 	}
 	if nodes := &plan.nodes; len(nodes.params.Ids) > 0 {
-		queueQuery(tx, db.FinishNodesQuery, nodes.params.nodesArgs()...).forEach(nodes.noteMoved)
+		nodes.queueMoves(tx)
 	}
 	if requeues := &plan.requeues; len(requeues.params.Ids) > 0 {
 		queueQuery(tx, db.RequeueJobsQuery, requeues.params.args()...).forEach(requeues.noteRequeued)
@@ -234,6 +246,22 @@ func (plan *flushPlan) mustLockLoneJobsFirst() bool {
 	onlyReturnedGraphs := ending+requeued+len(plan.rounds.items) == 0
 	return ending < all && requeued < all && !onlyReturnedGraphs
 }
+
+// queueMoves queues the move of the jobs to the history. The rows of a statement that writes cannot be assumed, so a hop
+// that has foreseen these ends gets them from a query before it.
+func (e *nodeEnds) queueMoves(tx *pipelinedTx) {
+	p := &e.params
+	expected := tx.hop.expectedSuccesses(p)
+	if !expected.isKnown {
+		queueQuery(tx, db.FinishNodesQuery, p.nodesArgs()...).forEach(e.noteMoved)
+		return
+	}
+	queueQuery(tx, db.NodesAfterSuccessQuery, p.Ids, p.Nodes, p.Turns).expect(expected).forEach(e.noteMoved)
+	tx.queue(db.FinishNodesSQL, p.nodesArgs()...)
+}
+
+// jobs returns the jobs that end.
+func (e *nodeEnds) jobs() jobList { return jobList{ids: e.params.Ids, nodes: e.params.Nodes} }
 
 func (e *nodeEnds) noteMoved(row db.FinishNodesView) {
 	moved := movedJob{
@@ -264,7 +292,10 @@ func (r *requeues) noteRequeued(view db.ReadyView) {
 // The reads are statements of their own, behind the locks and the moves. So they see whatever was committed while the
 // transaction waited for its locks, such as a node that was appended behind a job that ends now (C8).
 func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *graphSet, plan *flushPlan) error {
-	graphs.queueBatchReads(tx, plan.nodes.batches)
+	if batches := plan.nodes.batches; len(batches.ids) > 0 {
+		expected := rowsReadAhead(tx.hop, db.BatchesUpQuery, plan.nodes.jobs())
+		queueQuery(tx, db.BatchesUpQuery, batches.ids, batches.nodes).expect(expected).forEach(graphs.putNode)
+	}
 	edgesByParent := plan.nodes.queueEdgeReads(tx, graphs)
 	if len(plan.rounds.items) > 0 {
 		f.queueRoundReads(tx, graphs, &plan.rounds)
@@ -275,7 +306,7 @@ func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *g
 	if len(plan.thens.items) > 0 {
 		f.queueThenReads(tx, graphs, &plan.thens)
 	}
-	if err := tx.send(ctx); err != nil {
+	if err := tx.sendOrAssume(ctx); err != nil {
 		return err
 	}
 	for _, moved := range plan.nodes.moved {
@@ -288,13 +319,13 @@ func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *g
 // queueEdgeReads queues the read of the edges from the nodes that end, and of the children at their other ends.
 // The map that it returns is filled when the query is sent.
 func (e *nodeEnds) queueEdgeReads(tx *pipelinedTx, graphs *graphSet) map[uid.Job][]dag.Edge {
-	p := &e.edges
-	if len(p.Ids)+len(p.BatchIds) == 0 {
+	query, args, isNeeded := e.edgesQuery()
+	if !isNeeded {
 		return nil
 	}
 	edgesByParent := map[uid.Job][]dag.Edge{}
-	query := tables.WithDayPartitions(db.EdgesOfEndsQuery, p.BatchIds, p.Ids)
-	queueQuery(tx, query, p.BatchIds, p.Batches, p.Lims, p.Ids, p.Nodes).forEach(func(row db.EdgesOfEndsView) {
+	expected := rowsReadAhead(tx.hop, db.EdgesOfEndsQuery, e.jobs())
+	queueQuery(tx, query, args...).expect(expected).forEach(func(row db.EdgesOfEndsView) {
 		parent := uid.Job{Workflow: row.WorkflowID(), Node: row.Parent()}
 		edge := dag.Edge{Parent: dag.ID(row.Parent()), Child: dag.ID(row.Node()), On: dag.Outcome(row.OnSet())}
 		edgesByParent[parent] = append(edgesByParent[parent], edge)
@@ -303,6 +334,15 @@ func (e *nodeEnds) queueEdgeReads(tx *pipelinedTx, graphs *graphSet) map[uid.Job
 		}
 	})
 	return edgesByParent
+}
+
+// edgesQuery returns the query of queueEdgeReads. It is not needed if no job has edges or a batch other than the root.
+func (e *nodeEnds) edgesQuery() (query db.Query[db.EdgesOfEndsView], args []any, isNeeded bool) {
+	p := &e.edges
+	if len(p.Ids)+len(p.BatchIds) == 0 {
+		return "", nil, false
+	}
+	return tables.WithDayPartitions(db.EdgesOfEndsQuery, p.BatchIds, p.Ids), []any{p.BatchIds, p.Batches, p.Lims, p.Ids, p.Nodes}, true
 }
 
 // putEdges gives the edges to the rules. For a job that has turned out to have none, it puts an empty list, or the rules
@@ -354,6 +394,7 @@ func (f *flush) decideAndQueue(ctx context.Context, tx *pipelinedTx, graphs *gra
 	plan.rounds.queueWritesAndEnds(tx, &writer.effects)
 	writer.queue(tx)
 	plan.rounds.queueRequeues(tx, &writer.effects)
+	tx.readAheadAtCommit(graphs, writer)
 	return append(unsettled, unsettledThens...), nil
 }
 

@@ -219,7 +219,8 @@ func (graphs *graphSet) sorted() []*graph {
 // queueLocks queues the statement that locks workflows, in the order of their ids, and loads their roots.
 // A lone job has no row to lock there, so its graph gets no root.
 func (graphs *graphSet) queueLocks(tx *pipelinedTx, ids []uid.Workflow) {
-	queueQuery(tx, db.LockWorkflowsQuery, ids).forEach(func(row db.LockWorkflowsView) {
+	tx.noteLocks(ids)
+	queueQuery(tx, db.LockWorkflowsQuery, ids).expect(tx.hop.rootsReadAhead(ids)).forEach(func(row db.LockWorkflowsView) {
 		graphs.get(row.ID()).putRoot(row)
 	})
 }

@@ -269,6 +269,7 @@ func (graphs *graphSet) decideOne(ctx context.Context, tx *pipelinedTx, id uid.W
 func (s *Store) Decide(ctx context.Context, outer pgx.Tx, id uid.Workflow, events ...dag.Event) (model.Effects, error) {
 	tx := joinTx(outer)
 	defer tx.endKeepAlive()
+	defer s.hops.forget([]uid.Workflow{id}) // no hop can follow before the caller has ended its transaction
 	graphs := s.newGraphSet()
 	graphs.queueLocks(tx, []uid.Workflow{id})
 	if err := tx.send(ctx); err != nil {

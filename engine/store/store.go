@@ -41,6 +41,8 @@ type Config struct {
 	MaxBody int
 	// MaxNodes is the largest number of nodes in one workflow. If 0, it is 1,100,000.
 	MaxNodes int
+	// Leads reports whether this engine leads, so that it will write the ends of the jobs that it stores. If nil, it does.
+	Leads func() bool
 	// Audit is told of the submissions from the inbox. It may be nil.
 	Audit *audit.Recorder
 	// Logger gets a line for each change in the state of the system. If nil, nothing is logged.
@@ -65,6 +67,7 @@ type Store struct {
 
 	routes    *routes.Dictionary
 	knownDays dayCache // the days whose partitions are known to exist
+	hops      hopMemory
 	// These are used only by Post. They need no lock, because only one call of Post is under way at a time.
 	suspectedRuns    suspectedRuns
 	recentAddressees recentAddressees
@@ -102,6 +105,9 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	}
 	if config.MaxNodes == 0 {
 		config.MaxNodes = dag.DefaultLimits.Nodes
+	}
+	if config.Leads == nil {
+		config.Leads = func() bool { return true }
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)

@@ -159,9 +159,11 @@ func (s *Store) writeSmallGraphs(ctx context.Context, graphs []*create.Plan) err
 	}
 	span := tables.SpanOf(planIDs(graphs))
 	pipe.Queue(tables.WithDayPartitions(db.TextRefuseIDsOfLoneJobs, span.Ids), span.Ids, span.First, span.Last)
+	keepReadAhead := s.queueReadAheadOfGraphs(&pipe.Batch, graphs)
 	if err := s.commitPipe(ctx, conn.Conn(), pipe); err != nil {
 		return err
 	}
+	keepReadAhead()
 	for _, p := range graphs {
 		p.MarkCreated()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // The statements that begin and end a pipelinedTx. The isolation level is named, whatever the default of the role is,
@@ -47,6 +48,11 @@ type pipelinedTx struct {
 	// commitChecks run after beforeCommit, when all statements have been sent. An error prevents the COMMIT.
 	commitChecks []func() error
 
+	// hops is told of lockedRuns. It is nil in a dry run. hop is nil unless the transaction is one. See hop.go.
+	hops       *hopMemory
+	lockedRuns []uid.Workflow
+	hop        *hop
+
 	// stopKeepAlive stops the goroutine that keeps the transaction alive. It is nil if none is running.
 	stopKeepAlive func()
 
@@ -74,7 +80,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 	if err != nil {
 		return nil, err
 	}
-	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}}
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, hops: &s.hops}
 	tx.batch.Queue(beginSQL)
 	if reign != nil {
 		tx.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
@@ -116,6 +122,9 @@ type queuedQuery[V db.View] struct {
 	tx     *pipelinedTx
 	query  db.Query[V]
 	queued *pgx.QueuedQuery
+	// These are set by expect and keepRowIn.
+	expected expectation
+	keptRow  *db.Record
 }
 
 // forEach arranges that read is called with each row. That happens during the next send or commit.
@@ -123,9 +132,15 @@ func (q queuedQuery[V]) forEach(read func(V)) {
 	q.queued.Query(func(rows pgx.Rows) error {
 		return q.query.ReadRows(rows, func(row V) {
 			q.tx.rowsRead++
+			if q.keptRow != nil {
+				*q.keptRow = db.CurrentRecord(rows)
+			}
 			read(row)
 		})
 	})
+	if h := q.tx.hop; h != nil {
+		h.unsent = append(h.unsent, q.asUnsent(read))
+	}
 }
 
 // send runs the queued statements and reads their rows. If the transaction has read many rows, a goroutine then keeps
@@ -167,6 +182,9 @@ func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 	}
 	batch := tx.batch
 	tx.batch = &pgx.Batch{}
+	if tx.hop != nil {
+		tx.hop.unsent = nil
+	}
 	err := wrapIfFenced(tx.sender.SendBatch(ctx, batch).Close())
 	if tx.plan != nil {
 		return tx.checkPlanLimits(err)
@@ -234,4 +252,7 @@ func (tx *pipelinedTx) close() {
 		_, _ = conn.Exec(ctx, rollbackSQL).ReadAll()
 	}
 	tx.conn.Release()
+	if len(tx.lockedRuns) > 0 {
+		tx.hops.forget(tx.lockedRuns)
+	}
 }

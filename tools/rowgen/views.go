@@ -20,6 +20,7 @@ var views = []view{
 	{name: "FlowRows", beginsWith: "Node"},
 	{name: "LoneJob", queries: []string{"LockLone", "LockFinishedLone"}},
 	{name: "Edge", queries: []string{"EdgesOut", "EdgesIn"}},
+	{name: "FinishNodes", queries: []string{"FinishNodes", "NodesAfterSuccess"}},
 	{name: "NodeRange", queries: []string{"AdditionOfJob", "AppendOfKey"}},
 
 	{name: "Additions"},
@@ -34,7 +35,6 @@ var views = []view{
 	{name: "FindAttempts"},
 	{name: "FindFinished"},
 	{name: "FindOpen"},
-	{name: "FinishNodes"},
 	{name: "FirstStarts"},
 	{name: "FlowHistories"},
 	{name: "AnsweredDeliveries"},

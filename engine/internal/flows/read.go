@@ -68,21 +68,50 @@ func (r *Reader) ReadGroup(ctx context.Context, reads []model.FlowRead) ([]*hedd
 		return nil, nil
 	}
 	b := newReadBatch()
-	pages := queuePages(b, reads, min(groupBytes/len(reads), pageBytes))
-	for i := range pages {
-		pages[i].mustFit = true
-	}
+	pages := queueWholePages(b, reads, min(groupBytes/len(reads), pageBytes))
 	if err := r.pool.SendBatch(ctx, b).Close(); err != nil {
 		return nil, fmt.Errorf("read the calls of %d flows: %w", len(reads), err)
 	}
 	states := make([]*heddlev1.FlowState, len(reads))
 	for i := range pages {
-		state, err := pages[i].result()
-		if err == nil && !slices.ContainsFunc(state.GetCalls(), needsMembers) {
-			states[i] = state
-		}
+		states[i] = pages[i].wholeState()
 	}
 	return states, nil
+}
+
+// QueueStates is ReadGroup inside a transaction of the caller, with maxBytes for each flow. When the batch is sent, it
+// calls found for each flow, with nil if that has to be read alone.
+func QueueStates(b *pgx.Batch, reads []model.FlowRead, maxBytes int, found func(uid.Job, *heddlev1.FlowState)) {
+	pages := queueWholePages(b, reads, maxBytes)
+	last := b.QueuedQueries[b.Len()-1]
+	readLast := last.Fn
+	last.Fn = func(results pgx.BatchResults) error {
+		if err := readLast(results); err != nil {
+			return err
+		}
+		for i := range pages {
+			found(pages[i].job, pages[i].wholeState())
+		}
+		return nil
+	}
+}
+
+// queueWholePages is queuePages for flows that have to fit into their pages.
+func queueWholePages(b *pgx.Batch, reads []model.FlowRead, maxBytes int) []page {
+	pages := queuePages(b, reads, maxBytes)
+	for i := range pages {
+		pages[i].mustFit = true
+	}
+	return pages
+}
+
+// wholeState returns the state of a page, or nil if that has failed or lacks the jobs of a map.
+func (p *page) wholeState() *heddlev1.FlowState {
+	state, err := p.result()
+	if err != nil || slices.ContainsFunc(state.GetCalls(), needsMembers) {
+		return nil
+	}
+	return state
 }
 
 func newReadBatch() *pgx.Batch {

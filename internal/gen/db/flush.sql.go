@@ -336,6 +336,61 @@ func (q *Queries) LockWorkflows(ctx context.Context, ids []uid.Workflow) ([]Lock
 	return items, nil
 }
 
+const nodesAfterSuccess = `-- name: NodesAfterSuccess :many
+SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0) | 256)::int4 AS flags, j.join_k, j.life, j.released_by, (j.turn + 1)::int4 AS turn
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL
+`
+
+type NodesAfterSuccessParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Turns []int32
+}
+
+type NodesAfterSuccessRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Batch      *int32
+	Outcome    int16
+	Flags      int32
+	JoinK      *int32
+	Life       *int32
+	ReleasedBy *int32
+	Turn       int32
+}
+
+// What FinishNodes will return if these jobs succeed with results that fit into their rows.
+func (q *Queries) NodesAfterSuccess(ctx context.Context, arg NodesAfterSuccessParams) ([]NodesAfterSuccessRow, error) {
+	rows, err := q.db.Query(ctx, nodesAfterSuccess, arg.Ids, arg.Nodes, arg.Turns)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []NodesAfterSuccessRow
+	for rows.Next() {
+		var i NodesAfterSuccessRow
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
+			&i.Batch,
+			&i.Outcome,
+			&i.Flags,
+			&i.JoinK,
+			&i.Life,
+			&i.ReleasedBy,
+			&i.Turn,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const putResults = `-- name: PutResults :exec
 INSERT INTO payloads (workflow_id, node, slot, body)
 SELECT r.id, r.node, 1, r.body

@@ -118,9 +118,9 @@ const findAddressees = `-- name: FindAddressees :many
 
 SELECT a.ord, t.id AS run, s.scope, k.work,
        (k.workflow_id IS NOT NULL AND (k.expires_at IS NULL OR k.expires_at > now() OR j.flags IS NOT NULL))::bool AS holds,
-       coalesce(j.flags, f.flags, 0)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
+       (coalesce(j.flags, f.flags, 0) & 4096)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
        (w.id IS NOT NULL)::bool AS graph,
-       (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN w.flags | 4096 ELSE coalesce(w.flags, 0) END)::int4 AS graph_flags,
+       (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN 4096 ELSE coalesce(w.flags, 0) & 4096 END)::int4 AS graph_flags,
        heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
   FROM (SELECT unnest($1::int4[])::int4 AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS key,
                unnest($5::text[]) AS signal, unnest($6::text[]) AS message) a
@@ -164,6 +164,7 @@ type FindAddresseesRow struct {
 // through the messages of all other signals.
 // Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
 // submitted alone, or with SubmitAfter; graph_flags then has 4096. holds: the run has the key, perhaps before it is created.
+// Both flags have no other bit, so that the row stays the same from one message to the next.
 func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) ([]FindAddresseesRow, error) {
 	rows, err := q.db.Query(ctx, findAddressees,
 		arg.Ords,

@@ -324,6 +324,36 @@ func (v EdgeView) ChildIsNull() bool        { return v.raw[2] == nil }
 func (v EdgeView) OnSet() int16             { return v.raw.int2(3) }
 func (v EdgeView) OnSetIsNull() bool        { return v.raw[3] == nil }
 
+// FinishNodesView is a row of the queries below it.
+type FinishNodesView struct{ raw rawRow }
+
+const FinishNodesQuery Query[FinishNodesView] = finishNodes
+const NodesAfterSuccessQuery Query[FinishNodesView] = nodesAfterSuccess
+
+func (v FinishNodesView) WorkflowID() uid.Workflow        { return v.raw.id(0) }
+func (v FinishNodesView) WorkflowIDIsNull() bool          { return v.raw[0] == nil }
+func (v FinishNodesView) Node() int32                     { return v.raw.int4(1) }
+func (v FinishNodesView) NodeIsNull() bool                { return v.raw[1] == nil }
+func (v FinishNodesView) Batch() int32                    { return v.raw.int4(2) }
+func (v FinishNodesView) BatchIsNull() bool               { return v.raw[2] == nil }
+func (v FinishNodesView) BatchOr(ifNull int32) int32      { return v.raw.int4Or(2, ifNull) }
+func (v FinishNodesView) Outcome() int16                  { return v.raw.int2(3) }
+func (v FinishNodesView) OutcomeIsNull() bool             { return v.raw[3] == nil }
+func (v FinishNodesView) Flags() int32                    { return v.raw.int4(4) }
+func (v FinishNodesView) FlagsIsNull() bool               { return v.raw[4] == nil }
+func (v FinishNodesView) FlagsOr(ifNull int32) int32      { return v.raw.int4Or(4, ifNull) }
+func (v FinishNodesView) JoinK() int32                    { return v.raw.int4(5) }
+func (v FinishNodesView) JoinKIsNull() bool               { return v.raw[5] == nil }
+func (v FinishNodesView) JoinKOr(ifNull int32) int32      { return v.raw.int4Or(5, ifNull) }
+func (v FinishNodesView) Life() int32                     { return v.raw.int4(6) }
+func (v FinishNodesView) LifeIsNull() bool                { return v.raw[6] == nil }
+func (v FinishNodesView) LifeOr(ifNull int32) int32       { return v.raw.int4Or(6, ifNull) }
+func (v FinishNodesView) ReleasedBy() int32               { return v.raw.int4(7) }
+func (v FinishNodesView) ReleasedByIsNull() bool          { return v.raw[7] == nil }
+func (v FinishNodesView) ReleasedByOr(ifNull int32) int32 { return v.raw.int4Or(7, ifNull) }
+func (v FinishNodesView) Turn() int32                     { return v.raw.int4(8) }
+func (v FinishNodesView) TurnIsNull() bool                { return v.raw[8] == nil }
+
 // NodeRangeView is a row of the queries below it.
 type NodeRangeView struct{ raw rawRow }
 
@@ -518,35 +548,6 @@ func (v FindOpenView) BatchOr(ifNull int32) int32 { return v.raw.int4Or(3, ifNul
 func (v FindOpenView) Flags() int32               { return v.raw.int4(4) }
 func (v FindOpenView) FlagsIsNull() bool          { return v.raw[4] == nil }
 func (v FindOpenView) FlagsOr(ifNull int32) int32 { return v.raw.int4Or(4, ifNull) }
-
-// FinishNodesView is a row of the queries below it.
-type FinishNodesView struct{ raw rawRow }
-
-const FinishNodesQuery Query[FinishNodesView] = finishNodes
-
-func (v FinishNodesView) WorkflowID() uid.Workflow        { return v.raw.id(0) }
-func (v FinishNodesView) WorkflowIDIsNull() bool          { return v.raw[0] == nil }
-func (v FinishNodesView) Node() int32                     { return v.raw.int4(1) }
-func (v FinishNodesView) NodeIsNull() bool                { return v.raw[1] == nil }
-func (v FinishNodesView) Batch() int32                    { return v.raw.int4(2) }
-func (v FinishNodesView) BatchIsNull() bool               { return v.raw[2] == nil }
-func (v FinishNodesView) BatchOr(ifNull int32) int32      { return v.raw.int4Or(2, ifNull) }
-func (v FinishNodesView) Outcome() int16                  { return v.raw.int2(3) }
-func (v FinishNodesView) OutcomeIsNull() bool             { return v.raw[3] == nil }
-func (v FinishNodesView) Flags() int32                    { return v.raw.int4(4) }
-func (v FinishNodesView) FlagsIsNull() bool               { return v.raw[4] == nil }
-func (v FinishNodesView) FlagsOr(ifNull int32) int32      { return v.raw.int4Or(4, ifNull) }
-func (v FinishNodesView) JoinK() int32                    { return v.raw.int4(5) }
-func (v FinishNodesView) JoinKIsNull() bool               { return v.raw[5] == nil }
-func (v FinishNodesView) JoinKOr(ifNull int32) int32      { return v.raw.int4Or(5, ifNull) }
-func (v FinishNodesView) Life() int32                     { return v.raw.int4(6) }
-func (v FinishNodesView) LifeIsNull() bool                { return v.raw[6] == nil }
-func (v FinishNodesView) LifeOr(ifNull int32) int32       { return v.raw.int4Or(6, ifNull) }
-func (v FinishNodesView) ReleasedBy() int32               { return v.raw.int4(7) }
-func (v FinishNodesView) ReleasedByIsNull() bool          { return v.raw[7] == nil }
-func (v FinishNodesView) ReleasedByOr(ifNull int32) int32 { return v.raw.int4Or(7, ifNull) }
-func (v FinishNodesView) Turn() int32                     { return v.raw.int4(8) }
-func (v FinishNodesView) TurnIsNull() bool                { return v.raw[8] == nil }
 
 // FirstStartsView is a row of the queries below it.
 type FirstStartsView struct{ raw rawRow }

@@ -48,7 +48,7 @@ var mistakes = map[string]mistake{
 		caughtBy: "a step is not repeated", complaint: "effects: got",
 	},
 	"keys-ignore-a-retry": {
-		edit:     editing(func(m *heddlev1.ReadCallsResponse) { clear(m.GetState().GetForgotten()) }),
+		edit:     editingStates(func(s *heddlev1.FlowState) { clear(s.GetForgotten()) }),
 		caughtBy: "keys of forgotten calls", complaint: "keys: got",
 	},
 	"messages-have-no-id": {
@@ -80,6 +80,19 @@ func editingReports(edit func(*heddlev1.AttemptReport)) func(proto.Message) {
 			edit(report)
 		}
 	})
+}
+
+func editingStates(edit func(*heddlev1.FlowState)) func(proto.Message) {
+	return func(message proto.Message) {
+		switch m := message.(type) {
+		case *heddlev1.ReadCallsResponse:
+			edit(m.GetState())
+		case *heddlev1.PollResponse:
+			for _, leased := range m.GetStates() {
+				edit(leased.GetState())
+			}
+		}
+	}
 }
 
 func (m mistake) intercept(next connect.UnaryFunc) connect.UnaryFunc {

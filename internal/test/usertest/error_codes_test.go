@@ -300,6 +300,11 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 					if m, reads := req.Any().(*heddlev1.ReadCallsRequest); reads {
 						m.KnowsErrorCodes = s.release.Load() > 0
 					}
+					if m, reports := req.Any().(*heddlev1.ReportRequest); reports {
+						for _, report := range m.GetReports() {
+							report.NextRead = nil // no worker sends it that lacks the codes
+						}
+					}
 					return next(ctx, req)
 				}
 			}

@@ -35,7 +35,7 @@ func (p *place) exported(filter *heddlev1.JobFilter) (all []*heddlev1.OpenFlow, 
 	return all, pages, err
 }
 
-// roundReads notes what the latest round of each flow has read from the engine.
+// roundReads notes what the latest round of each flow has read from the engine, or has got with its lease.
 type roundReads struct {
 	mu     sync.Mutex
 	states map[int32]*heddlev1.FlowState // by node
@@ -48,11 +48,19 @@ func (r *roundReads) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 			asked.Others = nil // as an older engine would drop them, so that each flow is read by a call of its own
 		}
 		res, err := next(ctx, req)
-		if err != nil || !reads || asked.GetPath() {
+		if err != nil {
 			return res, err
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		if poll, isPoll := res.Any().(*heddlev1.PollResponse); isPoll {
+			for _, leased := range poll.GetStates() {
+				r.states[poll.GetLeases()[leased.GetLease()].GetNode()] = proto.CloneOf(leased.GetState())
+			}
+		}
+		if !reads || asked.GetPath() {
+			return res, err
+		}
 		state := proto.CloneOf(res.Any().(*heddlev1.ReadCallsResponse).GetState())
 		if asked.GetFrom() > 0 {
 			state.Calls = slices.Concat(r.states[asked.GetLease().GetNode()].GetCalls()[:asked.GetFrom()], state.GetCalls())

@@ -45,6 +45,11 @@ func (p *place) watchReads(see func(*heddlev1.FlowState), codecs ...heddle.Codec
 					see(other.GetState())
 				}
 			}
+			if _, polls := req.Any().(*heddlev1.PollRequest); polls && err == nil {
+				for _, leased := range res.Any().(*heddlev1.PollResponse).GetStates() {
+					see(leased.GetState())
+				}
+			}
 			return res, err
 		}
 	})

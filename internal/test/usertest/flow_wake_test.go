@@ -86,6 +86,47 @@ func TestWhatAFlowWaitsForDoesNotOutlastItsCode(t *testing.T) {
 	})
 }
 
+// The state of a round is read when its flow is woken. The flow may wait for its lease long after that.
+func TestARoundKnowsWhatHappenedWhileItWasQueued(t *testing.T) {
+	wakeWhilePaused := func(s *scene, rest func(f *heddle.Flow) error) *heddle.Run {
+		run := s.start(func(f *heddle.Flow) error {
+			item.Receive(f)
+			return rest(f)
+		})
+		s.listens(run)
+		s.ok(s.c.PauseQueue(s.ctx, "default"))
+		s.ok(item.Post(s.ctx, run, "tea"))
+		return run
+	}
+	t.Run("a cancel", func(t *testing.T) {
+		playScenes(t, map[string]func(*scene){"no step begins": func(s *scene) {
+			run := wakeWhilePaused(s, func(f *heddle.Flow) error { return s.step(f, "ship") })
+			s.ok(run.Cancel(s.ctx))
+			s.ok(s.c.ResumeQueue(s.ctx, "default"))
+			s.endsWith(run, heddle.Cancelled, "")
+		}})
+	})
+	t.Run("time", func(t *testing.T) {
+		playScenes(t, map[string]func(*scene){"a sleep counts from its round": func(s *scene) {
+			run := wakeWhilePaused(s, func(f *heddle.Flow) error {
+				f.Sleep("nap", time.Hour)
+				return nil
+			})
+			const queued = `SELECT count(*) FROM jobs WHERE workflow_id = $1 AND run_at < now() - interval '2 s'`
+			s.until("two seconds in the queue", func() bool { return s.count(queued, run.ID()) == 1 })
+			var resumedAt, wakesAt time.Time
+			s.ok(s.db.QueryRow(s.ctx, `SELECT now()`).Scan(&resumedAt))
+			s.ok(s.c.ResumeQueue(s.ctx, "default"))
+			s.until("the sleep", func() bool {
+				return s.db.QueryRow(s.ctx, `SELECT expires_at FROM jobs WHERE workflow_id = $1 AND expires_at IS NOT NULL`, run.ID()).Scan(&wakesAt) == nil
+			})
+			if left := wakesAt.Sub(resumedAt); left < time.Hour-time.Second { // the engine only estimates the time of the database
+				s.t.Errorf("the flow sleeps for %v after its queue was resumed", left)
+			}
+		}})
+	})
+}
+
 func TestACancelDuringAPaymentLeavesAMark(t *testing.T) {
 	playScenes(t, map[string]func(*scene){"the Undo comes after the call": func(s *scene) {
 		s.inJob = func(ctx context.Context, _ string) error {

@@ -374,3 +374,26 @@ func TestALongChainIsResolvedLikeAShortOne(t *testing.T) {
 	short, long := chain(3), chain(2000)
 	shownAs(t, "rows read", cost(long), fmt.Sprint(cost(short)))
 }
+
+// A sender keeps its address while the flow moves to new runs, and a repeat gets the reply to the first message.
+func TestRepliesFollowAChain(t *testing.T) {
+	p := open(t)
+	counter := heddle.NewFlowKind[int, heddle.None]("trips.counter")
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		counter.Do(w, func(f *heddle.Flow, count int) error {
+			for i := range 3 {
+				item.Receive(f)
+				f.Reply(count+i, nil)
+			}
+			return counter.Again(count + 3)
+		})
+	})
+	run := p.submit(counter.Job(0))
+	for _, id := range "0122345607" {
+		reply := -1
+		err := item.Post(p.ctx, run, "", heddle.PostOptions{ID: string(id), Reply: &reply})
+		if err != nil || reply != int(id-'0') {
+			t.Fatalf("message %c: the reply is %d, %v", id, reply, err)
+		}
+	}
+}

@@ -77,7 +77,8 @@ func (r *Round) mayStay() bool {
 }
 
 // stayIn hands a waiting function over to the residents. reported is what the report of its round stores.
-func (r *Round) stayIn(residents *Residents, reported *heddlev1.Round) {
+// It returns the places that the next round will read.
+func (r *Round) stayIn(residents *Residents, reported *heddlev1.Round) []int32 {
 	home := &r.residence
 	candidates := slices.Concat(home.watched, r.calls[home.checkedCalls:])
 	home.checkedCalls = len(r.calls)
@@ -97,7 +98,8 @@ func (r *Round) stayIn(residents *Residents, reported *heddlev1.Round) {
 		places = append(places, c.GetPlace())
 	}
 	slices.Sort(places)
-	home.placesToRead = slices.Compact(places)
+	places = slices.Compact(places)
+	home.placesToRead = places
 
 	r.mailboxes = nil
 	r.state.Mail = nil
@@ -105,6 +107,7 @@ func (r *Round) stayIn(residents *Residents, reported *heddlev1.Round) {
 	// The variables of the function cannot be measured, so the values that it has seen stand for them.
 	bytes := bytesPerFunction + len(r.attempt.Lease.GetArgs()) + bytesPerCall*len(r.calls) + home.unwatchedBytes + watchedBytes + r.bytesSeen
 	residents.put(KeyOf(r.attempt.Lease), r, bytes)
+	return places
 }
 
 // mustWatch reports whether the next round has to read a call, because it is open. With codecs, it also reads the messages

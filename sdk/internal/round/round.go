@@ -154,7 +154,7 @@ func Run(ctx context.Context, rules Rules, fn func(*Round) ([]byte, error)) ([]b
 		}
 	}
 	if end.functionStays {
-		r.stayIn(engine.(ResidentBackend).Residents(), end.round)
+		a.RoundResult.PlacesToResume = r.stayIn(engine.(ResidentBackend).Residents(), end.round)
 	} else if r.abandoned && r.residence.resume != nil {
 		r.drop() // it may have begun to wait just before it was abandoned
 	}

@@ -119,6 +119,14 @@ func (c *callCache) remove(key round.FlowKey) cachedCalls {
 	return k
 }
 
+// placesToRead returns the places that the next round of a flow will read, unless the cache drops the flow before.
+func (c *callCache) placesToRead(key round.FlowKey) []int32 {
+	c.mu.Lock()
+	cached := c.flows[key]
+	c.mu.Unlock()
+	return cached.placesToRead()
+}
+
 // removeIfChanged takes a flow out of the cache if a write changes one of its cached calls after all. That is rare:
 // for example, the function may find ErrTimeout in an old error.
 func (c *callCache) removeIfChanged(lease *heddlev1.Lease, written []*heddlev1.Call) {

@@ -137,6 +137,9 @@ func (j *job) readCallsPage(ctx context.Context, req *heddlev1.ReadCallsRequest)
 	req.Lease = j.heldLease()
 	req.KnowsSince = true
 	req.KnowsErrorCodes = true
+	if state := j.takeReadAhead(req); state != nil {
+		return &heddlev1.ReadCallsResponse{State: state}, nil
+	}
 	if state := j.readInGroup(ctx, req); state != nil {
 		return &heddlev1.ReadCallsResponse{State: state}, nil
 	}

@@ -41,6 +41,8 @@ type job struct {
 	maxBody     int32
 	keepsNotes  bool
 	together    bool
+	// readAhead is the state that has come with the lease, until the first read. It may be nil.
+	readAhead *heddlev1.LeasedState
 
 	// The worker's mutex guards these. running is true until the handler returns, or the worker gives it up.
 	running bool
@@ -146,6 +148,9 @@ func (j *job) handleOutput(output attempt.Output) {
 		report = j.codec.encodeReport(report)
 	}
 	j.session.w.callCache.removeIfChanged(j.Lease, round.GetCalls())
+	if report.GetEnding() == heddlev1.Ending_ENDING_PARKED {
+		report.NextRead = j.nextRead()
+	}
 	if j.Lease.GetFlow() && report.GetEnding() != heddlev1.Ending_ENDING_PARKED {
 		j.Residents().Drop(j.Lease) // middleware or a codec may have failed a round whose function is waiting
 	}

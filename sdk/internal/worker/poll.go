@@ -185,8 +185,12 @@ func (p *poll) wasIgnored(res *heddlev1.PollResponse) bool {
 // acceptLeases adds the leases of a poll's response to the session, and starts their jobs. The caller holds w.mu.
 func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
 	jobs := make([]*job, 0, len(res.GetLeases()))
-	for _, lease := range res.GetLeases() {
+	states := res.GetStates() // in the order of the leases
+	for i, lease := range res.GetLeases() {
 		j := newJob(s, lease, now)
+		if len(states) > 0 && int(states[0].GetLease()) == i {
+			j.readAhead, states = states[0], states[1:]
+		}
 		j.engineNowUs = res.GetNowUs()
 		j.engineNowAt = now
 		j.maxBody = res.GetMaxBody()

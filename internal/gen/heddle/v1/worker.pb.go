@@ -522,7 +522,9 @@ type PollResponse struct {
 	HidesPayloads bool `protobuf:"varint,6,opt,name=hides_payloads,json=hidesPayloads,proto3" json:"hides_payloads,omitempty"`
 	// The revision of this protocol that all engines which may lead know. Some fields say that they need revision 1.
 	// An older engine refuses such a field in JSON, and ignores it in binary protobuf.
-	Revision      int32 `protobuf:"varint,75,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision int32 `protobuf:"varint,75,opt,name=revision,proto3" json:"revision,omitempty"`
+	// For some of the flows whose last reports in this session had next_read, in the order of their leases.
+	States        []*LeasedState `protobuf:"bytes,8,rep,name=states,proto3" json:"states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +615,75 @@ func (x *PollResponse) GetRevision() int32 {
 	return 0
 }
 
+func (x *PollResponse) GetStates() []*LeasedState {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+// LeasedState saves a round its first ReadCalls, if that would have asked for the same calls.
+type LeasedState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index in PollResponse.leases.
+	Lease         int32      `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Read          *FlowRead  `protobuf:"bytes,2,opt,name=read,proto3" json:"read,omitempty"`
+	State         *FlowState `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeasedState) Reset() {
+	*x = LeasedState{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeasedState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeasedState) ProtoMessage() {}
+
+func (x *LeasedState) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeasedState.ProtoReflect.Descriptor instead.
+func (*LeasedState) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LeasedState) GetLease() int32 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *LeasedState) GetRead() *FlowRead {
+	if x != nil {
+		return x.Read
+	}
+	return nil
+}
+
+func (x *LeasedState) GetState() *FlowState {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 // Lease is a granted job.
 type Lease struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -650,7 +721,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[5]
+	mi := &file_heddle_v1_worker_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +733,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[5]
+	mi := &file_heddle_v1_worker_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +746,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Lease) GetWorkflowId() []byte {
@@ -854,14 +925,18 @@ type AttemptReport struct {
 	NoResult string `protobuf:"bytes,77,opt,name=no_result,json=noResult,proto3" json:"no_result,omitempty"`
 	// With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
 	// waits as long as its retry policy says for that many failures.
-	StepTries     int32 `protobuf:"varint,78,opt,name=step_tries,json=stepTries,proto3" json:"step_tries,omitempty"`
+	StepTries int32 `protobuf:"varint,78,opt,name=step_tries,json=stepTries,proto3" json:"step_tries,omitempty"`
+	// With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
+	// may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
+	// field in JSON, and ignores it in binary protobuf.
+	NextRead      *FlowRead `protobuf:"bytes,79,opt,name=next_read,json=nextRead,proto3" json:"next_read,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttemptReport) Reset() {
 	*x = AttemptReport{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[6]
+	mi := &file_heddle_v1_worker_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +948,7 @@ func (x *AttemptReport) String() string {
 func (*AttemptReport) ProtoMessage() {}
 
 func (x *AttemptReport) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[6]
+	mi := &file_heddle_v1_worker_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +961,7 @@ func (x *AttemptReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptReport.ProtoReflect.Descriptor instead.
 func (*AttemptReport) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AttemptReport) GetWorkflowId() []byte {
@@ -1036,6 +1111,13 @@ func (x *AttemptReport) GetStepTries() int32 {
 	return 0
 }
 
+func (x *AttemptReport) GetNextRead() *FlowRead {
+	if x != nil {
+		return x.NextRead
+	}
+	return nil
+}
+
 type ReportRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1046,7 +1128,7 @@ type ReportRequest struct {
 
 func (x *ReportRequest) Reset() {
 	*x = ReportRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[7]
+	mi := &file_heddle_v1_worker_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1140,7 @@ func (x *ReportRequest) String() string {
 func (*ReportRequest) ProtoMessage() {}
 
 func (x *ReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[7]
+	mi := &file_heddle_v1_worker_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1153,7 @@ func (x *ReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRequest.ProtoReflect.Descriptor instead.
 func (*ReportRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReportRequest) GetSession() uint64 {
@@ -1101,7 +1183,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[8]
+	mi := &file_heddle_v1_worker_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1195,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[8]
+	mi := &file_heddle_v1_worker_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1208,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportResponse) GetStatuses() []ReportStatus {
@@ -1161,7 +1243,7 @@ type ReportReason struct {
 
 func (x *ReportReason) Reset() {
 	*x = ReportReason{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[9]
+	mi := &file_heddle_v1_worker_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1255,7 @@ func (x *ReportReason) String() string {
 func (*ReportReason) ProtoMessage() {}
 
 func (x *ReportReason) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[9]
+	mi := &file_heddle_v1_worker_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1268,7 @@ func (x *ReportReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportReason.ProtoReflect.Descriptor instead.
 func (*ReportReason) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReportReason) GetReport() int32 {
@@ -1214,7 +1296,7 @@ type HeldLease struct {
 
 func (x *HeldLease) Reset() {
 	*x = HeldLease{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[10]
+	mi := &file_heddle_v1_worker_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1308,7 @@ func (x *HeldLease) String() string {
 func (*HeldLease) ProtoMessage() {}
 
 func (x *HeldLease) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[10]
+	mi := &file_heddle_v1_worker_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1321,7 @@ func (x *HeldLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLease.ProtoReflect.Descriptor instead.
 func (*HeldLease) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HeldLease) GetWorkflowId() []byte {
@@ -1280,7 +1362,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[11]
+	mi := &file_heddle_v1_worker_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1374,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[11]
+	mi := &file_heddle_v1_worker_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1387,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HeartbeatRequest) GetSession() uint64 {
@@ -1365,7 +1447,7 @@ type HeartbeatResponse struct {
 
 func (x *HeartbeatResponse) Reset() {
 	*x = HeartbeatResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[12]
+	mi := &file_heddle_v1_worker_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1459,7 @@ func (x *HeartbeatResponse) String() string {
 func (*HeartbeatResponse) ProtoMessage() {}
 
 func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[12]
+	mi := &file_heddle_v1_worker_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1472,7 @@ func (x *HeartbeatResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResponse.ProtoReflect.Descriptor instead.
 func (*HeartbeatResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeartbeatResponse) GetEpoch() uint64 {
@@ -1459,7 +1541,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[13]
+	mi := &file_heddle_v1_worker_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1553,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[13]
+	mi := &file_heddle_v1_worker_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1566,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -1509,7 +1591,7 @@ type CloseSessionResponse struct {
 
 func (x *CloseSessionResponse) Reset() {
 	*x = CloseSessionResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[14]
+	mi := &file_heddle_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1603,7 @@ func (x *CloseSessionResponse) String() string {
 func (*CloseSessionResponse) ProtoMessage() {}
 
 func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[14]
+	mi := &file_heddle_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1616,7 @@ func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionResponse.ProtoReflect.Descriptor instead.
 func (*CloseSessionResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 type ReadStepsRequest struct {
@@ -1549,7 +1631,7 @@ type ReadStepsRequest struct {
 
 func (x *ReadStepsRequest) Reset() {
 	*x = ReadStepsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[15]
+	mi := &file_heddle_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1643,7 @@ func (x *ReadStepsRequest) String() string {
 func (*ReadStepsRequest) ProtoMessage() {}
 
 func (x *ReadStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[15]
+	mi := &file_heddle_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1656,7 @@ func (x *ReadStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStepsRequest.ProtoReflect.Descriptor instead.
 func (*ReadStepsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadStepsRequest) GetSession() uint64 {
@@ -1613,7 +1695,7 @@ type ReadStepsResponse struct {
 
 func (x *ReadStepsResponse) Reset() {
 	*x = ReadStepsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[16]
+	mi := &file_heddle_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1707,7 @@ func (x *ReadStepsResponse) String() string {
 func (*ReadStepsResponse) ProtoMessage() {}
 
 func (x *ReadStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[16]
+	mi := &file_heddle_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1720,7 @@ func (x *ReadStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStepsResponse.ProtoReflect.Descriptor instead.
 func (*ReadStepsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadStepsResponse) GetSteps() []*StoredStep {
@@ -1674,7 +1756,7 @@ type StoredStep struct {
 
 func (x *StoredStep) Reset() {
 	*x = StoredStep{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[17]
+	mi := &file_heddle_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1768,7 @@ func (x *StoredStep) String() string {
 func (*StoredStep) ProtoMessage() {}
 
 func (x *StoredStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[17]
+	mi := &file_heddle_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1781,7 @@ func (x *StoredStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStep.ProtoReflect.Descriptor instead.
 func (*StoredStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StoredStep) GetName() string {
@@ -1727,7 +1809,7 @@ type StoreStepsRequest struct {
 
 func (x *StoreStepsRequest) Reset() {
 	*x = StoreStepsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	mi := &file_heddle_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1821,7 @@ func (x *StoreStepsRequest) String() string {
 func (*StoreStepsRequest) ProtoMessage() {}
 
 func (x *StoreStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	mi := &file_heddle_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1834,7 @@ func (x *StoreStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStepsRequest.ProtoReflect.Descriptor instead.
 func (*StoreStepsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StoreStepsRequest) GetSession() uint64 {
@@ -1783,7 +1865,7 @@ type StepResult struct {
 
 func (x *StepResult) Reset() {
 	*x = StepResult{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	mi := &file_heddle_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1877,7 @@ func (x *StepResult) String() string {
 func (*StepResult) ProtoMessage() {}
 
 func (x *StepResult) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	mi := &file_heddle_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1890,7 @@ func (x *StepResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepResult.ProtoReflect.Descriptor instead.
 func (*StepResult) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StepResult) GetLease() *HeldLease {
@@ -1854,7 +1936,7 @@ type StoreStepsResponse struct {
 
 func (x *StoreStepsResponse) Reset() {
 	*x = StoreStepsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	mi := &file_heddle_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1948,7 @@ func (x *StoreStepsResponse) String() string {
 func (*StoreStepsResponse) ProtoMessage() {}
 
 func (x *StoreStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	mi := &file_heddle_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1961,7 @@ func (x *StoreStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStepsResponse.ProtoReflect.Descriptor instead.
 func (*StoreStepsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StoreStepsResponse) GetStatuses() []ReportStatus {
@@ -1914,7 +1996,7 @@ type EarlierStep struct {
 
 func (x *EarlierStep) Reset() {
 	*x = EarlierStep{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2008,7 @@ func (x *EarlierStep) String() string {
 func (*EarlierStep) ProtoMessage() {}
 
 func (x *EarlierStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2021,7 @@ func (x *EarlierStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierStep.ProtoReflect.Descriptor instead.
 func (*EarlierStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EarlierStep) GetStep() int32 {
@@ -1980,7 +2062,7 @@ type ReadCallsRequest struct {
 
 func (x *ReadCallsRequest) Reset() {
 	*x = ReadCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2074,7 @@ func (x *ReadCallsRequest) String() string {
 func (*ReadCallsRequest) ProtoMessage() {}
 
 func (x *ReadCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2087,7 @@ func (x *ReadCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCallsRequest.ProtoReflect.Descriptor instead.
 func (*ReadCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadCallsRequest) GetSession() uint64 {
@@ -2076,7 +2158,7 @@ type FlowRead struct {
 
 func (x *FlowRead) Reset() {
 	*x = FlowRead{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2170,7 @@ func (x *FlowRead) String() string {
 func (*FlowRead) ProtoMessage() {}
 
 func (x *FlowRead) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2183,7 @@ func (x *FlowRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowRead.ProtoReflect.Descriptor instead.
 func (*FlowRead) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FlowRead) GetLease() *HeldLease {
@@ -2136,7 +2218,7 @@ type OtherFlowState struct {
 
 func (x *OtherFlowState) Reset() {
 	*x = OtherFlowState{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2230,7 @@ func (x *OtherFlowState) String() string {
 func (*OtherFlowState) ProtoMessage() {}
 
 func (x *OtherFlowState) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2243,7 @@ func (x *OtherFlowState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OtherFlowState.ProtoReflect.Descriptor instead.
 func (*OtherFlowState) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OtherFlowState) GetRead() int32 {
@@ -2191,7 +2273,7 @@ type ReadCallsResponse struct {
 
 func (x *ReadCallsResponse) Reset() {
 	*x = ReadCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2285,7 @@ func (x *ReadCallsResponse) String() string {
 func (*ReadCallsResponse) ProtoMessage() {}
 
 func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2298,7 @@ func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCallsResponse.ProtoReflect.Descriptor instead.
 func (*ReadCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadCallsResponse) GetState() *FlowState {
@@ -2250,7 +2332,7 @@ type StoreCallsRequest struct {
 
 func (x *StoreCallsRequest) Reset() {
 	*x = StoreCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2344,7 @@ func (x *StoreCallsRequest) String() string {
 func (*StoreCallsRequest) ProtoMessage() {}
 
 func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2357,7 @@ func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsRequest.ProtoReflect.Descriptor instead.
 func (*StoreCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StoreCallsRequest) GetSession() uint64 {
@@ -2302,7 +2384,7 @@ type LeasedRound struct {
 
 func (x *LeasedRound) Reset() {
 	*x = LeasedRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2396,7 @@ func (x *LeasedRound) String() string {
 func (*LeasedRound) ProtoMessage() {}
 
 func (x *LeasedRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2409,7 @@ func (x *LeasedRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedRound.ProtoReflect.Descriptor instead.
 func (*LeasedRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeasedRound) GetLease() *HeldLease {
@@ -2354,7 +2436,7 @@ type StoreCallsResponse struct {
 
 func (x *StoreCallsResponse) Reset() {
 	*x = StoreCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2448,7 @@ func (x *StoreCallsResponse) String() string {
 func (*StoreCallsResponse) ProtoMessage() {}
 
 func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2461,7 @@ func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsResponse.ProtoReflect.Descriptor instead.
 func (*StoreCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *StoreCallsResponse) GetRounds() []*StoredRound {
@@ -2408,7 +2490,7 @@ type StoredRound struct {
 
 func (x *StoredRound) Reset() {
 	*x = StoredRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2502,7 @@ func (x *StoredRound) String() string {
 func (*StoredRound) ProtoMessage() {}
 
 func (x *StoredRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2515,7 @@ func (x *StoredRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredRound.ProtoReflect.Descriptor instead.
 func (*StoredRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *StoredRound) GetStatus() ReportStatus {
@@ -2489,7 +2571,7 @@ type CancelCallsRequest struct {
 
 func (x *CancelCallsRequest) Reset() {
 	*x = CancelCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2583,7 @@ func (x *CancelCallsRequest) String() string {
 func (*CancelCallsRequest) ProtoMessage() {}
 
 func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2596,7 @@ func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsRequest.ProtoReflect.Descriptor instead.
 func (*CancelCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelCallsRequest) GetSession() uint64 {
@@ -2546,7 +2628,7 @@ type CancelCallsResponse struct {
 
 func (x *CancelCallsResponse) Reset() {
 	*x = CancelCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2640,7 @@ func (x *CancelCallsResponse) String() string {
 func (*CancelCallsResponse) ProtoMessage() {}
 
 func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2653,7 @@ func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsResponse.ProtoReflect.Descriptor instead.
 func (*CancelCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 type TellRequest struct {
@@ -2583,7 +2665,7 @@ type TellRequest struct {
 
 func (x *TellRequest) Reset() {
 	*x = TellRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2677,7 @@ func (x *TellRequest) String() string {
 func (*TellRequest) ProtoMessage() {}
 
 func (x *TellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2690,7 @@ func (x *TellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellRequest.ProtoReflect.Descriptor instead.
 func (*TellRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TellRequest) GetNews() []*JobNews {
@@ -2630,7 +2712,7 @@ type TellResponse struct {
 
 func (x *TellResponse) Reset() {
 	*x = TellResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2724,7 @@ func (x *TellResponse) String() string {
 func (*TellResponse) ProtoMessage() {}
 
 func (x *TellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2737,7 @@ func (x *TellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
 func (*TellResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TellResponse) GetFollowed() [][]byte {
@@ -2692,7 +2774,7 @@ type JobNews struct {
 
 func (x *JobNews) Reset() {
 	*x = JobNews{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2786,7 @@ func (x *JobNews) String() string {
 func (*JobNews) ProtoMessage() {}
 
 func (x *JobNews) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2799,7 @@ func (x *JobNews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNews.ProtoReflect.Descriptor instead.
 func (*JobNews) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JobNews) GetLease() *HeldLease {
@@ -2781,7 +2863,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2875,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2888,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JobProgress) GetDone() int64 {
@@ -2848,7 +2930,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2942,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2955,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogChunk) GetFirst() int64 {
@@ -2919,7 +3001,7 @@ type LogEntry struct {
 
 func (x *LogEntry) Reset() {
 	*x = LogEntry{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3013,7 @@ func (x *LogEntry) String() string {
 func (*LogEntry) ProtoMessage() {}
 
 func (x *LogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3026,7 @@ func (x *LogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
 func (*LogEntry) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogEntry) GetText() string {
@@ -2977,7 +3059,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2989,7 +3071,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3002,7 +3084,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LogLines) GetLines() []*StoredLine {
@@ -3026,7 +3108,7 @@ type StoredLine struct {
 
 func (x *StoredLine) Reset() {
 	*x = StoredLine{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3120,7 @@ func (x *StoredLine) String() string {
 func (*StoredLine) ProtoMessage() {}
 
 func (x *StoredLine) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3133,7 @@ func (x *StoredLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredLine.ProtoReflect.Descriptor instead.
 func (*StoredLine) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *StoredLine) GetNumber() int64 {
@@ -3096,7 +3178,7 @@ type LastResultRequest struct {
 
 func (x *LastResultRequest) Reset() {
 	*x = LastResultRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3190,7 @@ func (x *LastResultRequest) String() string {
 func (*LastResultRequest) ProtoMessage() {}
 
 func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3203,7 @@ func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultRequest.ProtoReflect.Descriptor instead.
 func (*LastResultRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LastResultRequest) GetSession() uint64 {
@@ -3167,7 +3249,7 @@ type LastResultResponse struct {
 
 func (x *LastResultResponse) Reset() {
 	*x = LastResultResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[41]
+	mi := &file_heddle_v1_worker_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3261,7 @@ func (x *LastResultResponse) String() string {
 func (*LastResultResponse) ProtoMessage() {}
 
 func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[41]
+	mi := &file_heddle_v1_worker_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3274,7 @@ func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultResponse.ProtoReflect.Descriptor instead.
 func (*LastResultResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LastResultResponse) GetScheduled() bool {
@@ -3249,7 +3331,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x06queues\x18\x04 \x03(\v2\x16.heddle.v1.QueueWeightR\x06queues\x12\x14\n" +
 	"\x05kinds\x18\x05 \x03(\tR\x05kinds\x12-\n" +
 	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x12&\n" +
-	"\x04only\x18\a \x01(\x0e2\x12.heddle.v1.PollForR\x04only\"\x80\x02\n" +
+	"\x04only\x18\a \x01(\x0e2\x12.heddle.v1.PollForR\x04only\"\xb0\x02\n" +
 	"\fPollResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12(\n" +
 	"\x06leases\x18\x02 \x03(\v2\x10.heddle.v1.LeaseR\x06leases\x12\x15\n" +
@@ -3259,7 +3341,12 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"keepsNotes\x12\x1a\n" +
 	"\btogether\x18\a \x01(\bR\btogether\x12%\n" +
 	"\x0ehides_payloads\x18\x06 \x01(\bR\rhidesPayloads\x12\x1a\n" +
-	"\brevision\x18K \x01(\x05R\brevision\"\x99\x04\n" +
+	"\brevision\x18K \x01(\x05R\brevision\x12.\n" +
+	"\x06states\x18\b \x03(\v2\x16.heddle.v1.LeasedStateR\x06states\"x\n" +
+	"\vLeasedState\x12\x14\n" +
+	"\x05lease\x18\x01 \x01(\x05R\x05lease\x12'\n" +
+	"\x04read\x18\x02 \x01(\v2\x13.heddle.v1.FlowReadR\x04read\x12*\n" +
+	"\x05state\x18\x03 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\"\x99\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3283,7 +3370,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xa1\x05\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xd3\x05\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3311,7 +3398,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x14replace_large_result\x18L \x01(\bR\x12replaceLargeResult\x12\x1b\n" +
 	"\tno_result\x18M \x01(\tR\bnoResult\x12\x1d\n" +
 	"\n" +
-	"step_tries\x18N \x01(\x05R\tstepTriesB\b\n" +
+	"step_tries\x18N \x01(\x05R\tstepTries\x120\n" +
+	"\tnext_read\x18O \x01(\v2\x13.heddle.v1.FlowReadR\bnextReadB\b\n" +
 	"\x06_undos\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +
@@ -3516,7 +3604,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(PollFor)(0),                 // 0: heddle.v1.PollFor
 	(Ending)(0),                  // 1: heddle.v1.Ending
@@ -3526,133 +3614,138 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*QueueWeight)(nil),          // 5: heddle.v1.QueueWeight
 	(*PollRequest)(nil),          // 6: heddle.v1.PollRequest
 	(*PollResponse)(nil),         // 7: heddle.v1.PollResponse
-	(*Lease)(nil),                // 8: heddle.v1.Lease
-	(*AttemptReport)(nil),        // 9: heddle.v1.AttemptReport
-	(*ReportRequest)(nil),        // 10: heddle.v1.ReportRequest
-	(*ReportResponse)(nil),       // 11: heddle.v1.ReportResponse
-	(*ReportReason)(nil),         // 12: heddle.v1.ReportReason
-	(*HeldLease)(nil),            // 13: heddle.v1.HeldLease
-	(*HeartbeatRequest)(nil),     // 14: heddle.v1.HeartbeatRequest
-	(*HeartbeatResponse)(nil),    // 15: heddle.v1.HeartbeatResponse
-	(*CloseSessionRequest)(nil),  // 16: heddle.v1.CloseSessionRequest
-	(*CloseSessionResponse)(nil), // 17: heddle.v1.CloseSessionResponse
-	(*ReadStepsRequest)(nil),     // 18: heddle.v1.ReadStepsRequest
-	(*ReadStepsResponse)(nil),    // 19: heddle.v1.ReadStepsResponse
-	(*StoredStep)(nil),           // 20: heddle.v1.StoredStep
-	(*StoreStepsRequest)(nil),    // 21: heddle.v1.StoreStepsRequest
-	(*StepResult)(nil),           // 22: heddle.v1.StepResult
-	(*StoreStepsResponse)(nil),   // 23: heddle.v1.StoreStepsResponse
-	(*EarlierStep)(nil),          // 24: heddle.v1.EarlierStep
-	(*ReadCallsRequest)(nil),     // 25: heddle.v1.ReadCallsRequest
-	(*FlowRead)(nil),             // 26: heddle.v1.FlowRead
-	(*OtherFlowState)(nil),       // 27: heddle.v1.OtherFlowState
-	(*ReadCallsResponse)(nil),    // 28: heddle.v1.ReadCallsResponse
-	(*StoreCallsRequest)(nil),    // 29: heddle.v1.StoreCallsRequest
-	(*LeasedRound)(nil),          // 30: heddle.v1.LeasedRound
-	(*StoreCallsResponse)(nil),   // 31: heddle.v1.StoreCallsResponse
-	(*StoredRound)(nil),          // 32: heddle.v1.StoredRound
-	(*CancelCallsRequest)(nil),   // 33: heddle.v1.CancelCallsRequest
-	(*CancelCallsResponse)(nil),  // 34: heddle.v1.CancelCallsResponse
-	(*TellRequest)(nil),          // 35: heddle.v1.TellRequest
-	(*TellResponse)(nil),         // 36: heddle.v1.TellResponse
-	(*JobNews)(nil),              // 37: heddle.v1.JobNews
-	(*JobProgress)(nil),          // 38: heddle.v1.JobProgress
-	(*LogChunk)(nil),             // 39: heddle.v1.LogChunk
-	(*LogEntry)(nil),             // 40: heddle.v1.LogEntry
-	(*LogLines)(nil),             // 41: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 42: heddle.v1.StoredLine
-	(*LastResultRequest)(nil),    // 43: heddle.v1.LastResultRequest
-	(*LastResultResponse)(nil),   // 44: heddle.v1.LastResultResponse
-	nil,                          // 45: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 46: google.protobuf.Duration
-	(*JobOptions)(nil),           // 47: heddle.v1.JobOptions
-	(*Graph)(nil),                // 48: heddle.v1.Graph
-	(*Round)(nil),                // 49: heddle.v1.Round
-	(*Places)(nil),               // 50: heddle.v1.Places
-	(*FlowState)(nil),            // 51: heddle.v1.FlowState
+	(*LeasedState)(nil),          // 8: heddle.v1.LeasedState
+	(*Lease)(nil),                // 9: heddle.v1.Lease
+	(*AttemptReport)(nil),        // 10: heddle.v1.AttemptReport
+	(*ReportRequest)(nil),        // 11: heddle.v1.ReportRequest
+	(*ReportResponse)(nil),       // 12: heddle.v1.ReportResponse
+	(*ReportReason)(nil),         // 13: heddle.v1.ReportReason
+	(*HeldLease)(nil),            // 14: heddle.v1.HeldLease
+	(*HeartbeatRequest)(nil),     // 15: heddle.v1.HeartbeatRequest
+	(*HeartbeatResponse)(nil),    // 16: heddle.v1.HeartbeatResponse
+	(*CloseSessionRequest)(nil),  // 17: heddle.v1.CloseSessionRequest
+	(*CloseSessionResponse)(nil), // 18: heddle.v1.CloseSessionResponse
+	(*ReadStepsRequest)(nil),     // 19: heddle.v1.ReadStepsRequest
+	(*ReadStepsResponse)(nil),    // 20: heddle.v1.ReadStepsResponse
+	(*StoredStep)(nil),           // 21: heddle.v1.StoredStep
+	(*StoreStepsRequest)(nil),    // 22: heddle.v1.StoreStepsRequest
+	(*StepResult)(nil),           // 23: heddle.v1.StepResult
+	(*StoreStepsResponse)(nil),   // 24: heddle.v1.StoreStepsResponse
+	(*EarlierStep)(nil),          // 25: heddle.v1.EarlierStep
+	(*ReadCallsRequest)(nil),     // 26: heddle.v1.ReadCallsRequest
+	(*FlowRead)(nil),             // 27: heddle.v1.FlowRead
+	(*OtherFlowState)(nil),       // 28: heddle.v1.OtherFlowState
+	(*ReadCallsResponse)(nil),    // 29: heddle.v1.ReadCallsResponse
+	(*StoreCallsRequest)(nil),    // 30: heddle.v1.StoreCallsRequest
+	(*LeasedRound)(nil),          // 31: heddle.v1.LeasedRound
+	(*StoreCallsResponse)(nil),   // 32: heddle.v1.StoreCallsResponse
+	(*StoredRound)(nil),          // 33: heddle.v1.StoredRound
+	(*CancelCallsRequest)(nil),   // 34: heddle.v1.CancelCallsRequest
+	(*CancelCallsResponse)(nil),  // 35: heddle.v1.CancelCallsResponse
+	(*TellRequest)(nil),          // 36: heddle.v1.TellRequest
+	(*TellResponse)(nil),         // 37: heddle.v1.TellResponse
+	(*JobNews)(nil),              // 38: heddle.v1.JobNews
+	(*JobProgress)(nil),          // 39: heddle.v1.JobProgress
+	(*LogChunk)(nil),             // 40: heddle.v1.LogChunk
+	(*LogEntry)(nil),             // 41: heddle.v1.LogEntry
+	(*LogLines)(nil),             // 42: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 43: heddle.v1.StoredLine
+	(*LastResultRequest)(nil),    // 44: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 45: heddle.v1.LastResultResponse
+	nil,                          // 46: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 47: google.protobuf.Duration
+	(*FlowState)(nil),            // 48: heddle.v1.FlowState
+	(*JobOptions)(nil),           // 49: heddle.v1.JobOptions
+	(*Graph)(nil),                // 50: heddle.v1.Graph
+	(*Round)(nil),                // 51: heddle.v1.Round
+	(*Places)(nil),               // 52: heddle.v1.Places
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	46, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
-	46, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	47, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
+	47, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
 	5,  // 2: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	46, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	47, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 4: heddle.v1.PollRequest.only:type_name -> heddle.v1.PollFor
-	8,  // 5: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
-	47, // 6: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	46, // 7: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
-	1,  // 8: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	46, // 9: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	48, // 10: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	49, // 11: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
-	9,  // 12: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
-	2,  // 13: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
-	12, // 14: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
-	13, // 15: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	46, // 16: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
-	13, // 17: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
-	13, // 18: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	46, // 19: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
-	12, // 20: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
-	13, // 21: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
-	20, // 22: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
-	22, // 23: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
-	13, // 24: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
-	20, // 25: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
-	2,  // 26: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
-	12, // 27: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
-	24, // 28: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
-	13, // 29: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	50, // 30: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
-	26, // 31: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
-	13, // 32: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
-	50, // 33: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
-	51, // 34: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
-	51, // 35: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	27, // 36: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
-	30, // 37: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	13, // 38: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	49, // 39: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	32, // 40: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	2,  // 41: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	45, // 42: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	13, // 43: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	37, // 44: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	12, // 45: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
-	13, // 46: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	38, // 47: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	39, // 48: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	40, // 49: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
-	42, // 50: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	13, // 51: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	3,  // 52: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	6,  // 53: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	10, // 54: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	14, // 55: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	16, // 56: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	18, // 57: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	43, // 58: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	21, // 59: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	25, // 60: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	29, // 61: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	33, // 62: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	35, // 63: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	4,  // 64: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	7,  // 65: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	11, // 66: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	15, // 67: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	17, // 68: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	19, // 69: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	44, // 70: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	23, // 71: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	28, // 72: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	31, // 73: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	34, // 74: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	36, // 75: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	64, // [64:76] is the sub-list for method output_type
-	52, // [52:64] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	9,  // 5: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
+	8,  // 6: heddle.v1.PollResponse.states:type_name -> heddle.v1.LeasedState
+	27, // 7: heddle.v1.LeasedState.read:type_name -> heddle.v1.FlowRead
+	48, // 8: heddle.v1.LeasedState.state:type_name -> heddle.v1.FlowState
+	49, // 9: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	47, // 10: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	1,  // 11: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
+	47, // 12: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	50, // 13: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	51, // 14: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	27, // 15: heddle.v1.AttemptReport.next_read:type_name -> heddle.v1.FlowRead
+	10, // 16: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
+	2,  // 17: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
+	13, // 18: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
+	14, // 19: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
+	47, // 20: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	14, // 21: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
+	14, // 22: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
+	47, // 23: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	13, // 24: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
+	14, // 25: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
+	21, // 26: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
+	23, // 27: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
+	14, // 28: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
+	21, // 29: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
+	2,  // 30: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
+	13, // 31: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
+	25, // 32: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
+	14, // 33: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	52, // 34: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	27, // 35: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
+	14, // 36: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
+	52, // 37: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
+	48, // 38: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
+	48, // 39: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	28, // 40: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
+	31, // 41: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	14, // 42: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	51, // 43: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	33, // 44: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	2,  // 45: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	46, // 46: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	14, // 47: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	38, // 48: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	13, // 49: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
+	14, // 50: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	39, // 51: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	40, // 52: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	41, // 53: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
+	43, // 54: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	14, // 55: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	3,  // 56: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	6,  // 57: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	11, // 58: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	15, // 59: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	17, // 60: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	19, // 61: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	44, // 62: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	22, // 63: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	26, // 64: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	30, // 65: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	34, // 66: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	36, // 67: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	4,  // 68: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	7,  // 69: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	12, // 70: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	16, // 71: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	18, // 72: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	20, // 73: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	45, // 74: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	24, // 75: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	29, // 76: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	32, // 77: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	35, // 78: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	37, // 79: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	68, // [68:80] is the sub-list for method output_type
+	56, // [56:68] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3662,15 +3755,15 @@ func file_heddle_v1_worker_proto_init() {
 	}
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
-	file_heddle_v1_worker_proto_msgTypes[6].OneofWrappers = []any{}
-	file_heddle_v1_worker_proto_msgTypes[25].OneofWrappers = []any{}
+	file_heddle_v1_worker_proto_msgTypes[7].OneofWrappers = []any{}
+	file_heddle_v1_worker_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2829,6 +2829,16 @@ export interface PollResponse {
    * An older engine refuses such a field in JSON, and ignores it in binary protobuf.
    */
   revision?: number;
+  /** For some of the flows whose last reports in this session had next_read, in the order of their leases. */
+  states?: LeasedState[];
+}
+
+/** LeasedState saves a round its first ReadCalls, if that would have asked for the same calls. */
+export interface LeasedState {
+  /** The index in PollResponse.leases. */
+  lease?: number;
+  read?: FlowRead;
+  state?: FlowState;
 }
 
 /** Lease is a granted job. */
@@ -2922,6 +2932,12 @@ export interface AttemptReport {
    * waits as long as its retry policy says for that many failures.
    */
   stepTries?: number;
+  /**
+   * With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
+   * may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
+   * field in JSON, and ignores it in binary protobuf.
+   */
+  nextRead?: FlowRead;
 }
 
 export interface ReportRequest {

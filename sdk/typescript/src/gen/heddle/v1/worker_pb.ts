@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/worker.proto.
  */
 export const file_heddle_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChZoZWRkbGUvdjEvd29ya2VyLnByb3RvEgloZWRkbGUudjEifQoST3BlblNlc3Npb25SZXF1ZXN0Eg4KBndvcmtlchgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg0KBXNsb3RzGAMgASgFEg8KB3Byb2Nlc3MYBCABKAkSJgoDdHRsGEsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm0KE09wZW5TZXNzaW9uUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoBBImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFZXBvY2gYAyABKAQSDgoGbGVhZGVyGAQgASgJIiwKC1F1ZXVlV2VpZ2h0Eg0KBXF1ZXVlGAEgASgJEg4KBndlaWdodBgCIAEoBSLAAQoLUG9sbFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIMCgRwb2xsGAIgASgEEhAKCG1heF9qb2JzGAMgASgFEiYKBnF1ZXVlcxgEIAMoCzIWLmhlZGRsZS52MS5RdWV1ZVdlaWdodBINCgVraW5kcxgFIAMoCRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBG9ubHkYByABKA4yEi5oZWRkbGUudjEuUG9sbEZvciKyAQoMUG9sbFJlc3BvbnNlEg0KBWVwb2NoGAEgASgEEiAKBmxlYXNlcxgCIAMoCzIQLmhlZGRsZS52MS5MZWFzZRIOCgZub3dfdXMYAyABKAMSEAoIbWF4X2JvZHkYBCABKAUSEwoLa2VlcHNfbm90ZXMYBSABKAgSEAoIdG9nZXRoZXIYByABKAgSFgoOaGlkZXNfcGF5bG9hZHMYBiABKAgSEAoIcmV2aXNpb24YSyABKAUi/gIKBUxlYXNlEhMKC3dvcmtmbG93X2lkGAEgASgMEgwKBG5vZGUYAiABKAUSDQoFbGVhc2UYAyABKAQSDAoEa2luZBgEIAEoCRINCgVxdWV1ZRgFIAEoCRIMCgRuYW1lGAYgASgJEg8KB2F0dGVtcHQYByABKAUSFAoMbWF4X2F0dGVtcHRzGAggASgFEgwKBGFyZ3MYCSABKAwSJgoHb3B0aW9ucxgKIAEoCzIVLmhlZGRsZS52MS5Kb2JPcHRpb25zEg0KBWJhdGNoGAsgASgFEhIKCmNyZWF0ZWRfdXMYESABKAMSDAoEbG9uZRgNIAEoCBIQCghwcmlvcml0eRgOIAEoBRIuCgtkZWFkbGluZV9pbhgPIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIRCglydW5fYXRfdXMYEiABKAMSDAoEdXNlcxgTIAMoCRIMCgRmbG93GBQgASgIEg0KBWZpcnN0GBUgASgISgQIDBANSgQIEBARIuIDCg1BdHRlbXB0UmVwb3J0EhMKC3dvcmtmbG93X2lkGAEgASgMEgwKBG5vZGUYAiABKAUSDQoFbGVhc2UYAyABKAQSIQoGZW5kaW5nGAQgASgOMhEuaGVkZGxlLnYxLkVuZGluZxIOCgZyZXN1bHQYBSABKAwSDQoFZXJyb3IYBiABKAkSEwoLZXJyb3JfY29kZXMYNyADKAkSKAoFYWZ0ZXIYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDgoGcmFuX3VzGAggASgDEhQKDGVuZGVkX3VzX2FnbxgJIAEoAxIeCgR0aGVuGAogASgLMhAuaGVkZGxlLnYxLkdyYXBoEhEKCXRocm90dGxlZBgLIAEoCRINCgVzdGVwcxgMIAEoCBIMCgRkb25lGA0gASgIEh8KBXJvdW5kGA4gASgLMhAuaGVkZGxlLnYxLlJvdW5kEg8KB2N1dF9vZmYYDyABKAgSEgoFdW5kb3MYECABKAVIAIgBARITCgtyZXN1bHRfanNvbhhLIAEoCRIcChRyZXBsYWNlX2xhcmdlX3Jlc3VsdBhMIAEoCBIRCglub19yZXN1bHQYTSABKAkSEgoKc3RlcF90cmllcxhOIAEoBUIICgZfdW5kb3MiSwoNUmVwb3J0UmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEikKB3JlcG9ydHMYAiADKAsyGC5oZWRkbGUudjEuQXR0ZW1wdFJlcG9ydCJ6Cg5SZXBvcnRSZXNwb25zZRIpCghzdGF0dXNlcxgDIAMoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDQoFZXBvY2gYAiABKAQSKAoHcmVhc29ucxgEIAMoCzIXLmhlZGRsZS52MS5SZXBvcnRSZWFzb25KBAgBEAIiLAoMUmVwb3J0UmVhc29uEg4KBnJlcG9ydBgBIAEoBRIMCgR0ZXh0GAIgASgJIj0KCUhlbGRMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEIp0BChBIZWFydGJlYXRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSFAoMcG9sbHNfY2xvc2VkGAIgASgEEiIKBGhlbGQYAyADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEicKBHdhaXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNY29tbWFuZHNfc2VlbhgFIAEoBCLvAQoRSGVhcnRiZWF0UmVzcG9uc2USDQoFZXBvY2gYASABKAQSJAoGY2FuY2VsGAIgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRIiCgRsb3N0GAMgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVkcmFpbhgEIAEoCBIOCgZyZW9wZW4YBSABKAgSEAoIY29tbWFuZHMYBiABKAQSJgoDdHRsGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIjwKE0Nsb3NlU2Vzc2lvblJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIUCgxwb2xsc19jbG9zZWQYAiABKAQiFgoUQ2xvc2VTZXNzaW9uUmVzcG9uc2UiVwoQUmVhZFN0ZXBzUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEiMKBWxlYXNlGAIgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVhZnRlchgDIAEoCSJVChFSZWFkU3RlcHNSZXNwb25zZRIkCgVzdGVwcxgBIAMoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEgwKBG1vcmUYAiABKAgSDAoEbGlmZRgDIAEoBSIqCgpTdG9yZWRTdGVwEgwKBG5hbWUYASABKAkSDgoGcmVzdWx0GAIgASgMIkoKEVN0b3JlU3RlcHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSJAoFc3RlcHMYAiADKAsyFS5oZWRkbGUudjEuU3RlcFJlc3VsdCKEAQoKU3RlcFJlc3VsdBIjCgVsZWFzZRgBIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USIwoEc3RlcBgCIAEoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEg4KBnJhbl91cxgDIAEoAxIcChRyZXBsYWNlX2xhcmdlX3Jlc3VsdBhLIAEoCCKSAQoSU3RvcmVTdGVwc1Jlc3BvbnNlEikKCHN0YXR1c2VzGAEgAygOMhcuaGVkZGxlLnYxLlJlcG9ydFN0YXR1cxIoCgdyZWFzb25zGAIgAygLMhcuaGVkZGxlLnYxLlJlcG9ydFJlYXNvbhInCgdlYXJsaWVyGAMgAygLMhYuaGVkZGxlLnYxLkVhcmxpZXJTdGVwIisKC0VhcmxpZXJTdGVwEgwKBHN0ZXAYASABKAUSDgoGcmVzdWx0GAIgASgMIt0BChBSZWFkQ2FsbHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAyABKAUSDAoEcGF0aBgEIAEoCBITCgtrbm93c19zaW5jZRgFIAEoCBIZChFrbm93c19lcnJvcl9jb2Rlcxg3IAEoCBIiCgdlYXJsaWVyGEYgASgLMhEuaGVkZGxlLnYxLlBsYWNlcxIjCgZvdGhlcnMYSyADKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQiYQoIRmxvd1JlYWQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAiABKAUSIgoHZWFybGllchgDIAEoCzIRLmhlZGRsZS52MS5QbGFjZXMiQwoOT3RoZXJGbG93U3RhdGUSDAoEcmVhZBgBIAEoBRIjCgVzdGF0ZRgCIAEoCzIULmhlZGRsZS52MS5GbG93U3RhdGUifwoRUmVhZENhbGxzUmVzcG9uc2USIwoFc3RhdGUYASABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlEhEKBHBhdGgYAiABKAlIAIgBARIpCgZvdGhlcnMYSyADKAsyGS5oZWRkbGUudjEuT3RoZXJGbG93U3RhdGVCBwoFX3BhdGgiTAoRU3RvcmVDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBImCgZyb3VuZHMYAiADKAsyFi5oZWRkbGUudjEuTGVhc2VkUm91bmQiUwoLTGVhc2VkUm91bmQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEh8KBXJvdW5kGAIgASgLMhAuaGVkZGxlLnYxLlJvdW5kIjwKElN0b3JlQ2FsbHNSZXNwb25zZRImCgZyb3VuZHMYASADKAsyFi5oZWRkbGUudjEuU3RvcmVkUm91bmQi2gEKC1N0b3JlZFJvdW5kEicKBnN0YXR1cxgBIAEoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDgoGcmVhc29uGAIgASgJEhAKCG91dGRhdGVkGAMgASgIEjAKBW5vZGVzGAQgAygLMiEuaGVkZGxlLnYxLlN0b3JlZFJvdW5kLk5vZGVzRW50cnkSEAoIc3RvcHBpbmcYBSABKAgSDgoGcGF1c2VkGAYgASgIGiwKCk5vZGVzRW50cnkSCwoDa2V5GAEgASgFEg0KBXZhbHVlGAIgASgFOgI4ASJZChJDYW5jZWxDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIjCgVsZWFzZRgCIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDQoFbm9kZXMYAyADKAUiFQoTQ2FuY2VsQ2FsbHNSZXNwb25zZSIvCgtUZWxsUmVxdWVzdBIgCgRuZXdzGAEgAygLMhIuaGVkZGxlLnYxLkpvYk5ld3MiSgoMVGVsbFJlc3BvbnNlEhAKCGZvbGxvd2VkGAEgAygMEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIrsBCgdKb2JOZXdzEiMKBWxlYXNlGAEgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgViYXRjaBgCIAEoBRIPCgdhdHRlbXB0GAMgASgFEigKCHByb2dyZXNzGAQgASgLMhYuaGVkZGxlLnYxLkpvYlByb2dyZXNzEg0KBWVuZGVkGAUgASgIEiMKBmNodW5rcxgGIAMoCzITLmhlZGRsZS52MS5Mb2dDaHVuaxINCgVhZ2FpbhgHIAEoCCI4CgtKb2JQcm9ncmVzcxIMCgRkb25lGAEgASgDEg0KBXRvdGFsGAIgASgDEgwKBG5vdGUYAyABKAkiXAoITG9nQ2h1bmsSDQoFZmlyc3QYASABKAMSDAoEbGFzdBgCIAEoAxINCgVsaW5lcxgDIAEoDBIkCgdlbnRyaWVzGEsgAygLMhMuaGVkZGxlLnYxLkxvZ0VudHJ5IjYKCExvZ0VudHJ5EgwKBHRleHQYASABKAkSDQoFbGV2ZWwYAiABKAUSDQoFYXRfdXMYAyABKAMiMAoITG9nTGluZXMSJAoFbGluZXMYASADKAsyFS5oZWRkbGUudjEuU3RvcmVkTGluZSJICgpTdG9yZWRMaW5lEg4KBm51bWJlchgBIAEoAxINCgVhdF91cxgCIAEoAxINCgVsZXZlbBgDIAEoBRIMCgR0ZXh0GAQgASgMImUKEUxhc3RSZXN1bHRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGtpbmQYAyABKAkSDAoEbmFtZRgEIAEoCSJfChJMYXN0UmVzdWx0UmVzcG9uc2USEQoJc2NoZWR1bGVkGAEgASgIEhMKC3dvcmtmbG93X2lkGAIgASgJEg4KBnJlc3VsdBgDIAEoDBIRCglhbWJpZ3VvdXMYBCABKAgqSwoHUG9sbEZvchIYChRQT0xMX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVBPTExfRk9SX0pPQlMQARITCg9QT0xMX0ZPUl9ST1VORFMQAirLAQoGRW5kaW5nEhYKEkVORElOR19VTlNQRUNJRklFRBAAEhQKEEVORElOR19TVUNDRUVERUQQARIRCg1FTkRJTkdfRkFJTEVEEAISGgoWRU5ESU5HX0ZBSUxFRF9OT19SRVRSWRADEhIKDkVORElOR19TTk9PWkVEEAQSFAoQRU5ESU5HX0NBTkNFTExFRBAFEhMKD0VORElOR19SRUxFQVNFRBAGEhIKDkVORElOR19USU1FT1VUEAcSEQoNRU5ESU5HX1BBUktFRBAIKpIBCgxSZXBvcnRTdGF0dXMSHQoZUkVQT1JUX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKElJFUE9SVF9TVEFUVVNfRE9ORRABEhcKE1JFUE9SVF9TVEFUVVNfU1RBTEUQAhIXChNSRVBPUlRfU1RBVFVTX1JFVFJZEAMSGQoVUkVQT1JUX1NUQVRVU19JTlZBTElEEAQy5gYKDVdvcmtlclNlcnZpY2USTAoLT3BlblNlc3Npb24SHS5oZWRkbGUudjEuT3BlblNlc3Npb25SZXF1ZXN0Gh4uaGVkZGxlLnYxLk9wZW5TZXNzaW9uUmVzcG9uc2USNwoEUG9sbBIWLmhlZGRsZS52MS5Qb2xsUmVxdWVzdBoXLmhlZGRsZS52MS5Qb2xsUmVzcG9uc2USPQoGUmVwb3J0EhguaGVkZGxlLnYxLlJlcG9ydFJlcXVlc3QaGS5oZWRkbGUudjEuUmVwb3J0UmVzcG9uc2USRgoJSGVhcnRiZWF0EhsuaGVkZGxlLnYxLkhlYXJ0YmVhdFJlcXVlc3QaHC5oZWRkbGUudjEuSGVhcnRiZWF0UmVzcG9uc2USTwoMQ2xvc2VTZXNzaW9uEh4uaGVkZGxlLnYxLkNsb3NlU2Vzc2lvblJlcXVlc3QaHy5oZWRkbGUudjEuQ2xvc2VTZXNzaW9uUmVzcG9uc2USRgoJUmVhZFN0ZXBzEhsuaGVkZGxlLnYxLlJlYWRTdGVwc1JlcXVlc3QaHC5oZWRkbGUudjEuUmVhZFN0ZXBzUmVzcG9uc2USSQoKTGFzdFJlc3VsdBIcLmhlZGRsZS52MS5MYXN0UmVzdWx0UmVxdWVzdBodLmhlZGRsZS52MS5MYXN0UmVzdWx0UmVzcG9uc2USSQoKU3RvcmVTdGVwcxIcLmhlZGRsZS52MS5TdG9yZVN0ZXBzUmVxdWVzdBodLmhlZGRsZS52MS5TdG9yZVN0ZXBzUmVzcG9uc2USRgoJUmVhZENhbGxzEhsuaGVkZGxlLnYxLlJlYWRDYWxsc1JlcXVlc3QaHC5oZWRkbGUudjEuUmVhZENhbGxzUmVzcG9uc2USSQoKU3RvcmVDYWxscxIcLmhlZGRsZS52MS5TdG9yZUNhbGxzUmVxdWVzdBodLmhlZGRsZS52MS5TdG9yZUNhbGxzUmVzcG9uc2USTAoLQ2FuY2VsQ2FsbHMSHS5oZWRkbGUudjEuQ2FuY2VsQ2FsbHNSZXF1ZXN0Gh4uaGVkZGxlLnYxLkNhbmNlbENhbGxzUmVzcG9uc2USNwoEVGVsbBIWLmhlZGRsZS52MS5UZWxsUmVxdWVzdBoXLmhlZGRsZS52MS5UZWxsUmVzcG9uc2VCPVo7Z2l0aHViLmNvbS9oZWRkbGUtaW8vaGVkZGxlL2ludGVybmFsL2dlbi9oZWRkbGUvdjE7aGVkZGxldjFiBnByb3RvMw", [file_google_protobuf_duration, file_heddle_v1_common, file_heddle_v1_flow]);
+  fileDesc("ChZoZWRkbGUvdjEvd29ya2VyLnByb3RvEgloZWRkbGUudjEifQoST3BlblNlc3Npb25SZXF1ZXN0Eg4KBndvcmtlchgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg0KBXNsb3RzGAMgASgFEg8KB3Byb2Nlc3MYBCABKAkSJgoDdHRsGEsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm0KE09wZW5TZXNzaW9uUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoBBImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFZXBvY2gYAyABKAQSDgoGbGVhZGVyGAQgASgJIiwKC1F1ZXVlV2VpZ2h0Eg0KBXF1ZXVlGAEgASgJEg4KBndlaWdodBgCIAEoBSLAAQoLUG9sbFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIMCgRwb2xsGAIgASgEEhAKCG1heF9qb2JzGAMgASgFEiYKBnF1ZXVlcxgEIAMoCzIWLmhlZGRsZS52MS5RdWV1ZVdlaWdodBINCgVraW5kcxgFIAMoCRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBG9ubHkYByABKA4yEi5oZWRkbGUudjEuUG9sbEZvciLaAQoMUG9sbFJlc3BvbnNlEg0KBWVwb2NoGAEgASgEEiAKBmxlYXNlcxgCIAMoCzIQLmhlZGRsZS52MS5MZWFzZRIOCgZub3dfdXMYAyABKAMSEAoIbWF4X2JvZHkYBCABKAUSEwoLa2VlcHNfbm90ZXMYBSABKAgSEAoIdG9nZXRoZXIYByABKAgSFgoOaGlkZXNfcGF5bG9hZHMYBiABKAgSEAoIcmV2aXNpb24YSyABKAUSJgoGc3RhdGVzGAggAygLMhYuaGVkZGxlLnYxLkxlYXNlZFN0YXRlImQKC0xlYXNlZFN0YXRlEg0KBWxlYXNlGAEgASgFEiEKBHJlYWQYAiABKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQSIwoFc3RhdGUYAyABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlIv4CCgVMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEgwKBGtpbmQYBCABKAkSDQoFcXVldWUYBSABKAkSDAoEbmFtZRgGIAEoCRIPCgdhdHRlbXB0GAcgASgFEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIMCgRhcmdzGAkgASgMEiYKB29wdGlvbnMYCiABKAsyFS5oZWRkbGUudjEuSm9iT3B0aW9ucxINCgViYXRjaBgLIAEoBRISCgpjcmVhdGVkX3VzGBEgASgDEgwKBGxvbmUYDSABKAgSEAoIcHJpb3JpdHkYDiABKAUSLgoLZGVhZGxpbmVfaW4YDyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJcnVuX2F0X3VzGBIgASgDEgwKBHVzZXMYEyADKAkSDAoEZmxvdxgUIAEoCBINCgVmaXJzdBgVIAEoCEoECAwQDUoECBAQESKKBAoNQXR0ZW1wdFJlcG9ydBITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEiEKBmVuZGluZxgEIAEoDjIRLmhlZGRsZS52MS5FbmRpbmcSDgoGcmVzdWx0GAUgASgMEg0KBWVycm9yGAYgASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEigKBWFmdGVyGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJhbl91cxgIIAEoAxIUCgxlbmRlZF91c19hZ28YCSABKAMSHgoEdGhlbhgKIAEoCzIQLmhlZGRsZS52MS5HcmFwaBIRCgl0aHJvdHRsZWQYCyABKAkSDQoFc3RlcHMYDCABKAgSDAoEZG9uZRgNIAEoCBIfCgVyb3VuZBgOIAEoCzIQLmhlZGRsZS52MS5Sb3VuZBIPCgdjdXRfb2ZmGA8gASgIEhIKBXVuZG9zGBAgASgFSACIAQESEwoLcmVzdWx0X2pzb24YSyABKAkSHAoUcmVwbGFjZV9sYXJnZV9yZXN1bHQYTCABKAgSEQoJbm9fcmVzdWx0GE0gASgJEhIKCnN0ZXBfdHJpZXMYTiABKAUSJgoJbmV4dF9yZWFkGE8gASgLMhMuaGVkZGxlLnYxLkZsb3dSZWFkQggKBl91bmRvcyJLCg1SZXBvcnRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSKQoHcmVwb3J0cxgCIAMoCzIYLmhlZGRsZS52MS5BdHRlbXB0UmVwb3J0InoKDlJlcG9ydFJlc3BvbnNlEikKCHN0YXR1c2VzGAMgAygOMhcuaGVkZGxlLnYxLlJlcG9ydFN0YXR1cxINCgVlcG9jaBgCIAEoBBIoCgdyZWFzb25zGAQgAygLMhcuaGVkZGxlLnYxLlJlcG9ydFJlYXNvbkoECAEQAiIsCgxSZXBvcnRSZWFzb24SDgoGcmVwb3J0GAEgASgFEgwKBHRleHQYAiABKAkiPQoJSGVsZExlYXNlEhMKC3dvcmtmbG93X2lkGAEgASgMEgwKBG5vZGUYAiABKAUSDQoFbGVhc2UYAyABKAQinQEKEEhlYXJ0YmVhdFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIUCgxwb2xsc19jbG9zZWQYAiABKAQSIgoEaGVsZBgDIAMoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USJwoEd2FpdBgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIVCg1jb21tYW5kc19zZWVuGAUgASgEIu8BChFIZWFydGJlYXRSZXNwb25zZRINCgVlcG9jaBgBIAEoBBIkCgZjYW5jZWwYAiADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEiIKBGxvc3QYAyADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEg0KBWRyYWluGAQgASgIEg4KBnJlb3BlbhgFIAEoCBIQCghjb21tYW5kcxgGIAEoBBImCgN0dGwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoHcmVhc29ucxhLIAMoCzIXLmhlZGRsZS52MS5SZXBvcnRSZWFzb24iPAoTQ2xvc2VTZXNzaW9uUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEhQKDHBvbGxzX2Nsb3NlZBgCIAEoBCIWChRDbG9zZVNlc3Npb25SZXNwb25zZSJXChBSZWFkU3RlcHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEg0KBWFmdGVyGAMgASgJIlUKEVJlYWRTdGVwc1Jlc3BvbnNlEiQKBXN0ZXBzGAEgAygLMhUuaGVkZGxlLnYxLlN0b3JlZFN0ZXASDAoEbW9yZRgCIAEoCBIMCgRsaWZlGAMgASgFIioKClN0b3JlZFN0ZXASDAoEbmFtZRgBIAEoCRIOCgZyZXN1bHQYAiABKAwiSgoRU3RvcmVTdGVwc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIkCgVzdGVwcxgCIAMoCzIVLmhlZGRsZS52MS5TdGVwUmVzdWx0IoQBCgpTdGVwUmVzdWx0EiMKBWxlYXNlGAEgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRIjCgRzdGVwGAIgASgLMhUuaGVkZGxlLnYxLlN0b3JlZFN0ZXASDgoGcmFuX3VzGAMgASgDEhwKFHJlcGxhY2VfbGFyZ2VfcmVzdWx0GEsgASgIIpIBChJTdG9yZVN0ZXBzUmVzcG9uc2USKQoIc3RhdHVzZXMYASADKA4yFy5oZWRkbGUudjEuUmVwb3J0U3RhdHVzEigKB3JlYXNvbnMYAiADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uEicKB2VhcmxpZXIYAyADKAsyFi5oZWRkbGUudjEuRWFybGllclN0ZXAiKwoLRWFybGllclN0ZXASDAoEc3RlcBgBIAEoBRIOCgZyZXN1bHQYAiABKAwi3QEKEFJlYWRDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIjCgVsZWFzZRgCIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDAoEZnJvbRgDIAEoBRIMCgRwYXRoGAQgASgIEhMKC2tub3dzX3NpbmNlGAUgASgIEhkKEWtub3dzX2Vycm9yX2NvZGVzGDcgASgIEiIKB2VhcmxpZXIYRiABKAsyES5oZWRkbGUudjEuUGxhY2VzEiMKBm90aGVycxhLIAMoCzITLmhlZGRsZS52MS5GbG93UmVhZCJhCghGbG93UmVhZBIjCgVsZWFzZRgBIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDAoEZnJvbRgCIAEoBRIiCgdlYXJsaWVyGAMgASgLMhEuaGVkZGxlLnYxLlBsYWNlcyJDCg5PdGhlckZsb3dTdGF0ZRIMCgRyZWFkGAEgASgFEiMKBXN0YXRlGAIgASgLMhQuaGVkZGxlLnYxLkZsb3dTdGF0ZSJ/ChFSZWFkQ2FsbHNSZXNwb25zZRIjCgVzdGF0ZRgBIAEoCzIULmhlZGRsZS52MS5GbG93U3RhdGUSEQoEcGF0aBgCIAEoCUgAiAEBEikKBm90aGVycxhLIAMoCzIZLmhlZGRsZS52MS5PdGhlckZsb3dTdGF0ZUIHCgVfcGF0aCJMChFTdG9yZUNhbGxzUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEiYKBnJvdW5kcxgCIAMoCzIWLmhlZGRsZS52MS5MZWFzZWRSb3VuZCJTCgtMZWFzZWRSb3VuZBIjCgVsZWFzZRgBIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USHwoFcm91bmQYAiABKAsyEC5oZWRkbGUudjEuUm91bmQiPAoSU3RvcmVDYWxsc1Jlc3BvbnNlEiYKBnJvdW5kcxgBIAMoCzIWLmhlZGRsZS52MS5TdG9yZWRSb3VuZCLaAQoLU3RvcmVkUm91bmQSJwoGc3RhdHVzGAEgASgOMhcuaGVkZGxlLnYxLlJlcG9ydFN0YXR1cxIOCgZyZWFzb24YAiABKAkSEAoIb3V0ZGF0ZWQYAyABKAgSMAoFbm9kZXMYBCADKAsyIS5oZWRkbGUudjEuU3RvcmVkUm91bmQuTm9kZXNFbnRyeRIQCghzdG9wcGluZxgFIAEoCBIOCgZwYXVzZWQYBiABKAgaLAoKTm9kZXNFbnRyeRILCgNrZXkYASABKAUSDQoFdmFsdWUYAiABKAU6AjgBIlkKEkNhbmNlbENhbGxzUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEiMKBWxlYXNlGAIgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVub2RlcxgDIAMoBSIVChNDYW5jZWxDYWxsc1Jlc3BvbnNlIi8KC1RlbGxSZXF1ZXN0EiAKBG5ld3MYASADKAsyEi5oZWRkbGUudjEuSm9iTmV3cyJKCgxUZWxsUmVzcG9uc2USEAoIZm9sbG93ZWQYASADKAwSKAoHcmVhc29ucxhLIAMoCzIXLmhlZGRsZS52MS5SZXBvcnRSZWFzb24iuwEKB0pvYk5ld3MSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEg0KBWJhdGNoGAIgASgFEg8KB2F0dGVtcHQYAyABKAUSKAoIcHJvZ3Jlc3MYBCABKAsyFi5oZWRkbGUudjEuSm9iUHJvZ3Jlc3MSDQoFZW5kZWQYBSABKAgSIwoGY2h1bmtzGAYgAygLMhMuaGVkZGxlLnYxLkxvZ0NodW5rEg0KBWFnYWluGAcgASgIIjgKC0pvYlByb2dyZXNzEgwKBGRvbmUYASABKAMSDQoFdG90YWwYAiABKAMSDAoEbm90ZRgDIAEoCSJcCghMb2dDaHVuaxINCgVmaXJzdBgBIAEoAxIMCgRsYXN0GAIgASgDEg0KBWxpbmVzGAMgASgMEiQKB2VudHJpZXMYSyADKAsyEy5oZWRkbGUudjEuTG9nRW50cnkiNgoITG9nRW50cnkSDAoEdGV4dBgBIAEoCRINCgVsZXZlbBgCIAEoBRINCgVhdF91cxgDIAEoAyIwCghMb2dMaW5lcxIkCgVsaW5lcxgBIAMoCzIVLmhlZGRsZS52MS5TdG9yZWRMaW5lIkgKClN0b3JlZExpbmUSDgoGbnVtYmVyGAEgASgDEg0KBWF0X3VzGAIgASgDEg0KBWxldmVsGAMgASgFEgwKBHRleHQYBCABKAwiZQoRTGFzdFJlc3VsdFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIjCgVsZWFzZRgCIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDAoEa2luZBgDIAEoCRIMCgRuYW1lGAQgASgJIl8KEkxhc3RSZXN1bHRSZXNwb25zZRIRCglzY2hlZHVsZWQYASABKAgSEwoLd29ya2Zsb3dfaWQYAiABKAkSDgoGcmVzdWx0GAMgASgMEhEKCWFtYmlndW91cxgEIAEoCCpLCgdQb2xsRm9yEhgKFFBPTExfRk9SX1VOU1BFQ0lGSUVEEAASEQoNUE9MTF9GT1JfSk9CUxABEhMKD1BPTExfRk9SX1JPVU5EUxACKssBCgZFbmRpbmcSFgoSRU5ESU5HX1VOU1BFQ0lGSUVEEAASFAoQRU5ESU5HX1NVQ0NFRURFRBABEhEKDUVORElOR19GQUlMRUQQAhIaChZFTkRJTkdfRkFJTEVEX05PX1JFVFJZEAMSEgoORU5ESU5HX1NOT09aRUQQBBIUChBFTkRJTkdfQ0FOQ0VMTEVEEAUSEwoPRU5ESU5HX1JFTEVBU0VEEAYSEgoORU5ESU5HX1RJTUVPVVQQBxIRCg1FTkRJTkdfUEFSS0VEEAgqkgEKDFJlcG9ydFN0YXR1cxIdChlSRVBPUlRfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFgoSUkVQT1JUX1NUQVRVU19ET05FEAESFwoTUkVQT1JUX1NUQVRVU19TVEFMRRACEhcKE1JFUE9SVF9TVEFUVVNfUkVUUlkQAxIZChVSRVBPUlRfU1RBVFVTX0lOVkFMSUQQBDLmBgoNV29ya2VyU2VydmljZRJMCgtPcGVuU2Vzc2lvbhIdLmhlZGRsZS52MS5PcGVuU2Vzc2lvblJlcXVlc3QaHi5oZWRkbGUudjEuT3BlblNlc3Npb25SZXNwb25zZRI3CgRQb2xsEhYuaGVkZGxlLnYxLlBvbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlBvbGxSZXNwb25zZRI9CgZSZXBvcnQSGC5oZWRkbGUudjEuUmVwb3J0UmVxdWVzdBoZLmhlZGRsZS52MS5SZXBvcnRSZXNwb25zZRJGCglIZWFydGJlYXQSGy5oZWRkbGUudjEuSGVhcnRiZWF0UmVxdWVzdBocLmhlZGRsZS52MS5IZWFydGJlYXRSZXNwb25zZRJPCgxDbG9zZVNlc3Npb24SHi5oZWRkbGUudjEuQ2xvc2VTZXNzaW9uUmVxdWVzdBofLmhlZGRsZS52MS5DbG9zZVNlc3Npb25SZXNwb25zZRJGCglSZWFkU3RlcHMSGy5oZWRkbGUudjEuUmVhZFN0ZXBzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkU3RlcHNSZXNwb25zZRJJCgpMYXN0UmVzdWx0EhwuaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXF1ZXN0Gh0uaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXNwb25zZRJJCgpTdG9yZVN0ZXBzEhwuaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXNwb25zZRJGCglSZWFkQ2FsbHMSGy5oZWRkbGUudjEuUmVhZENhbGxzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkQ2FsbHNSZXNwb25zZRJJCgpTdG9yZUNhbGxzEhwuaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXNwb25zZRJMCgtDYW5jZWxDYWxscxIdLmhlZGRsZS52MS5DYW5jZWxDYWxsc1JlcXVlc3QaHi5oZWRkbGUudjEuQ2FuY2VsQ2FsbHNSZXNwb25zZRI3CgRUZWxsEhYuaGVkZGxlLnYxLlRlbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlRlbGxSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_duration, file_heddle_v1_common, file_heddle_v1_flow]);
 
 /**
  * @generated from message heddle.v1.OpenSessionRequest
@@ -230,6 +230,13 @@ export type PollResponse = Message<"heddle.v1.PollResponse"> & {
    * @generated from field: int32 revision = 75;
    */
   revision: number;
+
+  /**
+   * For some of the flows whose last reports in this session had next_read, in the order of their leases.
+   *
+   * @generated from field: repeated heddle.v1.LeasedState states = 8;
+   */
+  states: LeasedState[];
 };
 
 /**
@@ -238,6 +245,37 @@ export type PollResponse = Message<"heddle.v1.PollResponse"> & {
  */
 export const PollResponseSchema: GenMessage<PollResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 4);
+
+/**
+ * LeasedState saves a round its first ReadCalls, if that would have asked for the same calls.
+ *
+ * @generated from message heddle.v1.LeasedState
+ */
+export type LeasedState = Message<"heddle.v1.LeasedState"> & {
+  /**
+   * The index in PollResponse.leases.
+   *
+   * @generated from field: int32 lease = 1;
+   */
+  lease: number;
+
+  /**
+   * @generated from field: heddle.v1.FlowRead read = 2;
+   */
+  read?: FlowRead | undefined;
+
+  /**
+   * @generated from field: heddle.v1.FlowState state = 3;
+   */
+  state?: FlowState | undefined;
+};
+
+/**
+ * Describes the message heddle.v1.LeasedState.
+ * Use `create(LeasedStateSchema)` to create a new message.
+ */
+export const LeasedStateSchema: GenMessage<LeasedState> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 5);
 
 /**
  * Lease is a granted job.
@@ -363,7 +401,7 @@ export type Lease = Message<"heddle.v1.Lease"> & {
  * Use `create(LeaseSchema)` to create a new message.
  */
 export const LeaseSchema: GenMessage<Lease> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 5);
+  messageDesc(file_heddle_v1_worker, 6);
 
 /**
  * @generated from message heddle.v1.AttemptReport
@@ -508,6 +546,15 @@ export type AttemptReport = Message<"heddle.v1.AttemptReport"> & {
    * @generated from field: int32 step_tries = 78;
    */
   stepTries: number;
+
+  /**
+   * With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
+   * may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
+   * field in JSON, and ignores it in binary protobuf.
+   *
+   * @generated from field: heddle.v1.FlowRead next_read = 79;
+   */
+  nextRead?: FlowRead | undefined;
 };
 
 /**
@@ -515,7 +562,7 @@ export type AttemptReport = Message<"heddle.v1.AttemptReport"> & {
  * Use `create(AttemptReportSchema)` to create a new message.
  */
 export const AttemptReportSchema: GenMessage<AttemptReport> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 6);
+  messageDesc(file_heddle_v1_worker, 7);
 
 /**
  * @generated from message heddle.v1.ReportRequest
@@ -537,7 +584,7 @@ export type ReportRequest = Message<"heddle.v1.ReportRequest"> & {
  * Use `create(ReportRequestSchema)` to create a new message.
  */
 export const ReportRequestSchema: GenMessage<ReportRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 7);
+  messageDesc(file_heddle_v1_worker, 8);
 
 /**
  * @generated from message heddle.v1.ReportResponse
@@ -568,7 +615,7 @@ export type ReportResponse = Message<"heddle.v1.ReportResponse"> & {
  * Use `create(ReportResponseSchema)` to create a new message.
  */
 export const ReportResponseSchema: GenMessage<ReportResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 8);
+  messageDesc(file_heddle_v1_worker, 9);
 
 /**
  * @generated from message heddle.v1.ReportReason
@@ -592,7 +639,7 @@ export type ReportReason = Message<"heddle.v1.ReportReason"> & {
  * Use `create(ReportReasonSchema)` to create a new message.
  */
 export const ReportReasonSchema: GenMessage<ReportReason> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 9);
+  messageDesc(file_heddle_v1_worker, 10);
 
 /**
  * @generated from message heddle.v1.HeldLease
@@ -619,7 +666,7 @@ export type HeldLease = Message<"heddle.v1.HeldLease"> & {
  * Use `create(HeldLeaseSchema)` to create a new message.
  */
 export const HeldLeaseSchema: GenMessage<HeldLease> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 10);
+  messageDesc(file_heddle_v1_worker, 11);
 
 /**
  * @generated from message heddle.v1.HeartbeatRequest
@@ -664,7 +711,7 @@ export type HeartbeatRequest = Message<"heddle.v1.HeartbeatRequest"> & {
  * Use `create(HeartbeatRequestSchema)` to create a new message.
  */
 export const HeartbeatRequestSchema: GenMessage<HeartbeatRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 11);
+  messageDesc(file_heddle_v1_worker, 12);
 
 /**
  * @generated from message heddle.v1.HeartbeatResponse
@@ -728,7 +775,7 @@ export type HeartbeatResponse = Message<"heddle.v1.HeartbeatResponse"> & {
  * Use `create(HeartbeatResponseSchema)` to create a new message.
  */
 export const HeartbeatResponseSchema: GenMessage<HeartbeatResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 12);
+  messageDesc(file_heddle_v1_worker, 13);
 
 /**
  * @generated from message heddle.v1.CloseSessionRequest
@@ -750,7 +797,7 @@ export type CloseSessionRequest = Message<"heddle.v1.CloseSessionRequest"> & {
  * Use `create(CloseSessionRequestSchema)` to create a new message.
  */
 export const CloseSessionRequestSchema: GenMessage<CloseSessionRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 13);
+  messageDesc(file_heddle_v1_worker, 14);
 
 /**
  * @generated from message heddle.v1.CloseSessionResponse
@@ -763,7 +810,7 @@ export type CloseSessionResponse = Message<"heddle.v1.CloseSessionResponse"> & {
  * Use `create(CloseSessionResponseSchema)` to create a new message.
  */
 export const CloseSessionResponseSchema: GenMessage<CloseSessionResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 14);
+  messageDesc(file_heddle_v1_worker, 15);
 
 /**
  * @generated from message heddle.v1.ReadStepsRequest
@@ -792,7 +839,7 @@ export type ReadStepsRequest = Message<"heddle.v1.ReadStepsRequest"> & {
  * Use `create(ReadStepsRequestSchema)` to create a new message.
  */
 export const ReadStepsRequestSchema: GenMessage<ReadStepsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 15);
+  messageDesc(file_heddle_v1_worker, 16);
 
 /**
  * @generated from message heddle.v1.ReadStepsResponse
@@ -826,7 +873,7 @@ export type ReadStepsResponse = Message<"heddle.v1.ReadStepsResponse"> & {
  * Use `create(ReadStepsResponseSchema)` to create a new message.
  */
 export const ReadStepsResponseSchema: GenMessage<ReadStepsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 16);
+  messageDesc(file_heddle_v1_worker, 17);
 
 /**
  * @generated from message heddle.v1.StoredStep
@@ -851,7 +898,7 @@ export type StoredStep = Message<"heddle.v1.StoredStep"> & {
  * Use `create(StoredStepSchema)` to create a new message.
  */
 export const StoredStepSchema: GenMessage<StoredStep> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 17);
+  messageDesc(file_heddle_v1_worker, 18);
 
 /**
  * @generated from message heddle.v1.StoreStepsRequest
@@ -875,7 +922,7 @@ export type StoreStepsRequest = Message<"heddle.v1.StoreStepsRequest"> & {
  * Use `create(StoreStepsRequestSchema)` to create a new message.
  */
 export const StoreStepsRequestSchema: GenMessage<StoreStepsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 18);
+  messageDesc(file_heddle_v1_worker, 19);
 
 /**
  * @generated from message heddle.v1.StepResult
@@ -911,7 +958,7 @@ export type StepResult = Message<"heddle.v1.StepResult"> & {
  * Use `create(StepResultSchema)` to create a new message.
  */
 export const StepResultSchema: GenMessage<StepResult> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 19);
+  messageDesc(file_heddle_v1_worker, 20);
 
 /**
  * @generated from message heddle.v1.StoreStepsResponse
@@ -945,7 +992,7 @@ export type StoreStepsResponse = Message<"heddle.v1.StoreStepsResponse"> & {
  * Use `create(StoreStepsResponseSchema)` to create a new message.
  */
 export const StoreStepsResponseSchema: GenMessage<StoreStepsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 20);
+  messageDesc(file_heddle_v1_worker, 21);
 
 /**
  * @generated from message heddle.v1.EarlierStep
@@ -969,7 +1016,7 @@ export type EarlierStep = Message<"heddle.v1.EarlierStep"> & {
  * Use `create(EarlierStepSchema)` to create a new message.
  */
 export const EarlierStepSchema: GenMessage<EarlierStep> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 21);
+  messageDesc(file_heddle_v1_worker, 22);
 
 /**
  * @generated from message heddle.v1.ReadCallsRequest
@@ -1035,7 +1082,7 @@ export type ReadCallsRequest = Message<"heddle.v1.ReadCallsRequest"> & {
  * Use `create(ReadCallsRequestSchema)` to create a new message.
  */
 export const ReadCallsRequestSchema: GenMessage<ReadCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 22);
+  messageDesc(file_heddle_v1_worker, 23);
 
 /**
  * The fields mean the same as in ReadCallsRequest.
@@ -1064,7 +1111,7 @@ export type FlowRead = Message<"heddle.v1.FlowRead"> & {
  * Use `create(FlowReadSchema)` to create a new message.
  */
 export const FlowReadSchema: GenMessage<FlowRead> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 23);
+  messageDesc(file_heddle_v1_worker, 24);
 
 /**
  * @generated from message heddle.v1.OtherFlowState
@@ -1088,7 +1135,7 @@ export type OtherFlowState = Message<"heddle.v1.OtherFlowState"> & {
  * Use `create(OtherFlowStateSchema)` to create a new message.
  */
 export const OtherFlowStateSchema: GenMessage<OtherFlowState> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 24);
+  messageDesc(file_heddle_v1_worker, 25);
 
 /**
  * @generated from message heddle.v1.ReadCallsResponse
@@ -1119,7 +1166,7 @@ export type ReadCallsResponse = Message<"heddle.v1.ReadCallsResponse"> & {
  * Use `create(ReadCallsResponseSchema)` to create a new message.
  */
 export const ReadCallsResponseSchema: GenMessage<ReadCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 25);
+  messageDesc(file_heddle_v1_worker, 26);
 
 /**
  * @generated from message heddle.v1.StoreCallsRequest
@@ -1141,7 +1188,7 @@ export type StoreCallsRequest = Message<"heddle.v1.StoreCallsRequest"> & {
  * Use `create(StoreCallsRequestSchema)` to create a new message.
  */
 export const StoreCallsRequestSchema: GenMessage<StoreCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 26);
+  messageDesc(file_heddle_v1_worker, 27);
 
 /**
  * @generated from message heddle.v1.LeasedRound
@@ -1163,7 +1210,7 @@ export type LeasedRound = Message<"heddle.v1.LeasedRound"> & {
  * Use `create(LeasedRoundSchema)` to create a new message.
  */
 export const LeasedRoundSchema: GenMessage<LeasedRound> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 27);
+  messageDesc(file_heddle_v1_worker, 28);
 
 /**
  * @generated from message heddle.v1.StoreCallsResponse
@@ -1182,7 +1229,7 @@ export type StoreCallsResponse = Message<"heddle.v1.StoreCallsResponse"> & {
  * Use `create(StoreCallsResponseSchema)` to create a new message.
  */
 export const StoreCallsResponseSchema: GenMessage<StoreCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 28);
+  messageDesc(file_heddle_v1_worker, 29);
 
 /**
  * @generated from message heddle.v1.StoredRound
@@ -1232,7 +1279,7 @@ export type StoredRound = Message<"heddle.v1.StoredRound"> & {
  * Use `create(StoredRoundSchema)` to create a new message.
  */
 export const StoredRoundSchema: GenMessage<StoredRound> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 29);
+  messageDesc(file_heddle_v1_worker, 30);
 
 /**
  * @generated from message heddle.v1.CancelCallsRequest
@@ -1259,7 +1306,7 @@ export type CancelCallsRequest = Message<"heddle.v1.CancelCallsRequest"> & {
  * Use `create(CancelCallsRequestSchema)` to create a new message.
  */
 export const CancelCallsRequestSchema: GenMessage<CancelCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 30);
+  messageDesc(file_heddle_v1_worker, 31);
 
 /**
  * @generated from message heddle.v1.CancelCallsResponse
@@ -1272,7 +1319,7 @@ export type CancelCallsResponse = Message<"heddle.v1.CancelCallsResponse"> & {
  * Use `create(CancelCallsResponseSchema)` to create a new message.
  */
 export const CancelCallsResponseSchema: GenMessage<CancelCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 31);
+  messageDesc(file_heddle_v1_worker, 32);
 
 /**
  * @generated from message heddle.v1.TellRequest
@@ -1289,7 +1336,7 @@ export type TellRequest = Message<"heddle.v1.TellRequest"> & {
  * Use `create(TellRequestSchema)` to create a new message.
  */
 export const TellRequestSchema: GenMessage<TellRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 32);
+  messageDesc(file_heddle_v1_worker, 33);
 
 /**
  * @generated from message heddle.v1.TellResponse
@@ -1315,7 +1362,7 @@ export type TellResponse = Message<"heddle.v1.TellResponse"> & {
  * Use `create(TellResponseSchema)` to create a new message.
  */
 export const TellResponseSchema: GenMessage<TellResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 33);
+  messageDesc(file_heddle_v1_worker, 34);
 
 /**
  * JobNews is what one attempt has told since the last time.
@@ -1372,7 +1419,7 @@ export type JobNews = Message<"heddle.v1.JobNews"> & {
  * Use `create(JobNewsSchema)` to create a new message.
  */
 export const JobNewsSchema: GenMessage<JobNews> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 34);
+  messageDesc(file_heddle_v1_worker, 35);
 
 /**
  * JobProgress is how far a handler is: done out of total, which is 0 if unknown.
@@ -1403,7 +1450,7 @@ export type JobProgress = Message<"heddle.v1.JobProgress"> & {
  * Use `create(JobProgressSchema)` to create a new message.
  */
 export const JobProgressSchema: GenMessage<JobProgress> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 35);
+  messageDesc(file_heddle_v1_worker, 36);
 
 /**
  * LogChunk is lines that an attempt has logged one after the other. An engine keeps the
@@ -1445,7 +1492,7 @@ export type LogChunk = Message<"heddle.v1.LogChunk"> & {
  * Use `create(LogChunkSchema)` to create a new message.
  */
 export const LogChunkSchema: GenMessage<LogChunk> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 36);
+  messageDesc(file_heddle_v1_worker, 37);
 
 /**
  * LogEntry is a line of a LogChunk.
@@ -1480,7 +1527,7 @@ export type LogEntry = Message<"heddle.v1.LogEntry"> & {
  * Use `create(LogEntrySchema)` to create a new message.
  */
 export const LogEntrySchema: GenMessage<LogEntry> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 37);
+  messageDesc(file_heddle_v1_worker, 38);
 
 /**
  * @generated from message heddle.v1.LogLines
@@ -1497,7 +1544,7 @@ export type LogLines = Message<"heddle.v1.LogLines"> & {
  * Use `create(LogLinesSchema)` to create a new message.
  */
 export const LogLinesSchema: GenMessage<LogLines> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 38);
+  messageDesc(file_heddle_v1_worker, 39);
 
 /**
  * @generated from message heddle.v1.StoredLine
@@ -1535,7 +1582,7 @@ export type StoredLine = Message<"heddle.v1.StoredLine"> & {
  * Use `create(StoredLineSchema)` to create a new message.
  */
 export const StoredLineSchema: GenMessage<StoredLine> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 39);
+  messageDesc(file_heddle_v1_worker, 40);
 
 /**
  * @generated from message heddle.v1.LastResultRequest
@@ -1571,7 +1618,7 @@ export type LastResultRequest = Message<"heddle.v1.LastResultRequest"> & {
  * Use `create(LastResultRequestSchema)` to create a new message.
  */
 export const LastResultRequestSchema: GenMessage<LastResultRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 40);
+  messageDesc(file_heddle_v1_worker, 41);
 
 /**
  * @generated from message heddle.v1.LastResultResponse
@@ -1609,7 +1656,7 @@ export type LastResultResponse = Message<"heddle.v1.LastResultResponse"> & {
  * Use `create(LastResultResponseSchema)` to create a new message.
  */
 export const LastResultResponseSchema: GenMessage<LastResultResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 41);
+  messageDesc(file_heddle_v1_worker, 42);
 
 /**
  * @generated from enum heddle.v1.PollFor
