@@ -3,11 +3,13 @@
 SELECT cluster_id, term, beat, coalesce(holder, '')::text AS holder, workers, features FROM seat WHERE one;
 
 -- Only other replicas look at the beat, so a holder that is alone just reads. A replica adds its row before its first look.
+-- had_company: the holder has seen another replica lately. Its row looks old if the clock has jumped.
 -- name: BeatSeat :one
 WITH beaten AS (
     UPDATE seat s SET beat = s.beat + 1, workers = @workers
      WHERE s.one AND s.term = @term AND s.holder = @name::text
-       AND (s.workers <> @workers OR EXISTS (SELECT FROM replicas r WHERE r.name <> @name::text AND r.seen_at > now() - interval '1 min'))
+       AND (s.workers <> @workers OR @had_company::bool
+            OR EXISTS (SELECT FROM replicas r WHERE r.name <> @name::text AND r.seen_at > now() - interval '1 min'))
     RETURNING s.cluster_id, s.term, s.beat, s.holder, s.workers, s.features
 )
 SELECT b.cluster_id, b.term, b.beat, coalesce(b.holder, '')::text AS holder, b.workers, b.features FROM beaten b

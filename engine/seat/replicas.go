@@ -56,6 +56,8 @@ type rows struct {
 	at     time.Time // when they were read
 	put    time.Time // when this replica's own row was written
 	misses string    // the leader that this replica does not reach
+	// otherSeenAt is when the rows have last had another replica.
+	otherSeenAt time.Time
 	// proven are the replicas that have answered this one. Only those with this database
 	// can: they know its key.
 	proven map[string]bool
@@ -118,10 +120,20 @@ func (s *Seat) readRows(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.all, r.at = all, begun
+	if slices.ContainsFunc(all, func(other Replica) bool { return other.Name != s.cfg.Self.Name }) {
+		r.otherSeenAt = begun
+	}
 	maps.DeleteFunc(r.proven, func(name string, _ bool) bool {
 		return !slices.ContainsFunc(all, func(o Replica) bool { return o.Name == name })
 	})
 	return nil
+}
+
+// hadCompany reports whether another replica was there within the last minute, by the clock of this process.
+func (s *Seat) hadCompany() bool {
+	s.rows.mu.Lock()
+	defer s.rows.mu.Unlock()
+	return time.Since(s.rows.otherSeenAt) < time.Minute
 }
 
 // keepRows does what is due for this replica's row, and reads the others' when the

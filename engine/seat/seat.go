@@ -4,7 +4,7 @@
 // its own transaction.
 //
 // Every replica looks at the seat a few times a second. The look of the one that has
-// it is its beat. Another replica takes the seat when it is free, or when it has seen
+// it is its beat, unless it is alone. Another replica takes the seat when it is free, or when it has seen
 // no new beat several times in a row. Then it reads the log and reigns over it, by
 // Config.Reign.
 //
@@ -222,14 +222,14 @@ func (s *Seat) noteSight(err error) {
 	s.blind = err != nil
 }
 
-// read the seat. The look of the holder is its beat, unless its reign is ending: others
+// read the seat. The look of the holder is its beat, unless it is alone or its reign is ending: others
 // need not wait for that.
 func (s *Seat) read(ctx context.Context) (state, error) {
 	s.mu.Lock()
 	r := s.reign
 	s.mu.Unlock()
 	if r != nil && r.ctx.Err() == nil {
-		row, err := s.sql.BeatSeat(ctx, db.BeatSeatParams{Term: r.term, Name: s.cfg.Self.Name, Workers: s.cfg.Workers()})
+		row, err := s.sql.BeatSeat(ctx, db.BeatSeatParams{Term: r.term, Name: s.cfg.Self.Name, Workers: s.cfg.Workers(), HadCompany: s.hadCompany()})
 		return stateOf(db.SeatRow(row)), err
 	}
 	row, err := s.sql.Seat(ctx)

@@ -311,12 +311,22 @@ func TestTheHolderBeatsOnlyForOthers(t *testing.T) {
 	}
 	b := join(t, server, "b", nil)
 	b.cut["a"] = true
-	for range patientLooks + 1 {
-		b.look()
-		a.look()
+	keepsSeat := func() bool {
+		for range patientLooks + 1 {
+			b.look()
+			a.look()
+		}
+		return a.leads() && !b.leads()
 	}
-	if b.leads() || !a.leads() {
-		t.Error("the newcomer has taken the seat")
+	if !keepsSeat() {
+		t.Fatal("the newcomer has taken the seat")
+	}
+	if err := a.readRows(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, server, `UPDATE replicas SET seen_at = seen_at - interval '1 hour'`)
+	if !keepsSeat() {
+		t.Error("the holder has lost the seat because the clock has jumped")
 	}
 }
 

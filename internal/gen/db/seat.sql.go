@@ -37,7 +37,8 @@ const beatSeat = `-- name: BeatSeat :one
 WITH beaten AS (
     UPDATE seat s SET beat = s.beat + 1, workers = $1
      WHERE s.one AND s.term = $2 AND s.holder = $3::text
-       AND (s.workers <> $1 OR EXISTS (SELECT FROM replicas r WHERE r.name <> $3::text AND r.seen_at > now() - interval '1 min'))
+       AND (s.workers <> $1 OR $4::bool
+            OR EXISTS (SELECT FROM replicas r WHERE r.name <> $3::text AND r.seen_at > now() - interval '1 min'))
     RETURNING s.cluster_id, s.term, s.beat, s.holder, s.workers, s.features
 )
 SELECT b.cluster_id, b.term, b.beat, coalesce(b.holder, '')::text AS holder, b.workers, b.features FROM beaten b
@@ -46,9 +47,10 @@ SELECT u.cluster_id, u.term, u.beat, coalesce(u.holder, ''), u.workers, u.featur
 `
 
 type BeatSeatParams struct {
-	Workers bool
-	Term    int64
-	Name    string
+	Workers    bool
+	Term       int64
+	Name       string
+	HadCompany bool
 }
 
 type BeatSeatRow struct {
@@ -61,8 +63,14 @@ type BeatSeatRow struct {
 }
 
 // Only other replicas look at the beat, so a holder that is alone just reads. A replica adds its row before its first look.
+// had_company: the holder has seen another replica lately. Its row looks old if the clock has jumped.
 func (q *Queries) BeatSeat(ctx context.Context, arg BeatSeatParams) (BeatSeatRow, error) {
-	row := q.db.QueryRow(ctx, beatSeat, arg.Workers, arg.Term, arg.Name)
+	row := q.db.QueryRow(ctx, beatSeat,
+		arg.Workers,
+		arg.Term,
+		arg.Name,
+		arg.HadCompany,
+	)
 	var i BeatSeatRow
 	err := row.Scan(
 		&i.ClusterID,
