@@ -31,13 +31,14 @@ func (s *workerService) statesReadAhead(epoch, session uint64, grants []raftsche
 		if grants[i].Row.Flags&(model.FlagFlow|model.FlagNew) != model.FlagFlow {
 			continue
 		}
+		now := s.scheduler.Now() // before the state is taken, so that no timer wins against an earlier message
 		state, calls := s.flows.TakeReadAhead(epoch, session, grants[i].Lease)
 		if state == nil || bytes > maxStateBytesPerPoll {
 			continue
 		}
 		s.announceAbilities(state)
 		// Nothing has happened to the flow since the read. Its new timers must count from now, however long it was queued.
-		state.NowUs = max(state.GetNowUs(), s.scheduler.Now())
+		state.NowUs = max(state.GetNowUs(), now)
 		read := &heddlev1.FlowRead{From: calls.From}
 		if calls.KnowsOthers {
 			read.Earlier = &heddlev1.Places{Places: calls.Earlier}

@@ -70,6 +70,7 @@ func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post,
 	results := found.results
 	var messages messageParams
 	var later laterWakes
+	plannedWakes := strayWakes{}
 	writer := &decisionWriter{}
 	stored := map[model.MessageKey]bool{} // a second message with the same key is a repeat
 	refused := refusedSignals{}
@@ -95,7 +96,6 @@ func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post,
 		}
 		messages.add(&message, result, id)
 		stored[key] = true
-		s.recentAddressees.put(post, recentAddressee{flow: to, lookup: found.rowOfSingle})
 		mailbox.Add(post.Signal, len(post.Value)) // so that the next message is checked against a mailbox that has this one
 		writer.effects.Touched = append(writer.effects.Touched, result.Run)
 
@@ -106,7 +106,7 @@ func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post,
 		if isAwaited {
 			g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		} else {
-			s.wakeForStrayMessage(g, id, now, &later, &writer.effects)
+			s.wakeForStrayMessage(g, id, now, plannedWakes, &later, &writer.effects)
 		}
 	}
 	later.queue(tx)
@@ -119,7 +119,16 @@ func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post,
 	}
 	deliveredPosts(posts, results, func(r *model.Posted) bool { return r.Err == nil }).queue(tx)
 	effects, err := graphs.decideAndCommit(ctx, tx, writer)
-	return results, effects, err
+	if err != nil {
+		return nil, model.Effects{}, err
+	}
+	s.strayWakes.remember(plannedWakes)
+	for i := range posts {
+		if post := &posts[i]; results[i].Stored {
+			s.recentAddressees.put(post, recentAddressee{flow: addresseeOf(post, &results[i]), messageID: post.ID, lookup: found.rowOfSingle})
+		}
+	}
+	return results, effects, nil
 }
 
 // findAndLockAddressees does what findAddressees and lockAddressees do, and refuses the messages that their senders may
@@ -131,7 +140,7 @@ func (s *Store) findAndLockAddressees(ctx context.Context, tx *pipelinedTx, grap
 		lockedEarly.add(expected.flow.Workflow, dag.ID(expected.flow.Node))
 		mailboxes = queueAddresseeLocks(tx, graphs, lockedEarly)
 	}
-	found, err = findAddressees(ctx, tx, posts, expected.expectedLookup(tx.hop))
+	found, err = findAddressees(ctx, tx, posts, expected.expectedLookup(tx.hop, posts[0].ID))
 	if err != nil {
 		return nil, nil, err
 	}

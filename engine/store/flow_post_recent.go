@@ -20,15 +20,16 @@ var errAddresseeChanged = errors.New("the message is for another flow than the l
 type recentAddressees map[senderAndAddress]recentAddressee
 
 type recentAddressee struct {
-	flow uid.Job
+	flow      uid.Job
+	messageID string
 	// lookup is the row of FindAddressees for that message. It is nil if the message has shared its transaction.
 	lookup db.Record
 }
 
 // expectedLookup returns the expectation of FindAddressees for the next message. The row stays the same while the flow
-// is open, unless its first child has made it part of a graph.
-func (recent *recentAddressee) expectedLookup(h *hop) expectation {
-	if recent.lookup == nil {
+// is open, unless its first child has made it part of a graph, or the message is a repeat.
+func (recent *recentAddressee) expectedLookup(h *hop, messageID string) expectation {
+	if recent.lookup == nil || messageID == recent.messageID {
 		return expectation{}
 	}
 	root := h.rootsReadAhead([]uid.Workflow{recent.flow.Workflow})

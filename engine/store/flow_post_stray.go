@@ -1,6 +1,7 @@
 package store
 
 import (
+	"maps"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
@@ -17,25 +18,30 @@ const maxStrayWakes = 100_000
 // only costs a round.
 type strayWakes map[uid.Job]time.Time
 
-// next returns and remembers when such a message wakes a flow. now is the time of the database.
-func (wakes strayWakes) next(job uid.Job, now time.Time) time.Time {
-	at := flow.NextStrayWake(wakes[job], now)
-	if len(wakes) >= maxStrayWakes {
+// remember adds the wakes of a transaction that has committed.
+func (wakes strayWakes) remember(committed strayWakes) {
+	if len(wakes)+len(committed) > maxStrayWakes {
 		clear(wakes)
 	}
-	wakes[job] = at
-	return at
+	maps.Copy(wakes, committed)
 }
 
 // laterWakes are the flows that a transaction lets wake at a later time.
 type laterWakes db.WakeFlowsAtParams
 
 // wakeForStrayMessage wakes a parked flow for a message that it does not await: now, or by an entry in later.
-func (s *Store) wakeForStrayMessage(g *graph, id dag.ID, now time.Time, later *laterWakes, effects *effectsBuilder) {
+// planned has the stray wakes of the transaction so far, and now is the time of the database.
+func (s *Store) wakeForStrayMessage(g *graph, id dag.ID, now time.Time, planned strayWakes, later *laterWakes, effects *effectsBuilder) {
 	if node := g.rows[id].before; !node.Parked || node.Cancelled {
 		return
 	}
-	at := s.strayWakes.next(uid.Job{Workflow: g.id, Node: int32(id)}, now)
+	job := uid.Job{Workflow: g.id, Node: int32(id)}
+	last, isPlanned := planned[job]
+	if !isPlanned {
+		last = s.strayWakes[job]
+	}
+	at := flow.NextStrayWake(last, now)
+	planned[job] = at
 	if !at.After(now) {
 		g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id})
 		return

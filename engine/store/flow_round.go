@@ -143,7 +143,7 @@ func (f *flush) queueMailReads(tx *pipelinedTx, plan *roundsPlan) {
 		}
 	}
 	if p := &awaited; len(p.Ords) > 0 {
-		queueQuery(tx, db.HaveMailQuery, p.Ords, p.Ids, p.Nodes, p.Signals, beingTaken).expect(tx.hop.expectedNews(p.Ids)).forEach(func(row db.HaveMailView) {
+		queueQuery(tx, db.HaveMailQuery, p.Ords, p.Ids, p.Nodes, p.Signals, beingTaken).expect(tx.hop.expectedMail(p.Ids)).forEach(func(row db.HaveMailView) {
 			plan.items[row.Ord()].hasAwaitedMail = true
 		})
 	}

@@ -67,8 +67,8 @@ func runsNotAmong(runs []uid.Workflow, known map[uid.Workflow]*knownRun) (others
 	return others
 }
 
-// noteLocks must be called by every transaction that may change the nodes, calls or messages of some runs. The leader
-// forgets what it knows of them now, and again when the transaction has ended.
+// noteLocks must be called by a transaction that may change an open flow, its calls or its messages. The leader forgets
+// what it knows of these runs now. It does so again before and after the COMMIT, since a hop may have had the locks first.
 func (tx *pipelinedTx) noteLocks(runs []uid.Workflow) {
 	if tx.hops == nil {
 		return
@@ -79,6 +79,12 @@ func (tx *pipelinedTx) noteLocks(runs []uid.Workflow) {
 		return
 	}
 	tx.hop.last = tx.hops.take(runs)
+}
+
+func (tx *pipelinedTx) forgetLockedRuns() {
+	if len(tx.lockedRuns) > 0 {
+		tx.hops.forget(tx.lockedRuns)
+	}
 }
 
 // known returns what the last hop has left for a run. That is empty if nothing is known. h may be nil.
@@ -133,9 +139,9 @@ func (h *hop) expectedSuccesses(ends *finishParams) expectation {
 	return expected
 }
 
-// expectedNews returns the expectation of HaveMail. A round parks only when it has taken the messages that it has read.
+// expectedMail returns the expectation of HaveMail. A round parks only when it has taken the messages that it has read.
 // Later ones are ruled out only if the last hop is the one that has woken the flow.
-func (h *hop) expectedNews(runs []uid.Workflow) expectation {
+func (h *hop) expectedMail(runs []uid.Workflow) expectation {
 	for _, run := range runs {
 		if !h.known(run).hasWokenFlow {
 			return expectation{}

@@ -15,8 +15,10 @@ import (
 const (
 	// maxHopMemoryBytes bounds hopMemory. Beyond it, the earlier entries are forgotten.
 	maxHopMemoryBytes = 32 << 20
-	// bytesPerKnownRun estimates the size of a knownRun without its rows, calls and state.
-	bytesPerKnownRun = 1 << 10
+	// bytesPerKnownRun estimates the size of a knownRun without its rows, calls and state, and bytesPerDecodedCall what a call
+	// or message of the state needs beyond its encoded size.
+	bytesPerKnownRun    = 1 << 10
+	bytesPerDecodedCall = 600
 	// hopsWithoutTrust is how many hops assume nothing after a check has failed. Postgres logs each such failure.
 	hopsWithoutTrust = 100
 )
@@ -63,6 +65,7 @@ type storedCall struct {
 
 func (run *knownRun) size() int {
 	size := bytesPerKnownRun + proto.Size(run.state)
+	size += bytesPerDecodedCall * (len(run.state.GetCalls()) + len(run.state.GetMail()))
 	for _, rows := range run.rows {
 		for _, row := range rows {
 			size += len(row)

@@ -24,7 +24,10 @@ func saveHopMemory(s *opened, run uid.Workflow) (restore func()) {
 	}
 }
 
-const playedSession = 7
+const (
+	playedSession = 7
+	lastMessage   = `SELECT max(number) FROM messages WHERE true`
+)
 
 // receive returns a round that writes the open receive at a place. If message is not 0, it first gives that to the one before.
 func (f *playedFlow) receive(place int32, message int64) model.Round {
@@ -52,7 +55,7 @@ func (f *playedFlow) parkAndPost() int64 {
 	f.park(f.receive(0, 0), awaitsSignal)
 	f.post("s", "first")
 	f.lease = f.due(1)
-	return f.count(`SELECT max(number) FROM messages WHERE true`)
+	return f.count(lastMessage)
 }
 
 func (f *playedFlow) takeReadAhead(epoch, session uint64, turn int32) *heddlev1.FlowState {
@@ -106,9 +109,12 @@ func TestAHopChecksWhatItAssumes(t *testing.T) {
 		})
 	}
 
-	t.Run("a message that is posted again", func(t *testing.T) {
+	t.Run("an earlier message that is posted again", func(t *testing.T) {
 		f := playFlow(t, s, reign)
 		f.park(f.receive(1, f.parkAndPost()), awaitsSignal)
+		f.post("s", "second")
+		f.lease = f.due(1)
+		f.park(f.receive(2, f.count(lastMessage)), awaitsSignal)
 		s.hops.untrustedHops = 0
 		posted, _, err := s.Post(t.Context(), reign, []model.Post{{To: uid.Job{Workflow: f.id}, Signal: "s", ID: "first"}})
 		if err != nil || posted[0].Stored || posted[0].Err != nil || s.hops.untrustedHops == 0 {

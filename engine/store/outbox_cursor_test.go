@@ -103,4 +103,12 @@ func TestTheCursorOfTheOutboxMissesNoRow(t *testing.T) {
 	o.wantsDue(noLane, delayedLane)
 	o.wantsDue(noLane, delayedLane)
 	o.wantsDue(noLane)
+
+	// A later row of its lane leaves, as when its sender gives up. That resumes a row which the cursor has passed.
+	exec(t, s, addToOutbox, delayedLane, 1)
+	o.wantsDue(delayedLane, delayedLane)
+	o.passSteps()
+	exec(t, s, addToOutbox, delayedLane, 1)
+	o.wantsDue(noLane, delayedLane)
+	o.wantsDue(noLane, delayedLane)
 }

@@ -195,6 +195,7 @@ func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
 // commit sends the queued statements together with COMMIT. It completes that round trip even if ctx ends.
 // After model.ErrDoubt, the transaction may be durable or not. After any other error, nothing has been written.
 func (tx *pipelinedTx) commit(ctx context.Context) error {
+	tx.forgetLockedRuns()
 	if err := tx.runBeforeCommit(ctx); err != nil {
 		return err
 	}
@@ -252,7 +253,5 @@ func (tx *pipelinedTx) close() {
 		_, _ = conn.Exec(ctx, rollbackSQL).ReadAll()
 	}
 	tx.conn.Release()
-	if len(tx.lockedRuns) > 0 {
-		tx.hops.forget(tx.lockedRuns)
-	}
+	tx.forgetLockedRuns()
 }

@@ -357,7 +357,9 @@ func costedWorkloads(p *place) []costedWorkload {
 // The test is not parallel, because it counts the allocations of the whole process.
 func TestCostsKeepToTheirBudgets(t *testing.T) {
 	p, log, db := openWithTripLog(t)
-	must(db.Exec(p.ctx, `CREATE EXTENSION pg_walinspect SCHEMA public`))
+	if _, err := db.Exec(p.ctx, `CREATE EXTENSION pg_walinspect SCHEMA public`); err != nil {
+		t.Fatalf("%v; install the contrib modules of Postgres", err)
+	}
 	meter := &costMeter{place: p, log: log, db: db}
 	budgets := readBudgets(t)
 	workloads := costedWorkloads(p)

@@ -34,7 +34,8 @@ func (saltCodec) Encode(_ context.Context, value []byte) ([]byte, error) {
 func (saltCodec) Decode(_ context.Context, stored []byte) ([]byte, error) { return stored[8:], nil }
 
 // watchReads replaces the client by one that passes each state that a round reads to see, which may change it.
-func (p *place) watchReads(see func(*heddlev1.FlowState), codecs ...heddle.Codec) {
+// A worker may pass over a state that has come with its lease. So unless withLeases is true, it gets none.
+func (p *place) watchReads(withLeases bool, see func(*heddlev1.FlowState), codecs ...heddle.Codec) {
 	watch := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			res, err := next(ctx, req)
@@ -46,7 +47,11 @@ func (p *place) watchReads(see func(*heddlev1.FlowState), codecs ...heddle.Codec
 				}
 			}
 			if _, polls := req.Any().(*heddlev1.PollRequest); polls && err == nil {
-				for _, leased := range res.Any().(*heddlev1.PollResponse).GetStates() {
+				poll := res.Any().(*heddlev1.PollResponse)
+				if !withLeases {
+					poll.States = nil
+				}
+				for _, leased := range poll.GetStates() {
 					see(leased.GetState())
 				}
 			}
@@ -65,7 +70,8 @@ func TestARoundReadsWhatIsNew(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := open(t)
 			var read, replays atomic.Int64
-			p.watchReads(func(state *heddlev1.FlowState) { read.Add(int64(len(state.GetCalls()) + len(state.GetRejected()))) }, saltCodec{})
+			const withLeases = true
+			p.watchReads(withLeases, func(state *heddlev1.FlowState) { read.Add(int64(len(state.GetCalls()) + len(state.GetRejected()))) }, saltCodec{})
 			later := heddle.JobOptions{Delay: time.Hour}
 			other := p.submit(double.Job(1, later))
 			p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
@@ -174,7 +180,8 @@ func TestAResidentFlowIsReplayedWhenInDoubt(t *testing.T) {
 	var begun, ended, roundNumber atomic.Int64
 	var failsRound atomic.Bool
 	var nextChange atomic.Pointer[func(*heddlev1.FlowState)]
-	p.watchReads(func(state *heddlev1.FlowState) {
+	const withLeases = false
+	p.watchReads(withLeases, func(state *heddlev1.FlowState) {
 		if change := nextChange.Swap(nil); change != nil {
 			(*change)(state)
 		}

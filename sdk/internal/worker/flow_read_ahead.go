@@ -2,6 +2,7 @@ package worker
 
 import (
 	"slices"
+	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/round"
@@ -10,6 +11,10 @@ import (
 // maxPlacesToReadAhead is how many open calls a flow may have and still ask for its state with the next lease.
 // With more, one of them has probably ended before that lease, and the engine would have read in vain.
 const maxPlacesToReadAhead = 64
+
+// maxReadAheadAge is how long the state of a lease counts as current. Middleware or a codec may hold a round up for
+// longer, and its clock would then be behind.
+const maxReadAheadAge = 100 * time.Millisecond
 
 // nextRead returns what the next round of a flow that parks will ask for first, if it runs on this worker. It may return nil.
 func (j *job) nextRead() *heddlev1.FlowRead {
@@ -35,6 +40,9 @@ func (j *job) takeReadAhead(req *heddlev1.ReadCallsRequest) *heddlev1.FlowState 
 	}
 	ahead := j.readAhead
 	j.readAhead = nil
+	if ahead == nil || time.Since(j.engineNowAt) > maxReadAheadAge {
+		return nil
+	}
 	read := ahead.GetRead()
 	if read.GetFrom() != req.GetFrom() || !slices.Equal(read.GetEarlier().GetPlaces(), req.GetEarlier().GetPlaces()) {
 		return nil
