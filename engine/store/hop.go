@@ -78,7 +78,7 @@ func (tx *pipelinedTx) noteLocks(runs []uid.Workflow) {
 		tx.hops.forget(runs)
 		return
 	}
-	tx.hop.last = tx.hops.take(runs)
+	tx.hop.last = tx.hops.takeEntries(runs)
 }
 
 func (tx *pipelinedTx) forgetLockedRuns() {

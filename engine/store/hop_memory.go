@@ -115,8 +115,8 @@ func (m *hopMemory) forget(runs []uid.Workflow) {
 	}
 }
 
-// take forgets runs, and returns what was known of them.
-func (m *hopMemory) take(runs []uid.Workflow) map[uid.Workflow]*knownRun {
+// takeEntries forgets runs, and returns what was known of them.
+func (m *hopMemory) takeEntries(runs []uid.Workflow) map[uid.Workflow]*knownRun {
 	taken := make(map[uid.Workflow]*knownRun, len(runs))
 	m.mu.Lock()
 	defer m.mu.Unlock()

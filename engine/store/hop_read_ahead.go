@@ -32,8 +32,8 @@ type readAhead struct {
 	states                            []model.FlowRead
 }
 
-// know returns the entry of a run. A lone flow has no row in workflows, so its root needs no read.
-func (r *readAhead) know(run uid.Workflow, isLone bool) *knownRun {
+// entryOf returns the entry of a run, which it adds if needed. A lone flow has no row in workflows, so its root needs no read.
+func (r *readAhead) entryOf(run uid.Workflow, isLone bool) *knownRun {
 	if known := r.runs[run]; known != nil {
 		return known
 	}
@@ -59,7 +59,7 @@ func (r *readAhead) foreseeSuccess(job movedJob) {
 	job.outcome = dag.Succeeded
 	job.flags |= tables.FlagReleased
 	job.turn++
-	r.know(run, isLone).nextEnd = &job
+	r.entryOf(run, isLone).nextEnd = &job
 }
 
 // foreseeEndIn foresees the success of the job that a decision has released, if that is the only one.
@@ -104,7 +104,7 @@ func (r *readAhead) foreseeFlowIn(g *graph, written *db.SetFlowsParams, last *kn
 			continue
 		}
 		isDue := flowTiming(written.Hows[i]) == flowIsDueNow
-		known := r.know(run, g.rootImplied)
+		known := r.entryOf(run, g.rootImplied)
 		known.lastReport = report
 		known.hasWokenFlow = isDue
 		known.turn = g.rows[id].turn + written.Turns[i]
@@ -166,8 +166,8 @@ func keepRows[V db.View](r *readAhead, query db.Query[V], about jobList, queued 
 		for rows.Next() {
 			row := db.CurrentRecord(rows)
 			run := row.Run()
-			kept := r.runs[run].rows
-			kept[keys[run]] = append(kept[keys[run]], row)
+			rowsOfRun := r.runs[run].rows
+			rowsOfRun[keys[run]] = append(rowsOfRun[keys[run]], row)
 		}
 		return rows.Err()
 	})

@@ -157,8 +157,8 @@ func TestEveryPayloadOfEveryMessageIsEncodedAndDecoded(t *testing.T) {
 // No interceptor sees the calls of workers. A new way for payloads there needs code in sdk/internal/worker.
 func TestWorkersKnowAllTheirPayloads(t *testing.T) {
 	want := []string{
-		"LastResultResponse.result", "PollResponse.leases", "ReadCallsResponse.others", "ReadCallsResponse.state", "ReadStepsResponse.steps", "ReportRequest.reports",
-		"StoreCallsRequest.rounds", "StoreStepsRequest.steps", "StoreStepsResponse.earlier",
+		"LastResultResponse.result", "PollResponse.leases", "PollResponse.states", "ReadCallsResponse.others", "ReadCallsResponse.state", "ReadStepsResponse.steps",
+		"ReportRequest.reports", "StoreCallsRequest.rounds", "StoreStepsRequest.steps", "StoreStepsResponse.earlier",
 	}
 	var got []string
 	methods := heddlev1.File_heddle_v1_worker_proto.Services().ByName("WorkerService").Methods()

@@ -19,9 +19,9 @@
   want: {result: [1, a, b], effects: [a, b], calls: [go, a, script]}
 
 - name: the calls cannot be read at once
-  flow: [{step: a}, {run: *b}]
+  flow: [{step: a}, {map: [*b]}] # the results of a map never come with a lease
   faults: [{at: ReadCalls, do: drop-response}, {at: ReadCalls, do: bad-gateway}]
-  want: {result: b, effects: [a, b]}
+  want: {result: [b], effects: [a, b]}
 
 - name: the time is the same in every round
   flow: [{list: [{now: true}, {step: a}, {now: true}, {run: *b}, {now: true}, {sleep: nap, ms: 5}, {now: true}]}]
