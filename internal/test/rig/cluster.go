@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -129,7 +130,18 @@ func (c *Cluster) StartAll(ctx context.Context) (*Node, error) {
 
 // Status is what a node says of itself, past the proxy.
 func (c *Cluster) Status(ctx context.Context, n *Node) (*heddlev1.ClusterServiceStatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	return c.statusWithin(ctx, n, quickStatus)
+}
+
+// A node asks Postgres before it tells its status, which may take it two seconds. Most questions do not wait that
+// long, because a frozen node would hold them up.
+const (
+	quickStatus   = time.Second
+	patientStatus = 4 * time.Second
+)
+
+func (c *Cluster) statusWithin(ctx context.Context, n *Node, limit time.Duration) (*heddlev1.ClusterServiceStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	client := heddlev1connect.NewClusterServiceClient(c.http, "http://"+n.Listen)
 	res, err := client.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
@@ -142,38 +154,52 @@ func (c *Cluster) Status(ctx context.Context, n *Node) (*heddlev1.ClusterService
 // Leader is the node that dispatches, by its own word; of several the one of
 // the latest term. Nil: none.
 func (c *Cluster) Leader(ctx context.Context) *Node {
-	type answer struct {
-		node *Node
-		term uint64
+	leader, _ := c.findLeader(ctx, quickStatus)
+	return leader
+}
+
+// findLeader is Leader with a time limit for each node. It also returns what each node has answered.
+func (c *Cluster) findLeader(ctx context.Context, limit time.Duration) (leader *Node, answers []string) {
+	statuses := make([]*heddlev1.ClusterServiceStatusResponse, len(c.Nodes))
+	answers = make([]string, len(c.Nodes))
+	var asking sync.WaitGroup
+	for i, n := range c.Nodes {
+		if !n.Process().Alive() {
+			answers[i] = n.ID + " is not running"
+			continue
+		}
+		asking.Go(func() {
+			status, err := c.statusWithin(ctx, n, limit)
+			statuses[i] = status
+			answers[i] = fmt.Sprintf("%s is %q in term %d (%v)", n.ID, status.GetState(), status.GetTerm(), err)
+		})
 	}
-	answers := make(chan answer, len(c.Nodes))
-	for _, n := range c.Nodes {
-		go func() {
-			a := answer{}
-			if n.Process().Alive() {
-				if s, err := c.Status(ctx, n); err == nil && s.GetState() == "leader" && s.GetDispatching() {
-					a = answer{n, s.GetTerm()}
-				}
-			}
-			answers <- a
-		}()
-	}
-	var best answer
-	for range c.Nodes {
-		if a := <-answers; a.node != nil && (best.node == nil || a.term > best.term) {
-			best = a
+	asking.Wait()
+	var latestTerm uint64
+	for i, status := range statuses {
+		if status.GetState() == "leader" && status.GetDispatching() && (leader == nil || status.GetTerm() > latestTerm) {
+			leader, latestTerm = c.Nodes[i], status.GetTerm()
 		}
 	}
-	return best.node
+	return leader, answers
 }
 
 // AwaitLeader waits until another node than not dispatches.
 func (c *Cluster) AwaitLeader(ctx context.Context, not *Node) (*Node, error) {
+	const quickFor = 5 * time.Second
+	began := time.Now()
 	var leader *Node
+	var answers []string
 	err := await.Poll(ctx, func() error {
-		leader = c.Leader(ctx)
+		limit := quickStatus
+		if time.Since(began) > quickFor {
+			limit = patientStatus
+		}
+		if ctx.Err() == nil { // afterwards no node could answer
+			leader, answers = c.findLeader(ctx, limit)
+		}
 		if leader == nil || leader == not {
-			return errors.New("no node dispatches")
+			return fmt.Errorf("no node dispatches: %s", strings.Join(answers, "; "))
 		}
 		return nil
 	})
