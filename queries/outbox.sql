@@ -31,6 +31,11 @@ SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coale
           FROM (SELECT * FROM outbox i WHERE NOT i.delayed AND i.number >= @first::int8 ORDER BY i.number LIMIT @max_rows) d) o
  WHERE o.before < @bytes::int8 ORDER BY o.number;
 
+-- name: LastOutboxNumber :one
+-- The highest number that has been drawn. It is 0 if the role may not read the sequence.
+SELECT coalesce(max(s.last_value), 0)::int8 FROM pg_catalog.pg_sequences s
+ WHERE format('%I.%I', s.schemaname, s.sequencename) = pg_get_serial_sequence('outbox', 'number');
+
 -- name: OutboxWriters :many
 -- The open transactions that may have added rows. Each takes this lock before it draws a number, and keeps it until it has ended.
 -- A transaction that is prepared for a two-phase commit has lost its name.

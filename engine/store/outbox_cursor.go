@@ -27,7 +27,7 @@ type OutboxCursor struct {
 	// from is the number below which no row is due, or will be until a delayed one is resumed.
 	from int64
 	// No transaction can still commit a row with a number below settled. The same will hold for pending once all of
-	// pendingWriters have ended. nextUnseen is the number after the highest that was read.
+	// pendingWriters have ended. nextUnseen is the number after the highest that is known to be drawn.
 	settled, pending, nextUnseen int64
 	pendingWriters               []string
 	askedAt                      int64 // nextUnseen when the writers were last read
@@ -44,6 +44,13 @@ func (c *OutboxCursor) rewind() {
 func (c *OutboxCursor) beforeRead(ctx context.Context, queries *db.Queries) error {
 	if time.Since(c.rewoundAt) > wholeReadPause {
 		c.rewind()
+	}
+	if c.nextUnseen == 0 { // an empty outbox shows a new leader no number, but may have many dead entries
+		last, err := queries.LastOutboxNumber(ctx)
+		if err != nil {
+			return err
+		}
+		c.nextUnseen = last + 1
 	}
 	if c.nextUnseen-c.askedAt < cursorStep {
 		return nil

@@ -80,6 +80,13 @@ func TestTheCursorOfTheOutboxMissesNoRow(t *testing.T) {
 	o.passSteps()
 	o.wantsCursorAtEnd()
 
+	// A new leader finds the outbox empty.
+	o.cursor = OutboxCursor{}
+	o.wantsDue(noLane)
+	if o.cursor.from < 4*cursorStep {
+		t.Fatalf("its second read begins at %d", o.cursor.from)
+	}
+
 	// A row is committed long after later ones.
 	if _, err := elsewhere.Exec(ctx, addToOutbox, lateLane, 1); err != nil {
 		t.Fatal(err)

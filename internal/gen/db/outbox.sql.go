@@ -160,6 +160,19 @@ func (q *Queries) DueDeliveries(ctx context.Context, arg DueDeliveriesParams) ([
 	return items, nil
 }
 
+const lastOutboxNumber = `-- name: LastOutboxNumber :one
+SELECT coalesce(max(s.last_value), 0)::int8 FROM pg_catalog.pg_sequences s
+ WHERE format('%I.%I', s.schemaname, s.sequencename) = pg_get_serial_sequence('outbox', 'number')
+`
+
+// The highest number that has been drawn. It is 0 if the role may not read the sequence.
+func (q *Queries) LastOutboxNumber(ctx context.Context) (int64, error) {
+	row := q.db.QueryRow(ctx, lastOutboxNumber)
+	var column_1 int64
+	err := row.Scan(&column_1)
+	return column_1, err
+}
+
 const lockDeliveries = `-- name: LockDeliveries :many
 SELECT o.number, coalesce(o.delivered_to, '')::text AS delivered_to, now()::timestamptz AS now,
        (SELECT c.body FROM calls c WHERE c.workflow_id = o.workflow_id AND c.node = o.node AND c.place = o.place)::bytea AS call,
