@@ -140,7 +140,7 @@ func (s *Store) findAndLockAddressees(ctx context.Context, tx *pipelinedTx, grap
 		lockedEarly.add(expected.flow.Workflow, dag.ID(expected.flow.Node))
 		mailboxes = queueAddresseeLocks(tx, graphs, lockedEarly)
 	}
-	found, err = findAddressees(ctx, tx, posts, expected.expectedLookup(tx.hop, posts[0].ID))
+	found, err = findAddressees(ctx, tx, posts, expected.expectedLookup(tx.hop, posts))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -28,8 +28,8 @@ type recentAddressee struct {
 
 // expectedLookup returns the expectation of FindAddressees for the next message. The row stays the same while the flow
 // is open, unless its first child has made it part of a graph, or the message is a repeat.
-func (recent *recentAddressee) expectedLookup(h *hop, messageID string) expectation {
-	if recent.lookup == nil || messageID == recent.messageID {
+func (recent *recentAddressee) expectedLookup(h *hop, posts []model.Post) expectation {
+	if recent.lookup == nil || posts[0].ID == recent.messageID { // only a single message has a lookup
 		return expectation{}
 	}
 	root := h.rootsReadAhead([]uid.Workflow{recent.flow.Workflow})
