@@ -45,7 +45,7 @@ const (
 
 // effect is a function that reads or changes the world.
 type effect struct {
-	// Function is the name of that function. If it is empty, there is no effect.
+	// Function is the name of that function, or empty if no effect was found.
 	Function string
 	// Harm completes the sentence, and names the way out.
 	Harm string

@@ -126,7 +126,7 @@ func (m *hopMemory) takeEntries(runs []uid.Workflow) map[uid.Workflow]*knownRun 
 	return taken
 }
 
-// reserve adds entries that nobody gets yet. The caller must later keep or forget them.
+// reserve adds entries that other transactions cannot use yet. The caller must later keep or forget them.
 func (m *hopMemory) reserve(entries map[uid.Workflow]*knownRun) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,7 +29,7 @@ const (
 	lastMessage   = `SELECT max(number) FROM messages WHERE true`
 )
 
-// receive returns a round that writes the open receive at a place. If message is not 0, it first gives that to the one before.
+// receive returns a round that stores an open receive at a place. Unless message is 0, the previous receive takes that message.
 func (f *playedFlow) receive(place int32, message int64) model.Round {
 	f.t.Helper()
 	var calls []*heddlev1.Call

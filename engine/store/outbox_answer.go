@@ -181,8 +181,8 @@ func refusalCode(err error) string {
 	return "failed_precondition"
 }
 
-// queueOutboxChanges removes some rows and delays the others. A lane of which nothing is delayed now moves on:
-// resumed gets the number of its delayed rows that become due.
+// queueOutboxChanges removes some rows and delays the others. If a lane has no newly delayed row, its next
+// delayed rows become due. resumed is set to how many do.
 func queueOutboxChanges(tx *pipelinedTx, rows []*OutboxRow, removed map[int64]*OutboxRow, resumed *int64) {
 	moving := map[int64]bool{}
 	for _, row := range removed {

@@ -7,7 +7,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// playedOutbox is the loop of a leader, which delivers to nobody.
+// playedOutbox imitates the delivery loop of a leader, without delivering anything.
 type playedOutbox struct {
 	t      *testing.T
 	s      *opened
@@ -111,7 +111,7 @@ func TestTheCursorOfTheOutboxMissesNoRow(t *testing.T) {
 	o.wantsDue(noLane, delayedLane)
 	o.wantsDue(noLane)
 
-	// A later row of its lane leaves, as when its sender gives up. That resumes a row which the cursor has passed.
+	// Removing a later row, as when its sender gives up, resumes an earlier row of the lane that the cursor has passed.
 	exec(t, s, addToOutbox, delayedLane, 1)
 	o.wantsDue(delayedLane, delayedLane)
 	o.passSteps()

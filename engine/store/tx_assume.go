@@ -17,7 +17,7 @@ import (
 // raises an error unless the rows are the assumed ones. So whatever commits is what the transaction would have written
 // after a real read, wherever the expected rows have come from.
 
-// expectation says what a query will probably return, in any order. The zero value says that nobody knows.
+// expectation says what a query will probably return, in any order. The zero value means that the rows are unknown.
 type expectation struct {
 	isKnown bool
 	rows    []db.Record

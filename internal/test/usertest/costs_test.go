@@ -154,7 +154,7 @@ func (l *tripLog) drain() (counts costs, story string) {
 	return counts, strings.Join(lines, "\n")
 }
 
-// interceptCalls gives the place a new client, whose calls pass an interceptor.
+// interceptCalls replaces the client with one whose calls go through an interceptor.
 func (p *place) interceptCalls(intercept connect.UnaryInterceptorFunc) {
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Logger: p.log.logger(), Interceptors: []connect.Interceptor{intercept}})
 	if err != nil {
