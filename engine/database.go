@@ -51,6 +51,7 @@ func (e *Engine) tryOpenDatabase(ctx context.Context) error {
 	maxConns := max(e.cfg.MaxConns, minConns)
 	d, err := e.connect(ctx, maxConns)
 	if errors.Is(err, schema.ErrOlder) && !e.cfg.SkipMigrate {
+		e.log.Info("migrating the tables")
 		if err := schema.MigrateWith(ctx, e.cfg.Postgres, e.cfg.Schema, e.cfg.BeforeConnect); err != nil {
 			return err
 		}

@@ -54,7 +54,7 @@ func (l Loss) String() string {
 // PreviewDown finds out what Down would do. It changes nothing, and engines may be running.
 func PreviewDown(ctx context.Context, dsn, schema string, n int) (Preview, error) {
 	var p Preview
-	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) (err error) {
+	err := inRollback(ctx, target{address: dsn, schema: schema}, func(tx pgx.Tx, steps []Migration, applied int) (err error) {
 		p = Preview{Steps: newest(steps[:applied], n)}
 		p.Losses, err = losses(ctx, tx, p.Steps)
 		if err != nil {
@@ -85,7 +85,7 @@ func DownWithoutLoss(ctx context.Context, dsn, schema string, n int) ([]Migratio
 
 func down(ctx context.Context, at target, n int, mayLose bool) ([]Migration, error) {
 	var back []Migration
-	err := inTx(ctx, at, false, func(tx pgx.Tx, steps []Migration, applied int) error {
+	err := inRollback(ctx, at, func(tx pgx.Tx, steps []Migration, applied int) error {
 		back = newest(steps[:applied], n)
 		if len(back) == 0 {
 			return nil

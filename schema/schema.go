@@ -5,7 +5,6 @@
 package schema
 
 import (
-	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/heddle-io/heddle/internal/dsn"
 )
@@ -107,60 +105,52 @@ type target struct {
 	hook            dsn.Hook
 }
 
-// Up applies every missing migration in one transaction and returns them.
+// Up applies every missing migration and returns them. Running engines go on meanwhile. If it fails or
+// is interrupted, they still work and start, and the next call finishes the upgrade.
 func Up(ctx context.Context, dsn, schema string) ([]Migration, error) {
 	return up(ctx, target{address: dsn, schema: schema})
 }
 
 func up(ctx context.Context, at target) ([]Migration, error) {
 	var done []Migration
-	err := inTx(ctx, at, true, func(tx pgx.Tx, steps []Migration, applied int) error {
-		done = nil
-		if err := asOwner(ctx, tx); err != nil {
-			return err
-		}
-		for _, m := range steps[applied:] {
-			if err := run(ctx, tx, m.Up); err != nil {
-				return fmt.Errorf("migration %d (%s): %w", m.Version, m.Name, err)
-			}
-			if _, err := tx.Exec(ctx, `INSERT INTO schema_migrations (version, name) VALUES ($1, $2)`, m.Version, m.Name); err != nil {
-				return err
-			}
-			done = append(done, m)
-		}
-		return nil
+	err := inTurn(ctx, at, func(s *session) (err error) {
+		done, err = s.upgrade(ctx)
+		return err
 	})
 	return done, err
 }
 
-// asOwner goes on as the role that owns the tables: they keep one owner, whoever
-// migrates them.
+// asOwner lets the session go on as the role that owns the tables: they keep one owner,
+// whoever migrates them.
 func asOwner(ctx context.Context, tx pgx.Tx) error {
-	_, err := tx.Exec(ctx, `SELECT set_config('role', pg_get_userbyid(relowner), true) FROM pg_class
+	_, err := tx.Exec(ctx, `SELECT set_config('role', pg_get_userbyid(relowner), false) FROM pg_class
 		WHERE oid = to_regclass('schema_migrations') AND pg_get_userbyid(relowner) <> current_user`)
 	return err
 }
 
-// Status lists all migrations with the time each was applied.
+// Status lists all migrations with the time each was applied. It does not wait for an upgrade that is
+// under way. The migrations of an upgrade count as applied once all of them are finished.
 func Status(ctx context.Context, dsn, schema string) ([]State, error) {
 	var states []State
-	err := inTx(ctx, target{address: dsn, schema: schema}, false, func(tx pgx.Tx, steps []Migration, applied int) error {
-		at := map[int]time.Time{}
-		if applied > 0 {
-			rows, err := tx.Query(ctx, `SELECT version, applied_at FROM schema_migrations`)
-			if err != nil {
-				return err
+	err := inSession(ctx, target{address: dsn, schema: schema}, func(s *session) error {
+		return s.inTx(ctx, false, func(tx pgx.Tx, applied int) error {
+			at := map[int]time.Time{}
+			if applied > 0 {
+				rows, err := tx.Query(ctx, `SELECT version, applied_at FROM schema_migrations`)
+				if err != nil {
+					return err
+				}
+				var version int
+				var when time.Time
+				if _, err := pgx.ForEachRow(rows, []any{&version, &when}, func() error { at[version] = when; return nil }); err != nil {
+					return err
+				}
 			}
-			var version int
-			var when time.Time
-			if _, err := pgx.ForEachRow(rows, []any{&version, &when}, func() error { at[version] = when; return nil }); err != nil {
-				return err
+			for _, m := range s.steps {
+				states = append(states, State{Migration: m, AppliedAt: at[m.Version]})
 			}
-		}
-		for _, m := range steps {
-			states = append(states, State{Migration: m, AppliedAt: at[m.Version]})
-		}
-		return nil
+			return nil
+		})
 	})
 	return states, err
 }
@@ -225,116 +215,4 @@ func readVersion(ctx context.Context, q Querier) (int, error) {
 	var version int
 	err := q.QueryRow(ctx, `SELECT COALESCE(max(version), 0) FROM schema_migrations`).Scan(&version)
 	return version, err
-}
-
-// inTx runs work in one transaction that holds the migration lock of this
-// schema, with the number of migrations applied so far. create makes the
-// Postgres schema and the version table where they are missing.
-func inTx(ctx context.Context, at target, create bool, work func(tx pgx.Tx, steps []Migration, applied int) error) error {
-	schema := cmp.Or(at.schema, Default)
-	steps, err := Migrations()
-	if err != nil {
-		return err
-	}
-	source, err := dsn.NewSource(at.address, at.hook)
-	if err != nil {
-		return err
-	}
-	conn, err := source.Connect(ctx, schema, map[string]string{"lock_timeout": "0"}) // for the turn; tables have one
-	if err != nil {
-		return fmt.Errorf("migrate: %w", err)
-	}
-	defer conn.Close(context.WithoutCancel(ctx))
-	if err := checkServer(ctx, conn); err != nil {
-		return err
-	}
-	err = untilLocked(ctx, func() error { return migrate(ctx, conn, schema, steps, create, work) })
-	if err != nil {
-		return fmt.Errorf("migrate: %w", err)
-	}
-	return nil
-}
-
-// How long a migration waits for a lock on a table, and so how long it keeps
-// engines that run from working; and for how long it tries again.
-const (
-	lockWait     = time.Second
-	lockPatience = time.Minute
-)
-
-// untilLocked repeats work that could not lock a table, because of somebody who
-// reads it for long. In between, those who wait behind it have their turn.
-func untilLocked(ctx context.Context, work func() error) error {
-	for began := time.Now(); ; {
-		err := work()
-		var pg *pgconn.PgError
-		if !errors.As(err, &pg) || pg.Code != "55P03" {
-			return err
-		}
-		if time.Since(began) > lockPatience {
-			return fmt.Errorf("another transaction has locked a table of Heddle for %v; look for old transactions in pg_stat_activity, such as a dump or a forgotten psql, and try again: %w", lockPatience, err)
-		}
-		pause := time.NewTimer(lockWait)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			pause.Stop()
-			return err
-		}
-	}
-}
-
-func migrate(ctx context.Context, conn *pgx.Conn, schema string, steps []Migration, create bool, work func(tx pgx.Tx, steps []Migration, applied int) error) error {
-	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended('heddle migrate ' || $1, 0))`, schema); err != nil {
-			return err
-		}
-		if _, err := tx.Exec(ctx, fmt.Sprintf(`SET LOCAL lock_timeout = %d`, lockWait.Milliseconds())); err != nil {
-			return err
-		}
-		if create {
-			if err := checkRights(ctx, tx, true); err != nil {
-				return err
-			}
-		}
-		var hasSchema bool
-		if err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1)`, schema).Scan(&hasSchema); err != nil {
-			return err
-		}
-		if create && !hasSchema {
-			if _, err := tx.Exec(ctx, `CREATE SCHEMA `+pgx.Identifier{schema}.Sanitize()); err != nil {
-				return err
-			}
-		}
-		var hasTable bool
-		if err := tx.QueryRow(ctx, `SELECT to_regclass('schema_migrations') IS NOT NULL`).Scan(&hasTable); err != nil {
-			return err
-		}
-		applied := 0
-		switch {
-		case hasTable:
-			var err error
-			applied, err = readVersion(ctx, tx)
-			if err != nil {
-				return err
-			}
-		case create:
-			if err := checkEncoding(conn.PgConn()); err != nil {
-				return err
-			}
-			if err := run(ctx, tx, `CREATE TABLE schema_migrations (version int4 PRIMARY KEY, name text NOT NULL, applied_at timestamptz NOT NULL DEFAULT now())`); err != nil {
-				return err
-			}
-		}
-		if applied > len(steps) {
-			return compare(schema, applied, len(steps))
-		}
-		return work(tx, steps, applied)
-	})
-}
-
-// run sends several statements as one simple query.
-func run(ctx context.Context, tx pgx.Tx, sql string) error {
-	_, err := tx.Conn().PgConn().Exec(ctx, sql).ReadAll()
-	return err
 }

@@ -126,7 +126,7 @@ func ownNames() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := []string{"schema_migrations"}
+	names := []string{"schema_migrations", "schema_unfinished"}
 	for _, step := range steps {
 		for _, m := range created.FindAllStringSubmatch(step.Up, -1) {
 			names = append(names, m[1])

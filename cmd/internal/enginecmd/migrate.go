@@ -3,6 +3,7 @@ package enginecmd
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"text/tabwriter"
 	"time"
@@ -14,10 +15,10 @@ import (
 const migrateSynopsis = `migrate up|down|status --postgres URL [flags]
 
   up      applies the missing migrations
-  down    rolls back the newest migration, or --steps of them; stop all engines
-          first. If that drops data, it says which, and needs --yes. Rolling back
-          the first one deletes all tables. --dry-run only says what would be
-          dropped and what forbids it; engines may be running then
+  down    rolls back to the version --to, or else the newest migration, or --steps
+          of them; stop all engines first. If that drops data, it says which, and
+          needs --yes. Rolling back the first one deletes all tables. --dry-run only
+          says what would be dropped and what forbids it; engines may be running then
   status  lists the migrations`
 
 // migrate changes or shows the version of the tables.
@@ -26,6 +27,7 @@ func (p program) migrate(ctx context.Context, args []string) error {
 	dsn := fs.String("postgres", "", "`URL` of the database")
 	name := fs.String("schema", schema.Default, "Postgres schema that holds Heddle's tables")
 	steps := fs.Int("steps", 1, "how many migrations down rolls back")
+	to := fs.Int("to", 0, "the `version` that down goes back to, instead of --steps")
 	dryRun := fs.Bool("dry-run", false, "only say what down would drop, and what forbids it")
 	yes := fs.Bool("yes", false, "let down drop data")
 	action := ""
@@ -51,11 +53,22 @@ func (p program) migrate(ctx context.Context, args []string) error {
 	if *dryRun && action == "up" {
 		return fmt.Errorf(`--dry-run is for down; "%s status" lists the migrations that up applies`, fs.Name())
 	}
+	given := map[string]bool{}
+	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	if given["to"] && action == "up" {
+		return errors.New("--to is for down; up applies all missing migrations")
+	}
 	switch action {
 	case "up":
 		done, err := schema.Up(ctx, *dsn, *name)
 		return p.migrated("applied", done, err)
 	case "down":
+		if given["to"] && given["steps"] {
+			return errors.New("set --to or --steps, not both")
+		}
+		if given["to"] {
+			return p.downTo(ctx, *dsn, *name, *to, *dryRun, *yes)
+		}
 		if *steps < 1 {
 			return fmt.Errorf("--steps is %d; it must be at least 1", *steps)
 		}
@@ -75,6 +88,28 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		fmt.Fprintf(w, "%d\t%s\t%s\n", s.Version, s.Name, at)
 	}
 	return w.Flush()
+}
+
+// downTo rolls back the migrations above a version.
+func (p program) downTo(ctx context.Context, dsn, name string, version int, dryRun, yes bool) error {
+	states, err := schema.Status(ctx, dsn, name)
+	if err != nil {
+		return err
+	}
+	current := 0
+	for _, s := range states {
+		if !s.AppliedAt.IsZero() {
+			current = s.Version
+		}
+	}
+	switch {
+	case version < 0 || version > current:
+		return fmt.Errorf("--to is %d, but the schema %q is at version %d; name a version from 0 to %d", version, name, current, current)
+	case version == current:
+		fmt.Fprintf(p.out, "nothing to do: the schema %q is at version %d\n", name, current)
+		return nil
+	}
+	return p.down(ctx, dsn, name, current-version, dryRun, yes)
 }
 
 // down says what it drops, and all that stands in its way, before it changes anything.

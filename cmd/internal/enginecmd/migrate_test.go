@@ -27,17 +27,7 @@ func TestMigrateDownSaysWhatItCosts(t *testing.T) {
 		INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts) VALUES ('`+waiting+`', now(), 1, -1, 1, 2, 1)`)
 	down := func(to, wantCode int, flag string, says ...string) {
 		t.Helper()
-		states, err := schema.Status(t.Context(), dsn, "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		steps := -to
-		for _, s := range states {
-			if !s.AppliedAt.IsZero() {
-				steps++
-			}
-		}
-		code, out, errs := call(nil, strings.Fields("migrate down --postgres "+dsn+" --steps "+strconv.Itoa(steps)+" "+flag)...)
+		code, out, errs := call(nil, strings.Fields("migrate down --postgres "+dsn+" --to "+strconv.Itoa(to)+" "+flag)...)
 		for _, want := range says {
 			if code != wantCode || !strings.Contains(out+errs, want) {
 				t.Errorf("to version %d %s: exit code %d, want %d and %q in:\n%s%s", to, flag, code, wantCode, want, out, errs)
@@ -66,6 +56,10 @@ func TestMigrateDownSaysWhatItCosts(t *testing.T) {
 		t.Errorf("with stored steps: %v", err)
 	}
 	down(15, 0, "", "rolled back: 16 ")
+	down(15, 0, "", "nothing to do")
+	down(16, 1, "", "--to is 16", "from 0 to 15")
+	down(-1, 1, "", "--to is -1")
+	down(5, 1, "--steps 1", "not both")
 	pgtest.Exec(t, dsn, `DELETE FROM heddle.jobs`)
 	down(5, 1, "", "limits: 2", "--yes")
 	down(5, 0, "--yes", "limits: 2", "rolled back: 6 ")
