@@ -85,7 +85,7 @@ func TestErasingAPersonKeepsTheAudit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range regexp.MustCompile(`(?m)^heddle ((?:cancel|delete) \S+)`).FindAllStringSubmatch(string(page), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^ *heddle ((?:cancel|delete) \S+)`).FindAllStringSubmatch(string(page), -1) {
 		if strings.HasPrefix(m[1], "delete tag:") {
 			until("list --by workflow unique:plan-customer-42", "cancelled")
 		}

@@ -12,15 +12,19 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-var keyColumns = []string{"idempotency_key", "job", "kind", "step", "unique", "state", "cut_off", "guessed", "created", "ended"}
+var keyColumns = []string{"idempotency_key", "job", "kind", "step", "unique", "state", "cut_off", "guessed", "created", "ended", "schedule"}
 
 // keysPage is how many jobs are asked for at once.
 const keysPage = 500
 
 func keyCells(w *heddlev1.KeyedWork) []string {
+	state := ""
+	if w.GetSchedule() == "" { // the job of a schedule's time does not exist yet
+		state = stateOf(w.GetState())
+	}
 	return []string{
-		w.GetIdempotencyKey(), w.GetJobId(), w.GetKind(), w.GetStep(), w.GetUnique(), stateOf(w.GetState()),
-		strconv.FormatBool(w.GetCutOff()), strconv.FormatBool(w.GetGuessed()), utc(w.GetCreatedAt()), utc(w.GetFinishedAt()),
+		w.GetIdempotencyKey(), w.GetJobId(), w.GetKind(), w.GetStep(), w.GetUnique(), state,
+		strconv.FormatBool(w.GetCutOff()), strconv.FormatBool(w.GetGuessed()), utc(w.GetCreatedAt()), utc(w.GetFinishedAt()), w.GetSchedule(),
 	}
 }
 

@@ -112,6 +112,9 @@ func (c *change) run(ctx context.Context, args []string) error {
 		return err
 	}
 	c.p.say(pl.warnings...)
+	if err := c.nameStartedRuns(ctx, pl); err != nil {
+		return err
+	}
 	if c.dryRun || pl.asks && !c.yes {
 		n, err := c.count(ctx, pl)
 		if err != nil {
@@ -120,16 +123,16 @@ func (c *change) run(ctx context.Context, args []string) error {
 		if n.GetSpared() > 0 {
 			c.p.say("spared as cleanup or undo work: " + howMany(n.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
 		}
-		if c.action != heddlev1.Action_ACTION_DELETE { // its warnings say the same
+		if c.action != heddlev1.Action_ACTION_DELETE || pl.many { // for ids, its warnings say the same
 			c.p.say(n.GetNotes()...)
 		}
 		switch {
 		case c.dryRun:
-			if n.GetJobs() == 0 && n.GetSpared() == 0 && len(n.GetNotes()) == 0 {
+			if n.GetJobs()+n.GetSpared()+n.GetTaggedWorkflows() == 0 && len(n.GetNotes()) == 0 {
 				defer c.p.takenForKind(c.words)
 			}
 			return c.p.done(n, decimal(n.GetJobs()), "would %s %s", c.verb, c.amount(n))
-		case n.GetJobs() == 0 && !n.GetMore() && pl.many:
+		case n.GetJobs()+n.GetTaggedWorkflows() == 0 && !n.GetMore() && pl.many:
 			return c.report(nil)
 		}
 		if err := c.ask(n); err != nil {
@@ -276,7 +279,7 @@ func (c *change) selection(f *heddlev1.JobFilter) *heddlev1.Selection {
 			f.States = states
 		}
 	}
-	return &heddlev1.Selection{Filter: f}
+	return &heddlev1.Selection{Filter: f, TaggedWorkflows: f.Tag != nil && c.removesWork()}
 }
 
 func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
@@ -286,6 +289,9 @@ func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
 	}
 	if c.action == heddlev1.Action_ACTION_DELETE && n.GetWorkflows() > 0 {
 		text += " (" + howMany(n.GetWorkflows(), "whole workflow") + ")"
+	}
+	if n.GetTaggedWorkflows() > 0 {
+		text += ", including " + howMany(n.GetTaggedWorkflows(), "workflow") + " with that tag"
 	}
 	return text
 }

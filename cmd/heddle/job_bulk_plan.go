@@ -72,6 +72,7 @@ func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServic
 		sum.Jobs, sum.More = planned.GetJobs(), false
 	}
 	sum.Repeats, sum.PassedOver, sum.Notes = planned.GetRepeats(), planned.GetPassedOver(), planned.GetNotes()
+	sum.StartedRuns = planned.GetStartedRuns()
 	return sum, nil
 }
 
@@ -82,6 +83,7 @@ func (c *change) sumUp(pl *plan, plans []*heddlev1.Plan) *heddlev1.OperationServ
 		sum.Jobs += p.GetJobs()
 		sum.Repeats += p.GetRepeats()
 		sum.More = sum.GetMore() || p.GetMore()
+		addStartedRuns(sum, p.GetStartedRuns())
 		id := c.p.short(pl.named[i].node.String())
 		if p.GetRefused() != "" {
 			sum.PassedOver++
@@ -111,10 +113,18 @@ func (c *change) countSelections(ctx context.Context, pl *plan) (*heddlev1.Opera
 			req.Downstream, sum.Notes = false, []string{olderEngine}
 			res, err = c.e.Operations.Count(ctx, connect.NewRequest(req))
 		}
+		if sel.GetTaggedWorkflows() && lacksTaggedWorkflows(err) {
+			sel.TaggedWorkflows = false
+			c.p.say("the engine is older than this program, so workflows that have the tag stay; to see them: " +
+				c.p.command("list", "--by", "workflow", "tag:"+sel.GetFilter().GetTag()))
+			res, err = c.e.Operations.Count(ctx, connect.NewRequest(req))
+		}
 		if err != nil {
 			return nil, err
 		}
 		n := res.Msg
+		addStartedRuns(sum, n.GetStartedRuns())
+		sum.TaggedWorkflows += n.GetTaggedWorkflows()
 		sum.Jobs, sum.Workflows, sum.More = sum.GetJobs()+n.GetJobs(), sum.GetWorkflows()+n.GetWorkflows(), sum.GetMore() || n.GetMore()
 		sum.Spared += n.GetSpared()
 		sum.OpenMarks += n.GetOpenMarks()

@@ -63,6 +63,7 @@ func (p *program) cancel() *cobra.Command {
 		Short: "stop jobs that have not ended",
 		Long: `Cancels a workflow, a batch or jobs. Running jobs are asked to stop. "heddle retry" runs cancelled jobs after all.
 A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait, and says so.
+tag: also takes the workflows that have the tag. Runs that the work has started, such as with Detach, are named but go on.
 
 --force skips the cleanup jobs, and the undo functions of flows, also of those inside a workflow: a payment is then not
 refunded. The audit records the force, and such a flow gets the mark "undo skipped".`,
@@ -166,7 +167,8 @@ func (p *program) delete() *cobra.Command {
 	return c.command(&cobra.Command{
 		Short: "remove ended work and its history",
 		Long: `Removes work that has ended, with its history. This cannot be undone, so it always asks. A workflow is removed as a
-whole, even if only one of its jobs matches. The id or key of a flow, or a match in its last run, removes all its runs.`,
+whole, even if only one of its jobs matches. The id or key of a flow, or a match in its last run, removes all its runs.
+tag: also takes the workflows that have the tag. Runs that the work has started, such as with Detach, are named but stay.`,
 		Example:    "heddle delete 01a28975-77c2\nheddle delete kind:http --state succeeded ended:..7d --dry-run",
 		SuggestFor: []string{"rm", "remove", "purge"},
 	})

@@ -193,6 +193,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"ended", p.time(j.GetFinishedAt())},
 		{"worker", j.GetWorker()},
 		{"tags", strings.Join(j.GetOptions().GetTags(), ", ")},
+		{"started by", j.GetStartedBy()},
 		{"arguments", payload(j.GetArgsJson(), j.GetArgs())},
 		{"result", payload(j.GetResultJson(), j.GetResult())},
 		{"error", j.GetError()},

@@ -115,6 +115,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		backlogs:        deps.Backlogs,
 		scheduler:       deps.Scheduler,
 		commander:       deps.Commander,
+		schedules:       deps.Schedules,
 		waitingHandlers: &workflows.waitingHandlers,
 	}
 	progress := &progressService{

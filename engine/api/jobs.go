@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -20,6 +21,7 @@ type jobService struct {
 	backlogs        Backlogs
 	scheduler       Scheduler
 	commander       Commander
+	schedules       Schedules
 	waitingHandlers *waitingHandlers // shared with the workflowService, whose Wait fills it
 }
 
@@ -74,12 +76,28 @@ func (s *jobService) Groups(ctx context.Context, req *connect.Request[heddlev1.J
 	return respondFrom(ctx, req, s.views.JobGroups)
 }
 
-// Keys lists the idempotency keys of jobs and their steps.
+// timesTokenPrefix begins the page tokens of Keys once it has come to the times of schedules.
+const timesTokenPrefix = "times/"
+
+// Keys lists the idempotency keys of jobs and their steps. For a restore, the times of schedules follow on pages of their own.
 func (s *jobService) Keys(ctx context.Context, req *connect.Request[heddlev1.JobServiceKeysRequest]) (*connect.Response[heddlev1.JobServiceKeysResponse], error) {
 	if err := checkStates(req.Msg.GetFilter().GetStates()); err != nil {
 		return nil, err
 	}
-	return respondFrom(ctx, req, s.views.IdempotencyKeys)
+	filter := req.Msg.GetFilter()
+	token, isAtTimes := strings.CutPrefix(req.Msg.GetPageToken(), timesTokenPrefix)
+	if isAtTimes {
+		page, err := s.schedules.KeysOfTimes(ctx, filter, token)
+		if page.GetNextPageToken() != "" {
+			page.NextPageToken = timesTokenPrefix + page.GetNextPageToken()
+		}
+		return respond(page, err)
+	}
+	page, err := s.views.IdempotencyKeys(ctx, req.Msg)
+	if err == nil && page.GetNextPageToken() == "" && filter.GetOpenAt() != nil {
+		page.NextPageToken = timesTokenPrefix
+	}
+	return respond(page, err)
 }
 
 // Relatives returns the parents and the continuations of a node.

@@ -28,6 +28,7 @@ func TestEveryPayloadIsKnown(t *testing.T) {
 		"heddle.v1.Lease.workflow_id":     true, "heddle.v1.LeaseRef.workflow_id": true, "heddle.v1.HeldLease.workflow_id": true,
 		"heddle.v1.TellResponse.followed": true, // ids
 		"heddle.v1.JobOptions.key_stamp":  true, // only in leases
+		"heddle.v1.JobOptions.started_by": true, // an id
 		// Only workers get these, and others from whom nothing is hidden.
 		"heddle.v1.Mail.value": true, "heddle.v1.FlowState.published_sum": true, "heddle.v1.FlowState.again": true,
 	}

@@ -26,6 +26,8 @@ type Schedules interface {
 	Get(ctx context.Context, name string) (*heddlev1.ScheduleView, error)
 	List(ctx context.Context, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error)
 	Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequest) (*heddlev1.ScheduleServiceRunsResponse, error)
+	// KeysOfTimes returns a page of the jobs that schedules would start for their times since filter.open_at that have no run.
+	KeysOfTimes(ctx context.Context, filter *heddlev1.JobFilter, token string) (*heddlev1.JobServiceKeysResponse, error)
 	Preview(req *heddlev1.ScheduleServicePreviewRequest) (*heddlev1.ScheduleServicePreviewResponse, error)
 	Calendar(ctx context.Context, req *heddlev1.ScheduleServiceCalendarRequest) (*heddlev1.ScheduleServiceCalendarResponse, error)
 }

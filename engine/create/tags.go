@@ -15,13 +15,21 @@ const TagsPerStatement = 10_000
 // for each other in the same order.
 type Tags struct{ rows db.InsertTagsParams }
 
-// Add adds the tags that are in the encoded options of a job or, for node 0, of a workflow.
+// Add adds the tags that are in the encoded options of a job or, for node 0, of a workflow. The starter of a run
+// is found like a tag, so it gets a row too.
 func (t *Tags) Add(id uid.Workflow, node int32, opts []byte) {
 	for tag := range tables.Tags(opts) {
-		t.rows.Hashes = append(t.rows.Hashes, tables.TagHash(tag, node == 0))
-		t.rows.WorkflowIds = append(t.rows.WorkflowIds, id)
-		t.rows.Nodes = append(t.rows.Nodes, node)
+		t.addRow(tables.TagHash(tag, node == 0), id, node)
 	}
+	if starter, found := tables.StarterOf(opts); found {
+		t.addRow(tables.StarterHash(starter), id, node)
+	}
+}
+
+func (t *Tags) addRow(hash int64, id uid.Workflow, node int32) {
+	t.rows.Hashes = append(t.rows.Hashes, hash)
+	t.rows.WorkflowIds = append(t.rows.WorkflowIds, id)
+	t.rows.Nodes = append(t.rows.Nodes, node)
 }
 
 // AddJob adds the tags of a job.

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -112,6 +113,13 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error {
 	cancel := func(id uid.Workflow) error {
 		return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
+			if plan := model.PlanOf(ctx); plan != nil && node <= 1 {
+				var err error
+				plan.StartedRuns, err = c.leader.views.StartedRuns(ctx, heddlev1.Action_ACTION_CANCEL, []uid.Workflow{id})
+				if err != nil {
+					return model.Effects{}, err
+				}
+			}
 			return c.leader.store.Cancel(ctx, reign, id, node, force, leased)
 		})
 	}

@@ -30,7 +30,7 @@ func (l *Leader) postToAll(ctx context.Context, reign model.Reign, op *views.Run
 	for i, posted := range results {
 		switch {
 		case posted.Err == nil:
-			step.Posted++
+			step.ChangedBefore++
 		case errors.Is(posted.Err, model.ErrRefused), errors.Is(posted.Err, model.ErrNotFound):
 			step.PassedOver++
 		case errors.Is(posted.Err, model.ErrMailboxFull), errors.Is(posted.Err, model.ErrKeyBusy):

@@ -42,7 +42,11 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 
 // PlanDelete implements api.Operations.
 func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
-	return Find(ctx, o.leader, id, func() (model.Plan, error) { return o.leader.store.PlanDelete(ctx, id, wholeFlow) })
+	plan, err := Find(ctx, o.leader, id, func() (model.Plan, error) { return o.leader.store.PlanDelete(ctx, id, wholeFlow) })
+	if err == nil {
+		plan.StartedRuns, err = o.leader.views.StartedRuns(ctx, heddlev1.Action_ACTION_DELETE, []uid.Workflow{id})
+	}
+	return plan, err
 }
 
 // Start implements api.Operations.
@@ -157,6 +161,9 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	page, err := l.views.OperationPage(ctx, op)
 	if err != nil {
 		return err
+	}
+	if len(page.WorkflowsToCancel) > 0 {
+		return l.cancelWorkflows(ctx, op, page)
 	}
 	parts := splitPage(page.Jobs)
 	for i, part := range parts {

@@ -3,6 +3,7 @@ package lead
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
@@ -79,6 +80,9 @@ func (l *Leader) deliverDueRows(ctx context.Context, reign model.Reign, cursor *
 		l.drainInbox(ctx)
 	}
 	messages, children := l.decodeDeliveries(rows)
+	if err := l.setOrigins(ctx, slices.Concat(messages, children)); err != nil {
+		return false, false, err
+	}
 	if err := deliverApart(children, func(part []*delivery) error { return l.detach(ctx, reign, part) }); err != nil {
 		return false, false, err
 	}
@@ -147,6 +151,24 @@ func (l *Leader) decodeDelivery(d *delivery) error {
 		d.post.To = uid.Job{Workflow: d.Sender.Workflow, Node: d.Parent}
 	}
 	return nil
+}
+
+// setOrigins says of the runs that deliveries may start where they come from.
+func (l *Leader) setOrigins(ctx context.Context, all []*delivery) error {
+	starting := slices.DeleteFunc(all, func(d *delivery) bool { return d.child == nil && d.post.Start == nil })
+	rows := make([]*store.OutboxRow, len(starting))
+	for i, d := range starting {
+		rows[i] = d.OutboxRow
+	}
+	origins, err := l.store.ReadOrigins(ctx, rows)
+	for _, d := range starting {
+		if d.child != nil {
+			d.child.Origin = origins[d.Number]
+		} else { // after a restore, another sender may come first, so the flow gets no key from this one
+			d.post.Start.Origin.Starter = origins[d.Number].Starter
+		}
+	}
+	return err
 }
 
 // deliverApart calls deliver with all deliveries. One whose data the database refuses fails alone.

@@ -135,6 +135,14 @@ func (s schedules) Get(ctx context.Context, name string) (*heddlev1.ScheduleView
 	return s.leader.schedules.Get(ctx, s.leader.now(), name)
 }
 
+// KeysOfTimes implements api.Schedules.
+func (s schedules) KeysOfTimes(ctx context.Context, filter *heddlev1.JobFilter, token string) (*heddlev1.JobServiceKeysResponse, error) {
+	if !schedule.AsksForTimes(filter) {
+		return &heddlev1.JobServiceKeysResponse{}, nil
+	}
+	return s.leader.schedules.KeysOfTimes(ctx, s.leader.now(), filter, token)
+}
+
 // List implements api.Schedules.
 func (s schedules) List(ctx context.Context, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error) {
 	return s.leader.schedules.List(ctx, s.leader.now(), req)

@@ -24,6 +24,8 @@ type Operation struct {
 // OperationPage is one page of the jobs of an operation.
 type OperationPage struct {
 	Jobs []OperationJob
+	// WorkflowsToCancel takes the place of Jobs if a cancel takes workflows as a whole.
+	WorkflowsToCancel []OperationWorkflow
 	// PassedOver counts the jobs that the request names, but to which its action does not apply.
 	PassedOver int64
 	// Cursor says where the next page begins.
@@ -35,4 +37,10 @@ type OperationPage struct {
 type OperationJob struct {
 	ID   uid.Job
 	Lone bool // the job is not part of a graph
+}
+
+// OperationWorkflow is a workflow that an operation takes as a whole.
+type OperationWorkflow struct {
+	ID   uid.Workflow
+	Jobs int64 // what it counts for in the operation's record: its open jobs, and at least 1
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -60,6 +61,8 @@ type Plan struct {
 	Runs int64
 	// OpenMarks counts the open marks that it would remove with them.
 	OpenMarks int64
+	// StartedRuns has the runs that a cancel or delete would leave alone, although its run has started them.
+	StartedRuns *heddlev1.StartedRuns
 	// NotListening counts the flows that would get a message for which they are not waiting.
 	NotListening int64
 	// Unchecked counts the jobs of an operation for which there was no time to work out what would happen.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
@@ -67,6 +68,16 @@ type Submission struct {
 	Unique  *Unique // nil if the submission has no unique key
 	// By is set if a restricted caller submits it, and so comes to own the run.
 	By *Restriction
+	// Origin is set if the engine itself makes the submission, because of other work.
+	Origin Origin
+}
+
+// Origin is what a run gets from the work that it follows from.
+type Origin struct {
+	// Starter is the run that starts it, or zero. For a flow, it is the first run of its chain.
+	Starter uid.Workflow
+	// Key is what the idempotency keys of its jobs are derived from. If it is nil, they follow from its id.
+	Key *idempotency.Key
 }
 
 // Chunk is a part of a graph: a piece of a streamed submission, or the nodes that are added to a workflow.

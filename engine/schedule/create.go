@@ -49,7 +49,7 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 	var subs []model.Submission
 	var startOfSub []*runToStart
 	for _, start := range starts {
-		sub, err := t.keeper.submissionFor(start)
+		sub, err := t.keeper.submissionOfTime(start)
 		if err != nil {
 			markFailed(start.Fire, err)
 			continue
@@ -162,6 +162,14 @@ func markFailed(f *recur.Fire, err error) {
 	f.Fate = heddlev1.Fate_FATE_FAILED
 	f.Run = uid.Workflow{}
 	f.Reason = reasonText(err)
+}
+
+// submissionOfTime is submissionFor for a time of the schedule's own. Its run has the same idempotency keys whenever it is started.
+func (k *Keeper) submissionOfTime(s *runToStart) (model.Submission, error) {
+	sub, err := k.submissionFor(s)
+	key := s.rules.KeyOf(s.At)
+	sub.Origin.Key = &key
+	return sub, err
 }
 
 // submissionFor returns the schedule's work as the submission for one time. It also sets s.startBy.

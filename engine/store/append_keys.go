@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
@@ -164,27 +163,16 @@ func keyNodes(chunk *model.Chunk) []idempotency.Node {
 
 // stampKeys stores keys in the planned rows of the jobs that an event adds.
 func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
-	tag := protowire.AppendTag(nil, keyStampField, protowire.BytesType)
 	for i := range event.New {
 		job := g.addition.jobs[event.New[i].ID]
 		if job == nil || job.job.Queue == model.WaitQueue {
 			continue
 		}
-		job.row.AddOptions(protowire.AppendBytes(tag, keys[i].Stamp(g.id)))
+		job.row.AddOptions(stampField(keys[i], g.id))
 	}
 }
 
-// nextRunOptions returns the options of the run that follows a top-level flow. If the flow continues with Again, the
-// idempotency key of the next run is derived from its own. A run that a message starts is new work, so it gets no
-// stamp, and its key follows from its id.
-func (g *graph) nextRunOptions(next uid.Workflow, opts []byte, continues bool) ([]byte, error) {
-	options := decodeJobOptions(opts)
-	options.KeyStamp = nil
-	if continues {
-		options.KeyStamp = g.idempotencyKeyOf(1).NextRun().Stamp(next)
-	}
-	if proto.Size(options) == 0 {
-		return nil, nil
-	}
-	return proto.MarshalOptions{Deterministic: true}.Marshal(options)
+// stampField returns the encoded field by which the options of a job in a run give it a key.
+func stampField(key idempotency.Key, run uid.Workflow) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(nil, keyStampField, protowire.BytesType), key.Stamp(run))
 }

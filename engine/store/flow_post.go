@@ -328,6 +328,7 @@ func (s *Store) messageToOpenFlow(post *model.Post, to dag.Node) (newMessage, er
 	message := messageToNewRun(post)                  // it may yet start one
 	message.startArgs = append([]byte{}, job.Args...) // never nil
 	message.startSettings = settings
+	message.startSettings.opts = withStarter(settings.opts, post.Start)
 	return message, nil
 }
 

@@ -26,8 +26,8 @@ type OperationStep struct {
 	// failed. All three are added to the operation's record.
 	PassedOver, Failed int64
 	Fault              string
-	// Posted counts the flows that have got the operation's message before this transaction.
-	Posted int64
+	// ChangedBefore counts the jobs that the caller has changed before this transaction, such as by posting a message.
+	ChangedBefore int64
 	// Page says how far the operation has come. It is nil unless the step is the last one of a page of jobs.
 	Page *model.OperationPage
 }
@@ -150,7 +150,7 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	if step.Trying && len(result.changedIDs) > 0 {
 		tx.queue(db.NoteTriedSQL, result.changedIDs, result.changedNodes, op.ID)
 	}
-	changed := int64(len(result.changedIDs)) + step.Posted
+	changed := int64(len(result.changedIDs)) + step.ChangedBefore
 	queueAdvance(tx, advanceParams(op, step, changed, result.passedOver))
 }
 

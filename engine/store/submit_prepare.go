@@ -66,6 +66,8 @@ func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, er
 		return nil, err
 	}
 	row.Flags |= create.RunFlags(sub)
+	inherited := inheritanceOf(sub)
+	inherited.addTo(&row, 0)
 	plan := &create.Plan{ID: sub.ID, Lone: true, Repeat: sub.Repeat, Now: now.UnixMicro(), Nodes: 1, Jobs: []create.JobRow{row}, RowCount: 1}
 	asSent := sub.Nodes[0].Job.AsSent
 	plan.QueueFromKind = asSent != nil && asSent.Queue == create.DefaultQueue
@@ -82,6 +84,7 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 	p := &create.Plan{ID: sub.ID, Repeat: sub.Repeat, Now: now.UnixMicro(), Name: sub.Name, Headers: sub.Headers}
 	parents, children := create.CountParentsAndChildren(len(sub.Nodes), sub.Edges)
 	p.Jobs = make([]create.JobRow, 0, len(sub.Nodes))
+	inherited := inheritanceOf(sub)
 	for i := range sub.Nodes {
 		n := sub.Nodes[i]
 		n.Parents = parents[i]
@@ -93,6 +96,7 @@ func (s *Store) planGraph(sub *model.Submission, now time.Time) (*create.Plan, e
 		if row == nil { // the node is a batch
 			continue
 		}
+		inherited.addTo(row, i)
 		p.Jobs = append(p.Jobs, *row)
 		if row.State == tables.StateReleased {
 			p.AddReady(row)

@@ -6,13 +6,34 @@ import (
 	"iter"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// tagsField is the number of the field heddle.v1.JobOptions.tags.
-const tagsField = 7
+// These are the numbers of the fields tags and started_by of heddle.v1.JobOptions.
+const (
+	tagsField      = 7
+	startedByField = 10
+)
 
 // Tags yields the tags in encoded heddle.v1.JobOptions. It decodes nothing else, since every new job comes through here.
-func Tags(opts []byte) iter.Seq[[]byte] {
+func Tags(opts []byte) iter.Seq[[]byte] { return valuesOfField(opts, tagsField) }
+
+// StarterOf returns the run that encoded heddle.v1.JobOptions name as the starter of their own, if they name one.
+func StarterOf(opts []byte) (starter uid.Workflow, found bool) {
+	for value := range valuesOfField(opts, startedByField) {
+		found = copy(starter[:], value) == len(starter)
+	}
+	return starter, found
+}
+
+// StarterField returns the encoded field by which options name a starter.
+func StarterField(starter uid.Workflow) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(nil, startedByField, protowire.BytesType), starter[:])
+}
+
+// valuesOfField yields the values of a field of text or bytes in an encoded message.
+func valuesOfField(opts []byte, wanted protowire.Number) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := opts; len(rest) > 0; {
 			field, wireType, headerLen := protowire.ConsumeTag(rest)
@@ -23,9 +44,9 @@ func Tags(opts []byte) iter.Seq[[]byte] {
 			if valueLen < 0 {
 				return
 			}
-			if field == tagsField && wireType == protowire.BytesType {
-				tag, _ := protowire.ConsumeBytes(rest[headerLen:])
-				if !yield(tag) {
+			if field == wanted && wireType == protowire.BytesType {
+				value, _ := protowire.ConsumeBytes(rest[headerLen:])
+				if !yield(value) {
 					return
 				}
 			}
@@ -42,4 +63,10 @@ func TagHash(tag []byte, ofWorkflow bool) int64 {
 		return int64(binary.BigEndian.Uint64(sum[8:]))
 	}
 	return int64(binary.BigEndian.Uint64(sum[:]))
+}
+
+// StarterHash returns what stands in the table tags for the runs that one run has started.
+func StarterHash(starter uid.Workflow) int64 {
+	sum := sha256.Sum256(starter[:])
+	return int64(binary.BigEndian.Uint64(sum[16:]))
 }

@@ -42,13 +42,19 @@ func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKey
 		return nil, err
 	}
 	defer done()
-	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
+	f, err := v.newKeysFilter(ctx, req.GetFilter())
 	if err != nil {
 		return nil, err
 	}
 	found, err := v.findJobs(ctx, f, req.GetPageToken(), int(size))
 	if err != nil {
 		return nil, fmt.Errorf("find jobs: %w", err)
+	}
+	if f.openAt != nil {
+		found.rows, err = v.filterRepeatable(ctx, found.rows, *f.openAt)
+		if err != nil {
+			return nil, fmt.Errorf("find where runs come from: %w", err)
+		}
 	}
 	work, err := v.readIdempotencyKeys(ctx, f, found)
 	if err != nil {
@@ -77,7 +83,7 @@ func (v *Views) readIdempotencyKeys(ctx context.Context, f *jobFilter, found *fo
 	if err != nil {
 		return nil, err
 	}
-	reader := &stepKeyReader{v: v, cutOffs: cut, orders: map[int32]*callOrder{}}
+	reader := &stepKeyReader{v: v, cutOffs: cut, orders: map[int32]*callOrder{}, listsOpenFlows: f.openAt != nil}
 	var all []*heddlev1.KeyedWork
 	for i, job := range jobs {
 		if len(all) >= maxKeysOnPage || i > 0 && time.Since(f.deadline) > paging.Budget {
@@ -118,6 +124,8 @@ type stepKeyReader struct {
 	v       *Views
 	cutOffs cutOffs
 	orders  map[int32]*callOrder // by route
+	// listsOpenFlows gives each open flow an entry for its next step. After a restore, it may have run that step before.
+	listsOpenFlows bool
 }
 
 // keysOf returns the keys of a job and its steps. The function of a flow never sees the flow's own key, and a wait has no handler.
@@ -177,7 +185,7 @@ func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *jobRow, key idempot
 	succeeded := dag.Outcome(row.Outcome) == dag.Succeeded && row.StartedAt.Valid
 	wentOn := row.Flags&(tables.FlagParked|tables.FlagCutOff|tables.FlagStopping) == tables.FlagParked
 	mayLackStep := (isOneMissing || lostAtEnd) && !succeeded && !wentOn
-	if !mayLackStep {
+	if goesOn := r.listsOpenFlows && row.State != tables.StateEnded; !mayLackStep && !goesOn {
 		return keys, nil
 	}
 	if r.orders[row.Route] == nil {
@@ -186,7 +194,9 @@ func (r *stepKeyReader) keysOfFlow(ctx context.Context, row *jobRow, key idempot
 			return nil, err
 		}
 	}
-	return append(keys, steps.guessNext(r.orders[row.Route])), nil
+	next := steps.guessNext(r.orders[row.Route])
+	next.cutOff = mayLackStep
+	return append(keys, next), nil
 }
 
 func (r *stepKeyReader) readFlowSteps(ctx context.Context, row *jobRow, key idempotency.Key) (*flowSteps, error) {

@@ -30,6 +30,9 @@ type operationCounts struct {
 	workflows  int64 // workflows of the changed jobs; lone jobs have none
 	openMarks  int64 // open marks that a delete would remove
 	more       bool  // the count has stopped early, so the numbers are lower bounds
+
+	taggedWorkflows int64  // workflows that it would take because of their own tag
+	runs            runSet // the runs of the selected jobs
 }
 
 // CountOperation counts the jobs that an operation would change, and their workflows. It asks the
@@ -47,7 +50,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
-	return &heddlev1.OperationServiceCountResponse{
+	res := &heddlev1.OperationServiceCountResponse{
 		Jobs:       counts.jobs,
 		Workflows:  counts.workflows,
 		More:       counts.more,
@@ -56,7 +59,13 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		PassedOver: counts.passedOver,
 		Repeats:    check.plan.TotalRepeats(),
 		Notes:      check.plan.Notes(),
-	}, nil
+
+		TaggedWorkflows: counts.taggedWorkflows,
+	}
+	if action := req.GetAction(); !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
+		err = v.addStartedRuns(ctx, action, frozen, counts.runs, res)
+	}
+	return res, err
 }
 
 // CountSelected counts the jobs that an operation will look at, whether it changes them or not.
@@ -71,10 +80,11 @@ func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, froze
 func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection, check *dryRun) (operationCounts, error) {
 	action := req.GetAction()
 	until := time.Now().Add(countBudget)
-	var counts operationCounts
+	counts := operationCounts{runs: runSet{}}
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
 	var loneFlows []uid.Workflow
 	add := func(rows []jobRow) error {
+		_ = counts.runs.addRunsOf(rows) // it never fails
 		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
 			rest, err := withoutCleanup(ctx, v.readDB, rows, req.GetCancelledNode())
 			if err != nil {
@@ -110,7 +120,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		err = v.forEachSelectedByID(ctx, action, sel.GetIds(), add)
 		counts.passedOver = int64(len(sel.GetIds())) - counts.jobs
 	} else {
-		counts.more, err = v.forEachMatching(ctx, sel.GetFilter(), until, add)
+		counts.taggedWorkflows, counts.more, err = v.forEachSelectedByFilter(ctx, action, sel, until, add)
 		counts.passedOver += counts.spared
 	}
 	if err == nil && sel.GetWholeFlows() {

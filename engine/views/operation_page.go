@@ -76,13 +76,25 @@ func (v *Views) pageOfSelection(ctx context.Context, op *RunningOperation) (*mod
 	if len(op.Request.GetSelection().GetIds()) > 0 {
 		return v.pageOfIDs(ctx, op)
 	}
-	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: op.Request.GetSelection().GetFilter()})
+	if op.isAtTaggedWorkflows() {
+		return v.pageOfTaggedWorkflows(ctx, op)
+	}
+	token := op.Cursor
+	if token == jobsCursor {
+		token = ""
+	}
+	return v.pageOfFilter(ctx, op, op.Request.GetSelection().GetFilter(), token)
+}
+
+// pageOfFilter returns those jobs from a token on that matched a filter when an operation started.
+func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *heddlev1.JobFilter, token string) (*model.OperationPage, error) {
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
 	if err != nil {
 		return nil, err
 	}
 	f.arrivedBy = &op.StartedAt
 	op.filter = f
-	found, err := v.findJobs(ctx, f, op.Cursor, op.pageSize())
+	found, err := v.findJobs(ctx, f, token, op.pageSize())
 	if err != nil {
 		return nil, err
 	}

@@ -81,7 +81,12 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 		if err := proto.Unmarshal(r.Opts, job.Options); err != nil {
 			return nil, fmt.Errorf("options of job %s: %w", job.Id, err)
 		}
-		job.Options.KeyStamp = nil // clients submit these options again, also to engines that refuse the field
+		if starter, found := tables.StarterOf(r.Opts); found {
+			job.StartedBy = starter.String()
+		}
+		// Clients submit these options again, also to engines that refuse the two fields.
+		job.Options.KeyStamp = nil
+		job.Options.StartedBy = nil
 		if proto.Size(job.Options) == 0 {
 			job.Options = nil
 		}

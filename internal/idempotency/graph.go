@@ -45,6 +45,14 @@ func (k Key) Sequence(into, before int32) Scope {
 // CallNodes returns the keys of a graph that begins with the node of the call k.
 func (k Key) CallNodes(nodes []Node) []Key { return keysOf(Scope{}, &k, nodes) }
 
+// RunNodes returns the keys of the nodes of a new run whose key is k. A lone job has that key itself.
+func (k Key) RunNodes(nodes []Node, isLone bool) []Key {
+	if isLone {
+		return []Key{k}
+	}
+	return Scope{key: k}.Nodes(nodes)
+}
+
 // Nodes returns the keys of a graph that is added in the scope.
 func (s Scope) Nodes(nodes []Node) []Key { return keysOf(s, nil, nodes) }
 

@@ -9,6 +9,7 @@ import (
 	"crypto/subtle"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -53,6 +54,12 @@ func (k Key) Step(name string) Key { return k.derive("step", name) }
 
 // NextRun returns the key of the run that Again starts from the flow k.
 func (k Key) NextRun() Key { return k.derive("again") }
+
+// OfTime returns the key of the run that a schedule starts for one of its times. created is when the schedule was first
+// stored, so one that is deleted and made anew does other work.
+func OfTime(schedule string, created, at time.Time) Key {
+	return Key{}.derive("time", strconv.FormatInt(created.UnixMicro(), 10), strconv.FormatInt(at.UnixMicro(), 10), schedule)
+}
 
 // History is what a flow has forgotten.
 type History struct {

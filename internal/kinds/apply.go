@@ -53,6 +53,7 @@ func mergeOptions(defaults, own *heddlev1.JobOptions) *heddlev1.JobOptions {
 		Headers:          headers,
 		Tags:             combine(defaults.GetTags(), own.GetTags()),
 		KeyStamp:         own.GetKeyStamp(),
+		StartedBy:        own.GetStartedBy(),
 	}
 }
 

@@ -51,7 +51,7 @@ func TestApply(t *testing.T) {
 
 // Apply copies field by field, so it would drop a new one.
 func TestApplyKnowsAllFields(t *testing.T) {
-	for message, known := range map[proto.Message]int{&heddlev1.JobSpec{}: 10, &heddlev1.JobOptions{}: 9, &heddlev1.RetryPolicy{}: 7, &heddlev1.KindDefaults{}: 11} {
+	for message, known := range map[proto.Message]int{&heddlev1.JobSpec{}: 10, &heddlev1.JobOptions{}: 10, &heddlev1.RetryPolicy{}: 7, &heddlev1.KindDefaults{}: 11} {
 		if descriptor := message.ProtoReflect().Descriptor(); descriptor.Fields().Len() != known {
 			t.Errorf("%s has a new field; add it to Apply and Describe", descriptor.Name())
 		}

@@ -42,6 +42,7 @@ func (s suffix) Decode(_ context.Context, encoded []byte) ([]byte, error) {
 var inClear = map[string]string{
 	"FlowState.published_sum":              "a hash of the stored form",
 	"JobOptions.key_stamp":                 "made of ids and names",
+	"JobOptions.started_by":                "an id",
 	"LogChunk.lines":                       "logs stay in clear",
 	"StoredLine.text":                      "logs stay in clear",
 	"MosaicResponse.states":                "states of jobs",

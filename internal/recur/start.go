@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/idempotency"
 )
 
 // Stamp tells the work of a run its times. lastRan is the newest earlier time that ran;
@@ -21,6 +22,9 @@ func (r *Rules) Stamp(work *heddlev1.Submission, at, lastRan time.Time) {
 	}
 	times.Put(work.Headers)
 }
+
+// KeyOf returns the idempotency key of the run for a time. A triggered run is other work, and must not get it.
+func (r *Rules) KeyOf(at time.Time) idempotency.Key { return idempotency.OfTime(r.name, r.created, at) }
 
 // StartBy returns when the first job of the run for a time of the clock must have begun;
 // zero: there is no limit. The jitter and a delay that the work asks for are not lateness.

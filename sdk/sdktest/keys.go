@@ -22,6 +22,21 @@ func (r *Run) stampKeys(first dag.ID, keys []idempotency.Key) {
 	}
 }
 
+// stampRun gives the jobs of a new run, none of which has begun, the keys that follow from the key of the run.
+func (r *Run) stampRun(key idempotency.Key, work *heddlev1.Submission) {
+	nodes := keyNodes(work.GetGraph())
+	for i := range nodes {
+		nodes[i].Container = -nodes[i].Container // as in a graph that is added
+	}
+	r.stampKeys(1, key.RunNodes(nodes, r.lone))
+}
+
+// keyOfCall returns the idempotency key of a stored call of a flow.
+func (r *Run) keyOfCall(id dag.ID, place int32) idempotency.Key {
+	f := r.jobs[id].flow
+	return r.keyOf(id).Call(f.history, f.calls[place].GetName())
+}
+
 // callKeys returns the keys of the nodes that a flow is about to add for a call.
 func (r *Run) callKeys(id dag.ID, c *heddlev1.Call, add *heddlev1.CallNodes) []idempotency.Key {
 	call, nodes := r.keyOf(id).Call(r.jobs[id].flow.history, c.GetName()), keyNodes(add.GetGraph())

@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 )
@@ -100,7 +101,7 @@ func (e *Engine) deliverOutbox() {
 func (e *Engine) deliverOne(d *delivery) (address string, err error) {
 	switch {
 	case d.GetChild() != nil:
-		return d.sender.detach(d.GetChild())
+		return d.sender.detach(d.GetChild(), d.sender.keyOfCall(d.node, d.GetPlace()))
 	case d.GetToParent():
 		return "", fmt.Errorf("%w: %s", heddle.ErrNotFound, flow.NoParentText)
 	}
@@ -114,8 +115,8 @@ func (e *Engine) deliverOne(d *delivery) (address string, err error) {
 	return flow.Address(m.run.ID(), int32(m.node)), nil
 }
 
-// detach starts a child of the run as a run of its own, and returns its id.
-func (r *Run) detach(child *heddlev1.Submission) (string, error) {
+// detach starts a child of the run as a run of its own, and returns its id. key is that of its call.
+func (r *Run) detach(child *heddlev1.Submission, key idempotency.Key) (string, error) {
 	if err := r.e.kinds.applyTo(child, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
 		return "", err
 	}
@@ -129,6 +130,9 @@ func (r *Run) detach(child *heddlev1.Submission) (string, error) {
 	run, err := r.e.accept(child)
 	if err != nil {
 		return "", err
+	}
+	if run.ID() == child.GetId() { // otherwise it has joined the holder of its unique key
+		run.stampRun(key, child)
 	}
 	return run.ID(), nil
 }

@@ -178,6 +178,7 @@ func (s *Schedule) start(at time.Time) {
 	if r.ID() != work.GetId() { // it has joined the holder of its unique key
 		return
 	}
+	r.stampRun(s.rules.KeyOf(at), s.definition.GetWork())
 	s.runs, s.times = append(s.runs, r), append(s.times, at)
 	if by := s.rules.StartBy(at, work); !by.IsZero() {
 		s.timely = append(s.timely, timelyRun{r, by})

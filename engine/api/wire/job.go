@@ -129,8 +129,9 @@ func convertOptions(options *heddlev1.JobOptions, defaults *jobDefaults, out *mo
 	if err := CheckKnownFields(options); err != nil {
 		return err
 	}
-	// A client may have copied these options from a lease. The new job must not get that job's idempotency key.
+	// A client may have copied these options from a lease. The new job must not get that job's idempotency key or its starter.
 	options.KeyStamp = nil
+	options.StartedBy = nil
 	if policy := options.GetRetry(); policy != nil {
 		if err := checkRetry(policy); err != nil {
 			return Within("retry", err)

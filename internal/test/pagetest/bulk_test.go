@@ -270,3 +270,27 @@ func TestAllOfAnUnknownBatch(t *testing.T) {
 		t.Errorf("%d jobs are left, want the one in no batch", n)
 	}
 }
+
+// A tag stands for the workflows that have it too, and the question names the runs that these have started.
+func TestCancelAndDeleteAllWithATag(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	wf := heddle.NewWorkflow("welcome", heddle.WorkflowOptions{Tags: []string{"ada"}})
+	wf.Add(charge.Job(1, heddle.JobOptions{Delay: time.Hour}))
+	tagged := s.submit(wf)
+	follower, err := s.client.SubmitAfter(t.Context(), charge.Job(2), tagged.ID())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	p := open(t, s.url, "/jobs?q=tag:ada", wide)
+	p.click("Cancel all with this tag")
+	p.sees("This includes 1 workflow with that tag.", "This leaves out 1 run that these have started: "+follower.ID())
+	p.agree("Cancel 1 job?")
+	s.ended(tagged, heddle.Cancelled)
+
+	p.visit("/workflows?tag=ada")
+	p.click("Delete all with this tag")
+	p.agree("Delete 1 job and 1 workflow?")
+	await.Until(t, "the workflow is gone", func() bool { return s.count(`select count(*) from heddle.workflows where id = $1`, tagged.ID()) == 0 })
+}

@@ -26,14 +26,18 @@ var (
 
 // TestEverythingAtOnce uses keys, limits, schedules, waits, steps, flows and growing graphs together, on two replicas, while it
 // cancels, retries, pauses and restarts as a seed says. The seed does not decide what happens first.
-// Afterwards it searches what the engines have written for the marked payloads.
+// Afterwards it searches what the engines have written for the marked payloads, and erases two customers.
 func TestEverythingAtOnce(t *testing.T) {
 	t.Parallel()
 	t.Run("plain", func(t *testing.T) {
-		playFair(t).wantAllMarkers()
+		f := playFair(t)
+		f.wantAllMarkers()
+		f.eraseCustomers()
 	})
 	t.Run("encrypted", func(t *testing.T) {
-		playFair(t, encryption(t, "one", "one")).wantNoMarker()
+		f := playFair(t, encryption(t, "one", "one"))
+		f.wantNoMarker()
+		f.eraseCustomers()
 	})
 }
 
@@ -41,6 +45,7 @@ func playFair(t *testing.T, codecs ...heddle.Codec) *fair {
 	t.Parallel()
 	f := openFair(t, codecs)
 	finishMarkedWork := f.startMarkedWork()
+	f.startCustomers()
 	moves := *everythingMoves
 	if moves == 0 {
 		moves = rounds.Of(150, 1000)
@@ -78,6 +83,7 @@ type fair struct {
 	runs    []*booking
 	byID    map[string]*booking
 	tally   tally
+	effects effectLedger // of the customers' work
 }
 
 // booking is a run that the engine has accepted.

@@ -227,7 +227,7 @@ func TestExportedKeysAreThoseThatHandlersSaw(t *testing.T) {
 			s.ends(s.submit(s.flow.Job(3)), heddle.Succeeded)
 			filter := s.flowsOfScene()
 			filter.OpenAt = timestamppb.New(backup)
-			shownAs(s.t, "keys", s.exported(b, filter), "pay1")
+			shownAs(s.t, "keys", s.exported(b, filter), "pay1 unseen(pay)?") // the open flow is listed, although it has stored no step
 			shownAs(s.t, "listed", len(s.found(heddle.JobFilter{Kind: filter.GetKind(), OpenAt: backup})), "2")
 		},
 	})

@@ -339,7 +339,7 @@ func TestSQLKnowsTheFieldsOfTheAPI(t *testing.T) {
 		ask(m.Name(), &known)
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
-			if f.Name() == "key_stamp" || f.Name() == "reach" { // only the engine sets these
+			if f.Name() == "key_stamp" || f.Name() == "started_by" || f.Name() == "reach" { // only the engine sets these
 				continue
 			}
 			shape, list := strings.CutPrefix(known[f.JSONName()], "[]")

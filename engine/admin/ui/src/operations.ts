@@ -7,6 +7,7 @@ import { amendToast, toast } from "./components/toast.tsx";
 import { number, plural } from "./format.ts";
 import type { Action as Bulk, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
+import { startedNotes } from "./plan.ts";
 import { href } from "./router.ts";
 import { call, explain } from "./rpc.ts";
 import { uuidv7 } from "./uuid.ts";
@@ -83,6 +84,8 @@ const FIRST = 10;
 /** What an action would change, as the engine counts it. */
 export interface Extent {
   jobs: number;
+  /** Workflows that it takes because of their own tag. */
+  tagged: number;
   /** Jobs that a cancel leaves alone without force. */
   spared: number;
   /** "211 jobs"; of a deletion "211 jobs and 1 workflow", since it removes workflows as a whole. */
@@ -113,9 +116,11 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   const [jobs, workflows] = [Number(counted.jobs ?? 0), Number(counted.workflows ?? 0)];
   const some = (n: number, word: string): string => plural(n, word).replace(" ", counted.more ? "+ " : " ");
   const deletes = action === "ACTION_DELETE";
+  const tagged = Number(counted.taggedWorkflows ?? 0);
   return {
     jobs,
-    notes: counted.notes ?? [],
+    tagged,
+    notes: [...(tagged > 0 ? [`This includes ${some(tagged, "workflow")} with that tag.`] : []), ...(counted.notes ?? []), ...startedNotes(counted.startedRuns)],
     spared: Number(counted.spared ?? 0),
     warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} with an open mark, which may have left work behind. ` : "",
     text: some(jobs, words[action].flows || findsFlows(selection.filter) ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${some(workflows, "workflow")}` : ""),
@@ -134,13 +139,19 @@ export async function startBulk(action: Bulk, chosen: Selection, known: Known = 
   const w = words[action];
   try {
     const deletes = action === "ACTION_DELETE";
-    const selection = deletes && (await deletesWholeFlows()) ? { ...chosen, wholeFlows: true } : chosen;
+    const selection = deletes && (await deletesWholeFlows()) ? { ...chosen, wholeFlows: true } : { ...chosen };
+    if (chosen.filter?.tag && (deletes || action === "ACTION_CANCEL")) selection.taggedWorkflows = true;
     const fromCall = action === "ACTION_RETRY_FROM" ? known.call || (await askForCall(selection.filter?.at)) : undefined;
     if (fromCall === "") return false;
     const from = fromCall ? { fromCall } : {};
-    const extent = await extentOf(action, selection, from);
-    const { jobs, spared, text, typed, warning, notes } = extent;
-    if (jobs + spared === 0) {
+    const extent = await extentOf(action, selection, from).catch(async (e: unknown) => {
+      if (!selection.taggedWorkflows || !/selection has a field|taggedWorkflows/.test(explain(e))) throw e;
+      delete selection.taggedWorkflows; // the leader is of an earlier release
+      const ofJobs = await extentOf(action, selection, from);
+      return { ...ofJobs, notes: ["Workflows that have the tag stay until all engines are upgraded.", ...ofJobs.notes] };
+    });
+    const { jobs, tagged, spared, text, typed, warning, notes } = extent;
+    if (jobs + tagged + spared === 0) {
       const why = notes.join(" ") || w.nothing;
       toast(`There is nothing to ${w.flows ? "do" : w.verb.toLowerCase()} among these jobs${why ? `: ${why}` : ""}`, "error");
       return false;

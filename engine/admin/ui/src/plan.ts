@@ -1,11 +1,21 @@
 // What a command would do, as the engine says. Buttons and questions ask it, so that they promise nothing else.
-import type { Plan, PlannedCommand } from "./gen/api.ts";
+import { plural } from "./format.ts";
+import type { Plan, PlannedCommand, StartedRun, StartedRuns } from "./gen/api.ts";
 import { call } from "./rpc.ts";
 
 /** The plans of at most 10 commands, in their order. */
 export async function plansOf(commands: PlannedCommand[], signal?: AbortSignal): Promise<Plan[]> {
   const answer = await call("OperationService/Plan", { commands }, signal);
-  return answer.plans ?? [];
+  return (answer.plans ?? []).map((p) => (p.startedRuns ? { ...p, notes: [...(p.notes ?? []), ...startedNotes(p.startedRuns)] } : p));
+}
+
+/** Names the runs that a cancel or a deletion leaves behind, and says how to include them. */
+export function startedNotes({ runs = [], more }: StartedRuns = {}): string[] {
+  const named = (r: StartedRun): string => `${r.id} (${r.kind}${r.unique ? `; others may share it under the unique key "${r.unique}"` : ""})`;
+  return [
+    ...(runs.length > 0 ? [`This leaves out ${plural(runs.length, "run")} that these have started: ${runs.map(named).join(", ")}. To include one, search for its id, and do the same there.`] : []),
+    ...(more ? ["There was too much to look for all runs that these have started. To be sure, take fewer at a time."] : []),
+  ];
 }
 
 /** The plan of one command. */

@@ -526,7 +526,9 @@ type JobOptions struct {
 	Delay *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
 	// Only in a lease: what the idempotency key of a job that was not submitted is made from. See
 	// docs/protocol.md. The engine sets it, and ignores what a client sends.
-	KeyStamp      []byte `protobuf:"bytes,9,opt,name=key_stamp,json=keyStamp,proto3" json:"key_stamp,omitempty"`
+	KeyStamp []byte `protobuf:"bytes,9,opt,name=key_stamp,json=keyStamp,proto3" json:"key_stamp,omitempty"`
+	// Only in a lease: the 16 bytes of Job.started_by. The engine sets it, and ignores what a client sends.
+	StartedBy     []byte `protobuf:"bytes,10,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -620,6 +622,13 @@ func (x *JobOptions) GetDelay() *durationpb.Duration {
 func (x *JobOptions) GetKeyStamp() []byte {
 	if x != nil {
 		return x.KeyStamp
+	}
+	return nil
+}
+
+func (x *JobOptions) GetStartedBy() []byte {
+	if x != nil {
+		return x.StartedBy
 	}
 	return nil
 }
@@ -1791,7 +1800,9 @@ type Job struct {
 	// WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
 	LeftOut bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
-	Target        *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
+	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
+	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
+	StartedBy     string `protobuf:"bytes,80,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2146,6 +2157,13 @@ func (x *Job) GetTarget() *Target {
 		return x.Target
 	}
 	return nil
+}
+
+func (x *Job) GetStartedBy() string {
+	if x != nil {
+		return x.StartedBy
+	}
+	return ""
 }
 
 // Standing says where an open flow stands, and what it is waiting for.
@@ -2763,7 +2781,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x03max\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03max\x121\n" +
 	"\x06delays\x18\x06 \x03(\v2\x19.google.protobuf.DurationR\x06delays\x12\x1b\n" +
 	"\x06jitter\x18\a \x01(\x01H\x00R\x06jitter\x88\x01\x01B\t\n" +
-	"\a_jitter\"\x88\x04\n" +
+	"\a_jitter\"\xa7\x04\n" +
 	"\n" +
 	"JobOptions\x12,\n" +
 	"\x05retry\x18\x01 \x01(\v2\x16.heddle.v1.RetryPolicyR\x05retry\x123\n" +
@@ -2774,7 +2792,10 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\aheaders\x18\x06 \x03(\v2\".heddle.v1.JobOptions.HeadersEntryR\aheaders\x12\x12\n" +
 	"\x04tags\x18\a \x03(\tR\x04tags\x12/\n" +
 	"\x05delay\x18\b \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12\x1b\n" +
-	"\tkey_stamp\x18\t \x01(\fR\bkeyStamp\x1a:\n" +
+	"\tkey_stamp\x18\t \x01(\fR\bkeyStamp\x12\x1d\n" +
+	"\n" +
+	"started_by\x18\n" +
+	" \x01(\fR\tstartedBy\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x02\n" +
@@ -2861,7 +2882,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xfc\v\n" +
+	" \x01(\x03R\askipped\"\x9b\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2918,7 +2939,9 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\blive_run\x181 \x01(\tR\aliveRun\x12\x18\n" +
 	"\ahandled\x182 \x01(\bR\ahandled\x12\x19\n" +
 	"\bleft_out\x183 \x01(\bR\aleftOut\x12)\n" +
-	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\"\xd4\x01\n" +
+	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
+	"\n" +
+	"started_by\x18P \x01(\tR\tstartedBy\"\xd4\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +

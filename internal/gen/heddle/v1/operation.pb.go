@@ -108,9 +108,12 @@ type Selection struct {
 	// For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
 	// If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
 	// those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
-	WholeFlows    bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WholeFlows bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
+	// For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
+	// no other condition, such a workflow is cancelled as a whole.
+	TaggedWorkflows bool `protobuf:"varint,5,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Selection) Reset() {
@@ -167,6 +170,13 @@ func (x *Selection) GetAll() bool {
 func (x *Selection) GetWholeFlows() bool {
 	if x != nil {
 		return x.WholeFlows
+	}
+	return false
+}
+
+func (x *Selection) GetTaggedWorkflows() bool {
+	if x != nil {
+		return x.TaggedWorkflows
 	}
 	return false
 }
@@ -499,7 +509,11 @@ type OperationServiceCountResponse struct {
 	// As in Plan.
 	Repeats int64 `protobuf:"varint,7,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// Jobs that match, and that it would leave alone. They include the spared ones.
-	PassedOver    int64 `protobuf:"varint,8,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
+	PassedOver int64 `protobuf:"varint,8,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
+	// How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs.
+	TaggedWorkflows int64 `protobuf:"varint,20,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
+	// For cancel and delete.
+	StartedRuns   *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -590,6 +604,148 @@ func (x *OperationServiceCountResponse) GetPassedOver() int64 {
 	return 0
 }
 
+func (x *OperationServiceCountResponse) GetTaggedWorkflows() int64 {
+	if x != nil {
+		return x.TaggedWorkflows
+	}
+	return 0
+}
+
+func (x *OperationServiceCountResponse) GetStartedRuns() *StartedRuns {
+	if x != nil {
+		return x.StartedRuns
+	}
+	return nil
+}
+
+// StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
+// or through others. For a cancel, they are only the open ones.
+type StartedRuns struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 200.
+	Runs []*StartedRun `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
+	// There may be others.
+	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartedRuns) Reset() {
+	*x = StartedRuns{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartedRuns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartedRuns) ProtoMessage() {}
+
+func (x *StartedRuns) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartedRuns.ProtoReflect.Descriptor instead.
+func (*StartedRuns) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StartedRuns) GetRuns() []*StartedRun {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *StartedRuns) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+type StartedRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For a flow, the id of its live run.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The kind of its first job.
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Its unique key. If it has one, others may have joined it or sent messages to it.
+	Unique string `protobuf:"bytes,3,opt,name=unique,proto3" json:"unique,omitempty"`
+	// It has not ended.
+	Open          bool `protobuf:"varint,4,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartedRun) Reset() {
+	*x = StartedRun{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartedRun) ProtoMessage() {}
+
+func (x *StartedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartedRun.ProtoReflect.Descriptor instead.
+func (*StartedRun) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *StartedRun) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StartedRun) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *StartedRun) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
+}
+
+func (x *StartedRun) GetOpen() bool {
+	if x != nil {
+		return x.Open
+	}
+	return false
+}
+
 type OperationServiceStartRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// UUIDv7 chosen by the caller. A second call with the same id starts nothing.
@@ -618,7 +774,7 @@ type OperationServiceStartRequest struct {
 
 func (x *OperationServiceStartRequest) Reset() {
 	*x = OperationServiceStartRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	mi := &file_heddle_v1_operation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +786,7 @@ func (x *OperationServiceStartRequest) String() string {
 func (*OperationServiceStartRequest) ProtoMessage() {}
 
 func (x *OperationServiceStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	mi := &file_heddle_v1_operation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +799,7 @@ func (x *OperationServiceStartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStartRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceStartRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{4}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *OperationServiceStartRequest) GetId() string {
@@ -732,7 +888,7 @@ type OperationServiceStartResponse struct {
 
 func (x *OperationServiceStartResponse) Reset() {
 	*x = OperationServiceStartResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	mi := &file_heddle_v1_operation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +900,7 @@ func (x *OperationServiceStartResponse) String() string {
 func (*OperationServiceStartResponse) ProtoMessage() {}
 
 func (x *OperationServiceStartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	mi := &file_heddle_v1_operation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +913,7 @@ func (x *OperationServiceStartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStartResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceStartResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OperationServiceStartResponse) GetOperation() *Operation {
@@ -776,7 +932,7 @@ type OperationServiceGetRequest struct {
 
 func (x *OperationServiceGetRequest) Reset() {
 	*x = OperationServiceGetRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[6]
+	mi := &file_heddle_v1_operation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +944,7 @@ func (x *OperationServiceGetRequest) String() string {
 func (*OperationServiceGetRequest) ProtoMessage() {}
 
 func (x *OperationServiceGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[6]
+	mi := &file_heddle_v1_operation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +957,7 @@ func (x *OperationServiceGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceGetRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceGetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OperationServiceGetRequest) GetId() string {
@@ -820,7 +976,7 @@ type OperationServiceGetResponse struct {
 
 func (x *OperationServiceGetResponse) Reset() {
 	*x = OperationServiceGetResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[7]
+	mi := &file_heddle_v1_operation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +988,7 @@ func (x *OperationServiceGetResponse) String() string {
 func (*OperationServiceGetResponse) ProtoMessage() {}
 
 func (x *OperationServiceGetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[7]
+	mi := &file_heddle_v1_operation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +1001,7 @@ func (x *OperationServiceGetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceGetResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceGetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *OperationServiceGetResponse) GetOperation() *Operation {
@@ -867,7 +1023,7 @@ type OperationServiceListRequest struct {
 
 func (x *OperationServiceListRequest) Reset() {
 	*x = OperationServiceListRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[8]
+	mi := &file_heddle_v1_operation_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +1035,7 @@ func (x *OperationServiceListRequest) String() string {
 func (*OperationServiceListRequest) ProtoMessage() {}
 
 func (x *OperationServiceListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[8]
+	mi := &file_heddle_v1_operation_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +1048,7 @@ func (x *OperationServiceListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceListRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *OperationServiceListRequest) GetRunning() bool {
@@ -926,7 +1082,7 @@ type OperationServiceListResponse struct {
 
 func (x *OperationServiceListResponse) Reset() {
 	*x = OperationServiceListResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[9]
+	mi := &file_heddle_v1_operation_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1094,7 @@ func (x *OperationServiceListResponse) String() string {
 func (*OperationServiceListResponse) ProtoMessage() {}
 
 func (x *OperationServiceListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[9]
+	mi := &file_heddle_v1_operation_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1107,7 @@ func (x *OperationServiceListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceListResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OperationServiceListResponse) GetOperations() []*Operation {
@@ -977,7 +1133,7 @@ type OperationServiceStopRequest struct {
 
 func (x *OperationServiceStopRequest) Reset() {
 	*x = OperationServiceStopRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[10]
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1145,7 @@ func (x *OperationServiceStopRequest) String() string {
 func (*OperationServiceStopRequest) ProtoMessage() {}
 
 func (x *OperationServiceStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[10]
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1158,7 @@ func (x *OperationServiceStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStopRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceStopRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OperationServiceStopRequest) GetId() string {
@@ -1020,7 +1176,7 @@ type OperationServiceStopResponse struct {
 
 func (x *OperationServiceStopResponse) Reset() {
 	*x = OperationServiceStopResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[11]
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1188,7 @@ func (x *OperationServiceStopResponse) String() string {
 func (*OperationServiceStopResponse) ProtoMessage() {}
 
 func (x *OperationServiceStopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[11]
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1201,7 @@ func (x *OperationServiceStopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStopResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{13}
 }
 
 type OperationServicePlanRequest struct {
@@ -1058,7 +1214,7 @@ type OperationServicePlanRequest struct {
 
 func (x *OperationServicePlanRequest) Reset() {
 	*x = OperationServicePlanRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1226,7 @@ func (x *OperationServicePlanRequest) String() string {
 func (*OperationServicePlanRequest) ProtoMessage() {}
 
 func (x *OperationServicePlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1239,7 @@ func (x *OperationServicePlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServicePlanRequest.ProtoReflect.Descriptor instead.
 func (*OperationServicePlanRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OperationServicePlanRequest) GetCommands() []*PlannedCommand {
@@ -1112,7 +1268,7 @@ type PlannedCommand struct {
 
 func (x *PlannedCommand) Reset() {
 	*x = PlannedCommand{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1280,7 @@ func (x *PlannedCommand) String() string {
 func (*PlannedCommand) ProtoMessage() {}
 
 func (x *PlannedCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1293,7 @@ func (x *PlannedCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCommand.ProtoReflect.Descriptor instead.
 func (*PlannedCommand) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PlannedCommand) GetCommand() isPlannedCommand_Command {
@@ -1266,7 +1422,7 @@ type OperationServicePlanResponse struct {
 
 func (x *OperationServicePlanResponse) Reset() {
 	*x = OperationServicePlanResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	mi := &file_heddle_v1_operation_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1434,7 @@ func (x *OperationServicePlanResponse) String() string {
 func (*OperationServicePlanResponse) ProtoMessage() {}
 
 func (x *OperationServicePlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	mi := &file_heddle_v1_operation_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1447,7 @@ func (x *OperationServicePlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServicePlanResponse.ProtoReflect.Descriptor instead.
 func (*OperationServicePlanResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *OperationServicePlanResponse) GetPlans() []*Plan {
@@ -1312,14 +1468,16 @@ type Plan struct {
 	// What else to know before the command, in sentences, as in OperationServiceCountResponse.
 	Notes []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
 	// How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any.
-	Repeats       int64 `protobuf:"varint,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Repeats int64 `protobuf:"varint,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// For the cancel of a whole run, and for delete.
+	StartedRuns   *StartedRuns `protobuf:"bytes,20,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	mi := &file_heddle_v1_operation_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1489,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	mi := &file_heddle_v1_operation_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1502,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Plan) GetRefused() string {
@@ -1382,17 +1540,25 @@ func (x *Plan) GetRepeats() int64 {
 	return 0
 }
 
+func (x *Plan) GetStartedRuns() *StartedRuns {
+	if x != nil {
+		return x.StartedRuns
+	}
+	return nil
+}
+
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"~\n" +
+	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\xa9\x01\n" +
 	"\tSelection\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12,\n" +
 	"\x06filter\x18\x02 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x10\n" +
 	"\x03all\x18\x03 \x01(\bR\x03all\x12\x1f\n" +
 	"\vwhole_flows\x18\x04 \x01(\bR\n" +
-	"wholeFlows\"\x84\x05\n" +
+	"wholeFlows\x12)\n" +
+	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\"\x84\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1429,7 +1595,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"downstream\x18\x05 \x01(\bR\n" +
 	"downstream\x12\x1b\n" +
 	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06signal\x18\a \x01(\tR\x06signal\"\xed\x01\n" +
+	"\x06signal\x18\a \x01(\tR\x06signal\"\xd3\x02\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -1440,7 +1606,18 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05notes\x18\x06 \x03(\tR\x05notes\x12\x18\n" +
 	"\arepeats\x18\a \x01(\x03R\arepeats\x12\x1f\n" +
 	"\vpassed_over\x18\b \x01(\x03R\n" +
-	"passedOver\"\xd4\x03\n" +
+	"passedOver\x12)\n" +
+	"\x10tagged_workflows\x18\x14 \x01(\x03R\x0ftaggedWorkflows\x129\n" +
+	"\fstarted_runs\x18\x15 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\"L\n" +
+	"\vStartedRuns\x12)\n" +
+	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.StartedRunR\x04runs\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\\\n" +
+	"\n" +
+	"StartedRun\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x12\n" +
+	"\x04open\x18\x04 \x01(\bR\x04open\"\xd4\x03\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1492,13 +1669,14 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMarkB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"x\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xb3\x01\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05notes\x18\x04 \x03(\tR\x05notes\x12\x18\n" +
-	"\arepeats\x18\x05 \x01(\x03R\arepeats*\xc1\x01\n" +
+	"\arepeats\x18\x05 \x01(\x03R\arepeats\x129\n" +
+	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -1530,76 +1708,81 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                           // 0: heddle.v1.Action
 	(*Selection)(nil),                     // 1: heddle.v1.Selection
 	(*Operation)(nil),                     // 2: heddle.v1.Operation
 	(*OperationServiceCountRequest)(nil),  // 3: heddle.v1.OperationServiceCountRequest
 	(*OperationServiceCountResponse)(nil), // 4: heddle.v1.OperationServiceCountResponse
-	(*OperationServiceStartRequest)(nil),  // 5: heddle.v1.OperationServiceStartRequest
-	(*OperationServiceStartResponse)(nil), // 6: heddle.v1.OperationServiceStartResponse
-	(*OperationServiceGetRequest)(nil),    // 7: heddle.v1.OperationServiceGetRequest
-	(*OperationServiceGetResponse)(nil),   // 8: heddle.v1.OperationServiceGetResponse
-	(*OperationServiceListRequest)(nil),   // 9: heddle.v1.OperationServiceListRequest
-	(*OperationServiceListResponse)(nil),  // 10: heddle.v1.OperationServiceListResponse
-	(*OperationServiceStopRequest)(nil),   // 11: heddle.v1.OperationServiceStopRequest
-	(*OperationServiceStopResponse)(nil),  // 12: heddle.v1.OperationServiceStopResponse
-	(*OperationServicePlanRequest)(nil),   // 13: heddle.v1.OperationServicePlanRequest
-	(*PlannedCommand)(nil),                // 14: heddle.v1.PlannedCommand
-	(*OperationServicePlanResponse)(nil),  // 15: heddle.v1.OperationServicePlanResponse
-	(*Plan)(nil),                          // 16: heddle.v1.Plan
-	nil,                                   // 17: heddle.v1.OperationServiceStartRequest.HeadersEntry
-	(*JobFilter)(nil),                     // 18: heddle.v1.JobFilter
-	(*timestamppb.Timestamp)(nil),         // 19: google.protobuf.Timestamp
-	(*CancelRequest)(nil),                 // 20: heddle.v1.CancelRequest
-	(*RetryRequest)(nil),                  // 21: heddle.v1.RetryRequest
-	(*DismissRequest)(nil),                // 22: heddle.v1.DismissRequest
-	(*DeleteRequest)(nil),                 // 23: heddle.v1.DeleteRequest
-	(*JobServiceRunNowRequest)(nil),       // 24: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRetryWithRequest)(nil),    // 25: heddle.v1.JobServiceRetryWithRequest
-	(*DismissMarkRequest)(nil),            // 26: heddle.v1.DismissMarkRequest
+	(*StartedRuns)(nil),                   // 5: heddle.v1.StartedRuns
+	(*StartedRun)(nil),                    // 6: heddle.v1.StartedRun
+	(*OperationServiceStartRequest)(nil),  // 7: heddle.v1.OperationServiceStartRequest
+	(*OperationServiceStartResponse)(nil), // 8: heddle.v1.OperationServiceStartResponse
+	(*OperationServiceGetRequest)(nil),    // 9: heddle.v1.OperationServiceGetRequest
+	(*OperationServiceGetResponse)(nil),   // 10: heddle.v1.OperationServiceGetResponse
+	(*OperationServiceListRequest)(nil),   // 11: heddle.v1.OperationServiceListRequest
+	(*OperationServiceListResponse)(nil),  // 12: heddle.v1.OperationServiceListResponse
+	(*OperationServiceStopRequest)(nil),   // 13: heddle.v1.OperationServiceStopRequest
+	(*OperationServiceStopResponse)(nil),  // 14: heddle.v1.OperationServiceStopResponse
+	(*OperationServicePlanRequest)(nil),   // 15: heddle.v1.OperationServicePlanRequest
+	(*PlannedCommand)(nil),                // 16: heddle.v1.PlannedCommand
+	(*OperationServicePlanResponse)(nil),  // 17: heddle.v1.OperationServicePlanResponse
+	(*Plan)(nil),                          // 18: heddle.v1.Plan
+	nil,                                   // 19: heddle.v1.OperationServiceStartRequest.HeadersEntry
+	(*JobFilter)(nil),                     // 20: heddle.v1.JobFilter
+	(*timestamppb.Timestamp)(nil),         // 21: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                 // 22: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                  // 23: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                // 24: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                 // 25: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),       // 26: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),    // 27: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),            // 28: heddle.v1.DismissMarkRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	18, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	20, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
 	0,  // 1: heddle.v1.Operation.action:type_name -> heddle.v1.Action
 	1,  // 2: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	19, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	19, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	21, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
 	1,  // 6: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
-	0,  // 7: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
-	1,  // 8: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
-	17, // 9: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
-	2,  // 10: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 11: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 12: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
-	14, // 13: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
-	20, // 14: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
-	21, // 15: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
-	22, // 16: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
-	23, // 17: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
-	24, // 18: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
-	25, // 19: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	26, // 20: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	16, // 21: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	3,  // 22: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	13, // 23: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	5,  // 24: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	7,  // 25: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	9,  // 26: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	11, // 27: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 28: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	15, // 29: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	6,  // 30: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	8,  // 31: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	10, // 32: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	12, // 33: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	28, // [28:34] is the sub-list for method output_type
-	22, // [22:28] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	5,  // 7: heddle.v1.OperationServiceCountResponse.started_runs:type_name -> heddle.v1.StartedRuns
+	6,  // 8: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
+	0,  // 9: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
+	1,  // 10: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
+	19, // 11: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
+	2,  // 12: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 13: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 14: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
+	16, // 15: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
+	22, // 16: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	23, // 17: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	24, // 18: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	25, // 19: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	26, // 20: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	27, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	28, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	18, // 23: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	5,  // 24: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
+	3,  // 25: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 26: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 27: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 28: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 29: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 30: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 31: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 32: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 33: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 34: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 35: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 36: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	31, // [31:37] is the sub-list for method output_type
+	25, // [25:31] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1609,7 +1792,7 @@ func file_heddle_v1_operation_proto_init() {
 	}
 	file_heddle_v1_queue_proto_init()
 	file_heddle_v1_workflow_proto_init()
-	file_heddle_v1_operation_proto_msgTypes[13].OneofWrappers = []any{
+	file_heddle_v1_operation_proto_msgTypes[15].OneofWrappers = []any{
 		(*PlannedCommand_Cancel)(nil),
 		(*PlannedCommand_Retry)(nil),
 		(*PlannedCommand_Dismiss)(nil),
@@ -1624,7 +1807,7 @@ func file_heddle_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1899,8 +1899,11 @@ type KeyedWork struct {
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	// The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
-	// If they have made none, step and idempotency_key are empty.
-	Guessed       bool `protobuf:"varint,10,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	// If they have made none, step and idempotency_key are empty. With open_at, every open flow has such an entry.
+	Guessed bool `protobuf:"varint,10,opt,name=guessed,proto3" json:"guessed,omitempty"`
+	// Set if this is a job of a schedule's time that has no run. created_at is that time, and job_id and state are not set.
+	// A flow has no idempotency_key.
+	Schedule      string `protobuf:"bytes,11,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2003,6 +2006,13 @@ func (x *KeyedWork) GetGuessed() bool {
 		return x.Guessed
 	}
 	return false
+}
+
+func (x *KeyedWork) GetSchedule() string {
+	if x != nil {
+		return x.Schedule
+	}
+	return ""
 }
 
 var File_heddle_v1_queue_proto protoreflect.FileDescriptor
@@ -2168,7 +2178,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
 	"\x16JobServiceKeysResponse\x12(\n" +
 	"\x04work\x18\x01 \x03(\v2\x14.heddle.v1.KeyedWorkR\x04work\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xde\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xfa\x02\n" +
 	"\tKeyedWork\x12'\n" +
 	"\x0fidempotency_key\x18\x01 \x01(\tR\x0eidempotencyKey\x12\x15\n" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12\x12\n" +
@@ -2182,7 +2192,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\vfinished_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12\x18\n" +
 	"\aguessed\x18\n" +
-	" \x01(\bR\aguessed2\x8f\x02\n" +
+	" \x01(\bR\aguessed\x12\x1a\n" +
+	"\bschedule\x18\v \x01(\tR\bschedule2\x8f\x02\n" +
 	"\fQueueService\x12T\n" +
 	"\x04List\x12\".heddle.v1.QueueServiceListRequest\x1a#.heddle.v1.QueueServiceListResponse\"\x03\x90\x02\x01\x12R\n" +
 	"\x05Pause\x12#.heddle.v1.QueueServicePauseRequest\x1a$.heddle.v1.QueueServicePauseResponse\x12U\n" +

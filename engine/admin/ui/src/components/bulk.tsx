@@ -43,6 +43,18 @@ function away(ticks: Ticks, list: Listed): string {
   return `, ${number(n)} of them ${whole ? "no longer in this list" : "not on this page"}`;
 }
 
+/** Cancels or deletes the jobs and the workflows with a tag. No list shows both, so they cannot be ticked together. */
+export function TagActions({ tag }: { tag: string }): JSX.Element | null {
+  if (!tag || !isOperator.value) return null;
+  return (
+    <>
+      {(["ACTION_CANCEL", "ACTION_DELETE"] as const).map((a) => (
+        <button key={a} type="button" class="danger" onClick={() => void startBulk(a, { filter: { tag } })}>{verb(a)} all with this tag</button>
+      ))}
+    </>
+  );
+}
+
 /** What can be done to the chosen jobs; stands below the list while there are any. */
 export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | null {
   const { ids, all, clear } = ticks;

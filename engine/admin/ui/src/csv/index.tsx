@@ -21,8 +21,8 @@ const ofJobs: [string, (j: Job) => string | undefined][] = [
 /** The columns of heddle export --keys. */
 const ofKeys: [string, (w: KeyedWork) => string | undefined][] = [
   ["idempotency_key", (w) => w.idempotencyKey], ["job", (w) => w.jobId], ["kind", (w) => w.kind], ["step", (w) => w.step], ["unique", (w) => w.unique],
-  ["state", (w) => stateName(w.state)], ["cut_off", (w) => String(w.cutOff ?? false)], ["guessed", (w) => String(w.guessed ?? false)],
-  ["created", (w) => w.createdAt], ["ended", (w) => w.finishedAt],
+  ["state", (w) => (w.schedule ? "" : stateName(w.state))], ["cut_off", (w) => String(w.cutOff ?? false)], ["guessed", (w) => String(w.guessed ?? false)],
+  ["created", (w) => w.createdAt], ["ended", (w) => w.finishedAt], ["schedule", (w) => w.schedule],
 ];
 
 /** Columns beyond which arguments with new fields stay in one cell. */

@@ -129,6 +129,8 @@ export interface JobOptions {
    * docs/protocol.md. The engine sets it, and ignores what a client sends.
    */
   keyStamp?: Bytes;
+  /** Only in a lease: the 16 bytes of Job.started_by. The engine sets it, and ignores what a client sends. */
+  startedBy?: Bytes;
 }
 
 /** JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService). */
@@ -427,6 +429,8 @@ export interface Job {
   leftOut?: boolean;
   /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
   target?: Target;
+  /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
+  startedBy?: string;
 }
 
 /** Standing says where an open flow stands, and what it is waiting for. */
@@ -964,9 +968,14 @@ export interface KeyedWork {
   finishedAt?: Timestamp;
   /**
    * The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
-   * If they have made none, step and idempotency_key are empty.
+   * If they have made none, step and idempotency_key are empty. With open_at, every open flow has such an entry.
    */
   guessed?: boolean;
+  /**
+   * Set if this is a job of a schedule's time that has no run. created_at is that time, and job_id and state are not set.
+   * A flow has no idempotency_key.
+   */
+  schedule?: string;
 }
 
 export interface GraphRequest {
@@ -3730,6 +3739,11 @@ export interface Selection {
    * those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
    */
   wholeFlows?: boolean;
+  /**
+   * For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
+   * no other condition, such a workflow is cancelled as a whole.
+   */
+  taggedWorkflows?: boolean;
 }
 
 export interface Operation {
@@ -3810,6 +3824,32 @@ export interface OperationServiceCountResponse {
   repeats?: Int64;
   /** Jobs that match, and that it would leave alone. They include the spared ones. */
   passedOver?: Int64;
+  /** How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs. */
+  taggedWorkflows?: Int64;
+  /** For cancel and delete. */
+  startedRuns?: StartedRuns;
+}
+
+/**
+ * StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
+ * or through others. For a cancel, they are only the open ones.
+ */
+export interface StartedRuns {
+  /** At most 200. */
+  runs?: StartedRun[];
+  /** There may be others. */
+  more?: boolean;
+}
+
+export interface StartedRun {
+  /** For a flow, the id of its live run. */
+  id?: string;
+  /** The kind of its first job. */
+  kind?: string;
+  /** Its unique key. If it has one, others may have joined it or sent messages to it. */
+  unique?: string;
+  /** It has not ended. */
+  open?: boolean;
 }
 
 export interface OperationServiceStartRequest {
@@ -3902,6 +3942,8 @@ export interface Plan {
   notes?: string[];
   /** How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any. */
   repeats?: Int64;
+  /** For the cancel of a whole run, and for delete. */
+  startedRuns?: StartedRuns;
 }
 
 export interface ProgressServiceGetRequest {

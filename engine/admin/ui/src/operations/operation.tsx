@@ -92,6 +92,7 @@ function Chosen({ of, o }: { of: Selection | undefined; o: Operation }): JSX.Ele
       <div class="row tokens">
         {state ? <span class="tag">state: {state.replaceAll(",", ", ")}</span> : null}
         {tokens.map((t) => <span key={t.name} class="tag">{t.name}: {t.value}</span>)}
+        {of?.taggedWorkflows ? <span>and the workflows with that tag</span> : null}
         {of?.all ? <span>all jobs</span> : null}
       </div>
       <a href={href("/jobs", { state, q: writeTokens(tokens) })}>{o.finishedAt ? "What matches this filter today" : "What matches this filter now"}</a>

@@ -260,6 +260,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
       {j.finishedAt ? <><dt>{j.dismissed ? "Dismissed" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}
       {j.releasedBy ? <><dt>Released by</dt><dd><a href={href(`/workflows/${j.workflowId}`, { sel: j.releasedBy })}>node {j.releasedBy}</a></dd></> : null}
       {limits.map(([name, d]) => <><dt>{name}</dt><dd>{duration(lengthOf(d))}</dd></>)}
+      {j.startedBy ? <><dt>Started by</dt><dd><a href={href(`/workflows/${j.startedBy}`)}>{j.startedBy}</a></dd></> : null}
       {o.tags?.length ? <><dt>Tags</dt><dd class="row">{o.tags.map((t) => <a key={t} class="tag" href={href("/jobs", { q: token("tag", t) })}>{t}</a>)}</dd></> : null}
       {Object.entries(o.headers ?? {}).map(([k, v]) => <><dt>{k}</dt><dd class="mono">{v}</dd></>)}
       <dt>Id</dt><dd class="mono">{j.id}</dd>

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { thisInstant } from "../clock.ts";
-import { BulkBar, listed, tickedOf } from "../components/bulk.tsx";
+import { BulkBar, listed, TagActions, tickedOf } from "../components/bulk.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Share } from "../components/progress.tsx";
@@ -78,6 +78,7 @@ export function JobsPage(): JSX.Element {
           </select>
         </label>
         {typeof filter === "string" ? null : <><Export name="jobs" from={{ jobs: filter }} /><Export name="keys" from={{ keysOf: filter }} /></>}
+        {typeof filter !== "string" && tokens.length === 1 && state === "" ? <TagActions tag={filter.tag ?? ""} /> : null}
       </div>
       {repeated ? <Notice kind="warn">{repeated}. The last one is used.</Notice> : null}
       {typeof filter === "string" ? <Notice kind="warn">{filter}</Notice> : by ? <Groups filter={filter} by={by} tokens={tokens} /> : <Jobs filter={filter} state={state} q={q} tokens={tokens} />}

@@ -1,4 +1,5 @@
 import type { JSX } from "preact";
+import { TagActions } from "../components/bulk.tsx";
 import { Fresh, Pager } from "../components/pager.tsx";
 import { Loading } from "../components/notice.tsx";
 import { Table } from "../components/table.tsx";
@@ -35,6 +36,7 @@ export function WorkflowsPage(): JSX.Element {
       <div class="row">
         <NameFilter value={name} label="Name, unique:order-7 or tag:urgent" set={(v) => setQuery({ ...asked(v), page: null })} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
+        {state === "" && name === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
         <Fresh list={list} word="workflow" />
       </div>
       <Loading of={list.read} wrong={wrong}>

@@ -199,7 +199,8 @@ type JobServiceClient interface {
 	// largest group first, within a budget.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
 	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
-	// it has not forgotten.
+	// it has not forgotten. With open_at, it lists what a restore of a backup from that time may repeat. So it adds the runs that
+	// those jobs and that schedules have started since, and the times of schedules since then that have no run.
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
@@ -345,7 +346,8 @@ type JobServiceHandler interface {
 	// largest group first, within a budget.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
 	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
-	// it has not forgotten.
+	// it has not forgotten. With open_at, it lists what a restore of a backup from that time may repeat. So it adds the runs that
+	// those jobs and that schedules have started since, and the times of schedules since then that have no run.
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
 	// Relatives returns the nodes directly before and after a node.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)

@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/operation.proto.
  */
 export const file_heddle_v1_operation: GenFile = /*@__PURE__*/
-  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiYAoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCCLPAwoJT3BlcmF0aW9uEgoKAmlkGAEgASgJEiEKBmFjdGlvbhgCIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAMgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhIMCgRub3RlGAQgASgJEg4KBmF1dGhvchgFIAEoCRIuCgpjcmVhdGVkX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFdG90YWwYCCABKAMSDAoEbW9yZRgJIAEoCBIMCgRkb25lGAogASgDEg8KB2NoYW5nZWQYCyABKAMSEwoLcGFzc2VkX292ZXIYDCABKAMSDgoGZmFpbGVkGA0gASgDEg0KBWVycm9yGA4gASgJEhYKDnN0b3BfcmVxdWVzdGVkGA8gASgIEhIKCnN0b3BwZWRfYnkYECABKAkSDQoFdHJpZWQYESADKAkSDgoGdHJ5aW5nGBIgASgIEg0KBWZvcmNlGBMgASgIEg4KBnNpZ25hbBgUIAEoCRIRCglmcm9tX2NhbGwYFSABKAkiyAEKHE9wZXJhdGlvblNlcnZpY2VDb3VudFJlcXVlc3QSIQoGYWN0aW9uGAEgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAiABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEg0KBWZvcmNlGAMgASgIEhYKDmNhbmNlbGxlZF9ub2RlGAQgASgFEhIKCmRvd25zdHJlYW0YBSABKAgSEQoJZnJvbV9jYWxsGAYgASgJEg4KBnNpZ25hbBgHIAEoCSKnAQodT3BlcmF0aW9uU2VydmljZUNvdW50UmVzcG9uc2USDAoEam9icxgBIAEoAxIMCgRtb3JlGAIgASgIEhEKCXdvcmtmbG93cxgDIAEoAxIOCgZzcGFyZWQYBCABKAMSEgoKb3Blbl9tYXJrcxgFIAEoAxINCgVub3RlcxgGIAMoCRIPCgdyZXBlYXRzGAcgASgDEhMKC3Bhc3NlZF9vdmVyGAggASgDIugCChxPcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0EgoKAmlkGAEgASgJEiEKBmFjdGlvbhgCIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAMgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhIMCgRub3RlGAQgASgJEhIKCmRvd25zdHJlYW0YBSABKAgSDQoFZm9yY2UYBiABKAgSEQoJdHJ5X2ZpcnN0GAcgASgFEg4KBnNpZ25hbBgIIAEoCRISCgp2YWx1ZV9qc29uGAkgASgJEkUKB2hlYWRlcnMYPCADKAsyNC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVxdWVzdC5IZWFkZXJzRW50cnkSEQoJZnJvbV9jYWxsGAogASgJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkgKHU9wZXJhdGlvblNlcnZpY2VTdGFydFJlc3BvbnNlEicKCW9wZXJhdGlvbhgBIAEoCzIULmhlZGRsZS52MS5PcGVyYXRpb24iKAoaT3BlcmF0aW9uU2VydmljZUdldFJlcXVlc3QSCgoCaWQYASABKAkiRgobT3BlcmF0aW9uU2VydmljZUdldFJlc3BvbnNlEicKCW9wZXJhdGlvbhgBIAEoCzIULmhlZGRsZS52MS5PcGVyYXRpb24iVQobT3BlcmF0aW9uU2VydmljZUxpc3RSZXF1ZXN0Eg8KB3J1bm5pbmcYASABKAgSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiYQocT3BlcmF0aW9uU2VydmljZUxpc3RSZXNwb25zZRIoCgpvcGVyYXRpb25zGAEgAygLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiKQobT3BlcmF0aW9uU2VydmljZVN0b3BSZXF1ZXN0EgoKAmlkGAEgASgJIh4KHE9wZXJhdGlvblNlcnZpY2VTdG9wUmVzcG9uc2UiSgobT3BlcmF0aW9uU2VydmljZVBsYW5SZXF1ZXN0EisKCGNvbW1hbmRzGAEgAygLMhkuaGVkZGxlLnYxLlBsYW5uZWRDb21tYW5kIvYCCg5QbGFubmVkQ29tbWFuZBIqCgZjYW5jZWwYASABKAsyGC5oZWRkbGUudjEuQ2FuY2VsUmVxdWVzdEgAEigKBXJldHJ5GAIgASgLMhcuaGVkZGxlLnYxLlJldHJ5UmVxdWVzdEgAEiwKB2Rpc21pc3MYAyABKAsyGS5oZWRkbGUudjEuRGlzbWlzc1JlcXVlc3RIABIqCgZkZWxldGUYBCABKAsyGC5oZWRkbGUudjEuRGVsZXRlUmVxdWVzdEgAEjUKB3J1bl9ub3cYBSABKAsyIi5oZWRkbGUudjEuSm9iU2VydmljZVJ1bk5vd1JlcXVlc3RIABI7CgpyZXRyeV93aXRoGAYgASgLMiUuaGVkZGxlLnYxLkpvYlNlcnZpY2VSZXRyeVdpdGhSZXF1ZXN0SAASNQoMZGlzbWlzc19tYXJrGAcgASgLMh0uaGVkZGxlLnYxLkRpc21pc3NNYXJrUmVxdWVzdEgAQgkKB2NvbW1hbmQiPgocT3BlcmF0aW9uU2VydmljZVBsYW5SZXNwb25zZRIeCgVwbGFucxgBIAMoCzIPLmhlZGRsZS52MS5QbGFuIlMKBFBsYW4SDwoHcmVmdXNlZBgBIAEoCRIMCgRqb2JzGAIgASgDEgwKBG1vcmUYAyABKAgSDQoFbm90ZXMYBCADKAkSDwoHcmVwZWF0cxgFIAEoAyrBAQoGQWN0aW9uEhYKEkFDVElPTl9VTlNQRUNJRklFRBAAEhAKDEFDVElPTl9SRVRSWRABEhEKDUFDVElPTl9DQU5DRUwQAhISCg5BQ1RJT05fRElTTUlTUxADEhEKDUFDVElPTl9ERUxFVEUQBBISCg5BQ1RJT05fUlVOX05PVxAFEhcKE0FDVElPTl9ESVNNSVNTX01BUksQBhIPCgtBQ1RJT05fUE9TVBAHEhUKEUFDVElPTl9SRVRSWV9GUk9NEAgyugQKEE9wZXJhdGlvblNlcnZpY2USXwoFQ291bnQSJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUNvdW50UmVxdWVzdBooLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXNwb25zZSIDkAIBElcKBFBsYW4SJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVBsYW5SZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VQbGFuUmVzcG9uc2USWgoFU3RhcnQSJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVxdWVzdBooLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXNwb25zZRJZCgNHZXQSJS5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUdldFJlcXVlc3QaJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUdldFJlc3BvbnNlIgOQAgESXAoETGlzdBImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlTGlzdFJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUxpc3RSZXNwb25zZSIDkAIBElcKBFN0b3ASJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0b3BSZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdG9wUmVzcG9uc2VCPVo7Z2l0aHViLmNvbS9oZWRkbGUtaW8vaGVkZGxlL2ludGVybmFsL2dlbi9oZWRkbGUvdjE7aGVkZGxldjFiBnByb3RvMw", [file_google_protobuf_timestamp, file_heddle_v1_queue, file_heddle_v1_workflow]);
+  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiegoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCBIYChB0YWdnZWRfd29ya2Zsb3dzGAUgASgIIs8DCglPcGVyYXRpb24SCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSDgoGYXV0aG9yGAUgASgJEi4KCmNyZWF0ZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgV0b3RhbBgIIAEoAxIMCgRtb3JlGAkgASgIEgwKBGRvbmUYCiABKAMSDwoHY2hhbmdlZBgLIAEoAxITCgtwYXNzZWRfb3ZlchgMIAEoAxIOCgZmYWlsZWQYDSABKAMSDQoFZXJyb3IYDiABKAkSFgoOc3RvcF9yZXF1ZXN0ZWQYDyABKAgSEgoKc3RvcHBlZF9ieRgQIAEoCRINCgV0cmllZBgRIAMoCRIOCgZ0cnlpbmcYEiABKAgSDQoFZm9yY2UYEyABKAgSDgoGc2lnbmFsGBQgASgJEhEKCWZyb21fY2FsbBgVIAEoCSLIAQocT3BlcmF0aW9uU2VydmljZUNvdW50UmVxdWVzdBIhCgZhY3Rpb24YASABKA4yES5oZWRkbGUudjEuQWN0aW9uEicKCXNlbGVjdGlvbhgCIAEoCzIULmhlZGRsZS52MS5TZWxlY3Rpb24SDQoFZm9yY2UYAyABKAgSFgoOY2FuY2VsbGVkX25vZGUYBCABKAUSEgoKZG93bnN0cmVhbRgFIAEoCBIRCglmcm9tX2NhbGwYBiABKAkSDgoGc2lnbmFsGAcgASgJIu8BCh1PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXNwb25zZRIMCgRqb2JzGAEgASgDEgwKBG1vcmUYAiABKAgSEQoJd29ya2Zsb3dzGAMgASgDEg4KBnNwYXJlZBgEIAEoAxISCgpvcGVuX21hcmtzGAUgASgDEg0KBW5vdGVzGAYgAygJEg8KB3JlcGVhdHMYByABKAMSEwoLcGFzc2VkX292ZXIYCCABKAMSGAoQdGFnZ2VkX3dvcmtmbG93cxgUIAEoAxIsCgxzdGFydGVkX3J1bnMYFSABKAsyFi5oZWRkbGUudjEuU3RhcnRlZFJ1bnMiQAoLU3RhcnRlZFJ1bnMSIwoEcnVucxgBIAMoCzIVLmhlZGRsZS52MS5TdGFydGVkUnVuEgwKBG1vcmUYAiABKAgiRAoKU3RhcnRlZFJ1bhIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnVuaXF1ZRgDIAEoCRIMCgRvcGVuGAQgASgIIugCChxPcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0EgoKAmlkGAEgASgJEiEKBmFjdGlvbhgCIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAMgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhIMCgRub3RlGAQgASgJEhIKCmRvd25zdHJlYW0YBSABKAgSDQoFZm9yY2UYBiABKAgSEQoJdHJ5X2ZpcnN0GAcgASgFEg4KBnNpZ25hbBgIIAEoCRISCgp2YWx1ZV9qc29uGAkgASgJEkUKB2hlYWRlcnMYPCADKAsyNC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVxdWVzdC5IZWFkZXJzRW50cnkSEQoJZnJvbV9jYWxsGAogASgJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkgKHU9wZXJhdGlvblNlcnZpY2VTdGFydFJlc3BvbnNlEicKCW9wZXJhdGlvbhgBIAEoCzIULmhlZGRsZS52MS5PcGVyYXRpb24iKAoaT3BlcmF0aW9uU2VydmljZUdldFJlcXVlc3QSCgoCaWQYASABKAkiRgobT3BlcmF0aW9uU2VydmljZUdldFJlc3BvbnNlEicKCW9wZXJhdGlvbhgBIAEoCzIULmhlZGRsZS52MS5PcGVyYXRpb24iVQobT3BlcmF0aW9uU2VydmljZUxpc3RSZXF1ZXN0Eg8KB3J1bm5pbmcYASABKAgSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiYQocT3BlcmF0aW9uU2VydmljZUxpc3RSZXNwb25zZRIoCgpvcGVyYXRpb25zGAEgAygLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiKQobT3BlcmF0aW9uU2VydmljZVN0b3BSZXF1ZXN0EgoKAmlkGAEgASgJIh4KHE9wZXJhdGlvblNlcnZpY2VTdG9wUmVzcG9uc2UiSgobT3BlcmF0aW9uU2VydmljZVBsYW5SZXF1ZXN0EisKCGNvbW1hbmRzGAEgAygLMhkuaGVkZGxlLnYxLlBsYW5uZWRDb21tYW5kIvYCCg5QbGFubmVkQ29tbWFuZBIqCgZjYW5jZWwYASABKAsyGC5oZWRkbGUudjEuQ2FuY2VsUmVxdWVzdEgAEigKBXJldHJ5GAIgASgLMhcuaGVkZGxlLnYxLlJldHJ5UmVxdWVzdEgAEiwKB2Rpc21pc3MYAyABKAsyGS5oZWRkbGUudjEuRGlzbWlzc1JlcXVlc3RIABIqCgZkZWxldGUYBCABKAsyGC5oZWRkbGUudjEuRGVsZXRlUmVxdWVzdEgAEjUKB3J1bl9ub3cYBSABKAsyIi5oZWRkbGUudjEuSm9iU2VydmljZVJ1bk5vd1JlcXVlc3RIABI7CgpyZXRyeV93aXRoGAYgASgLMiUuaGVkZGxlLnYxLkpvYlNlcnZpY2VSZXRyeVdpdGhSZXF1ZXN0SAASNQoMZGlzbWlzc19tYXJrGAcgASgLMh0uaGVkZGxlLnYxLkRpc21pc3NNYXJrUmVxdWVzdEgAQgkKB2NvbW1hbmQiPgocT3BlcmF0aW9uU2VydmljZVBsYW5SZXNwb25zZRIeCgVwbGFucxgBIAMoCzIPLmhlZGRsZS52MS5QbGFuIoEBCgRQbGFuEg8KB3JlZnVzZWQYASABKAkSDAoEam9icxgCIAEoAxIMCgRtb3JlGAMgASgIEg0KBW5vdGVzGAQgAygJEg8KB3JlcGVhdHMYBSABKAMSLAoMc3RhcnRlZF9ydW5zGBQgASgLMhYuaGVkZGxlLnYxLlN0YXJ0ZWRSdW5zKsEBCgZBY3Rpb24SFgoSQUNUSU9OX1VOU1BFQ0lGSUVEEAASEAoMQUNUSU9OX1JFVFJZEAESEQoNQUNUSU9OX0NBTkNFTBACEhIKDkFDVElPTl9ESVNNSVNTEAMSEQoNQUNUSU9OX0RFTEVURRAEEhIKDkFDVElPTl9SVU5fTk9XEAUSFwoTQUNUSU9OX0RJU01JU1NfTUFSSxAGEg8KC0FDVElPTl9QT1NUEAcSFQoRQUNUSU9OX1JFVFJZX0ZST00QCDK6BAoQT3BlcmF0aW9uU2VydmljZRJfCgVDb3VudBInLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXF1ZXN0GiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlIgOQAgESVwoEUGxhbhImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlUGxhblJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVBsYW5SZXNwb25zZRJaCgVTdGFydBInLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0GiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlc3BvbnNlElkKA0dldBIlLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBomLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2UiA5ACARJcCgRMaXN0EiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlIgOQAgESVwoEU3RvcBImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
  * Selection names jobs: a list of ids, a filter, or all.
@@ -53,6 +53,14 @@ export type Selection = Message<"heddle.v1.Selection"> & {
    * @generated from field: bool whole_flows = 4;
    */
   wholeFlows: boolean;
+
+  /**
+   * For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
+   * no other condition, such a workflow is cancelled as a whole.
+   *
+   * @generated from field: bool tagged_workflows = 5;
+   */
+  taggedWorkflows: boolean;
 };
 
 /**
@@ -309,6 +317,20 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
    * @generated from field: int64 passed_over = 8;
    */
   passedOver: bigint;
+
+  /**
+   * How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs.
+   *
+   * @generated from field: int64 tagged_workflows = 20;
+   */
+  taggedWorkflows: bigint;
+
+  /**
+   * For cancel and delete.
+   *
+   * @generated from field: heddle.v1.StartedRuns started_runs = 21;
+   */
+  startedRuns?: StartedRuns | undefined;
 };
 
 /**
@@ -317,6 +339,75 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
  */
 export const OperationServiceCountResponseSchema: GenMessage<OperationServiceCountResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_operation, 3);
+
+/**
+ * StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
+ * or through others. For a cancel, they are only the open ones.
+ *
+ * @generated from message heddle.v1.StartedRuns
+ */
+export type StartedRuns = Message<"heddle.v1.StartedRuns"> & {
+  /**
+   * At most 200.
+   *
+   * @generated from field: repeated heddle.v1.StartedRun runs = 1;
+   */
+  runs: StartedRun[];
+
+  /**
+   * There may be others.
+   *
+   * @generated from field: bool more = 2;
+   */
+  more: boolean;
+};
+
+/**
+ * Describes the message heddle.v1.StartedRuns.
+ * Use `create(StartedRunsSchema)` to create a new message.
+ */
+export const StartedRunsSchema: GenMessage<StartedRuns> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_operation, 4);
+
+/**
+ * @generated from message heddle.v1.StartedRun
+ */
+export type StartedRun = Message<"heddle.v1.StartedRun"> & {
+  /**
+   * For a flow, the id of its live run.
+   *
+   * @generated from field: string id = 1;
+   */
+  id: string;
+
+  /**
+   * The kind of its first job.
+   *
+   * @generated from field: string kind = 2;
+   */
+  kind: string;
+
+  /**
+   * Its unique key. If it has one, others may have joined it or sent messages to it.
+   *
+   * @generated from field: string unique = 3;
+   */
+  unique: string;
+
+  /**
+   * It has not ended.
+   *
+   * @generated from field: bool open = 4;
+   */
+  open: boolean;
+};
+
+/**
+ * Describes the message heddle.v1.StartedRun.
+ * Use `create(StartedRunSchema)` to create a new message.
+ */
+export const StartedRunSchema: GenMessage<StartedRun> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_operation, 5);
 
 /**
  * @generated from message heddle.v1.OperationServiceStartRequest
@@ -399,7 +490,7 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
  * Use `create(OperationServiceStartRequestSchema)` to create a new message.
  */
 export const OperationServiceStartRequestSchema: GenMessage<OperationServiceStartRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 4);
+  messageDesc(file_heddle_v1_operation, 6);
 
 /**
  * @generated from message heddle.v1.OperationServiceStartResponse
@@ -416,7 +507,7 @@ export type OperationServiceStartResponse = Message<"heddle.v1.OperationServiceS
  * Use `create(OperationServiceStartResponseSchema)` to create a new message.
  */
 export const OperationServiceStartResponseSchema: GenMessage<OperationServiceStartResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 5);
+  messageDesc(file_heddle_v1_operation, 7);
 
 /**
  * @generated from message heddle.v1.OperationServiceGetRequest
@@ -433,7 +524,7 @@ export type OperationServiceGetRequest = Message<"heddle.v1.OperationServiceGetR
  * Use `create(OperationServiceGetRequestSchema)` to create a new message.
  */
 export const OperationServiceGetRequestSchema: GenMessage<OperationServiceGetRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 6);
+  messageDesc(file_heddle_v1_operation, 8);
 
 /**
  * @generated from message heddle.v1.OperationServiceGetResponse
@@ -450,7 +541,7 @@ export type OperationServiceGetResponse = Message<"heddle.v1.OperationServiceGet
  * Use `create(OperationServiceGetResponseSchema)` to create a new message.
  */
 export const OperationServiceGetResponseSchema: GenMessage<OperationServiceGetResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 7);
+  messageDesc(file_heddle_v1_operation, 9);
 
 /**
  * @generated from message heddle.v1.OperationServiceListRequest
@@ -479,7 +570,7 @@ export type OperationServiceListRequest = Message<"heddle.v1.OperationServiceLis
  * Use `create(OperationServiceListRequestSchema)` to create a new message.
  */
 export const OperationServiceListRequestSchema: GenMessage<OperationServiceListRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 8);
+  messageDesc(file_heddle_v1_operation, 10);
 
 /**
  * @generated from message heddle.v1.OperationServiceListResponse
@@ -501,7 +592,7 @@ export type OperationServiceListResponse = Message<"heddle.v1.OperationServiceLi
  * Use `create(OperationServiceListResponseSchema)` to create a new message.
  */
 export const OperationServiceListResponseSchema: GenMessage<OperationServiceListResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 9);
+  messageDesc(file_heddle_v1_operation, 11);
 
 /**
  * @generated from message heddle.v1.OperationServiceStopRequest
@@ -518,7 +609,7 @@ export type OperationServiceStopRequest = Message<"heddle.v1.OperationServiceSto
  * Use `create(OperationServiceStopRequestSchema)` to create a new message.
  */
 export const OperationServiceStopRequestSchema: GenMessage<OperationServiceStopRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 10);
+  messageDesc(file_heddle_v1_operation, 12);
 
 /**
  * @generated from message heddle.v1.OperationServiceStopResponse
@@ -531,7 +622,7 @@ export type OperationServiceStopResponse = Message<"heddle.v1.OperationServiceSt
  * Use `create(OperationServiceStopResponseSchema)` to create a new message.
  */
 export const OperationServiceStopResponseSchema: GenMessage<OperationServiceStopResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 11);
+  messageDesc(file_heddle_v1_operation, 13);
 
 /**
  * @generated from message heddle.v1.OperationServicePlanRequest
@@ -550,7 +641,7 @@ export type OperationServicePlanRequest = Message<"heddle.v1.OperationServicePla
  * Use `create(OperationServicePlanRequestSchema)` to create a new message.
  */
 export const OperationServicePlanRequestSchema: GenMessage<OperationServicePlanRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 12);
+  messageDesc(file_heddle_v1_operation, 14);
 
 /**
  * PlannedCommand is the request of a command that is only to be planned.
@@ -611,7 +702,7 @@ export type PlannedCommand = Message<"heddle.v1.PlannedCommand"> & {
  * Use `create(PlannedCommandSchema)` to create a new message.
  */
 export const PlannedCommandSchema: GenMessage<PlannedCommand> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 13);
+  messageDesc(file_heddle_v1_operation, 15);
 
 /**
  * @generated from message heddle.v1.OperationServicePlanResponse
@@ -630,7 +721,7 @@ export type OperationServicePlanResponse = Message<"heddle.v1.OperationServicePl
  * Use `create(OperationServicePlanResponseSchema)` to create a new message.
  */
 export const OperationServicePlanResponseSchema: GenMessage<OperationServicePlanResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 14);
+  messageDesc(file_heddle_v1_operation, 16);
 
 /**
  * Plan is what a command would do now.
@@ -670,6 +761,13 @@ export type Plan = Message<"heddle.v1.Plan"> & {
    * @generated from field: int64 repeats = 5;
    */
   repeats: bigint;
+
+  /**
+   * For the cancel of a whole run, and for delete.
+   *
+   * @generated from field: heddle.v1.StartedRuns started_runs = 20;
+   */
+  startedRuns?: StartedRuns | undefined;
 };
 
 /**
@@ -677,7 +775,7 @@ export type Plan = Message<"heddle.v1.Plan"> & {
  * Use `create(PlanSchema)` to create a new message.
  */
 export const PlanSchema: GenMessage<Plan> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 15);
+  messageDesc(file_heddle_v1_operation, 17);
 
 /**
  * @generated from enum heddle.v1.Action

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// startedRunsDescribed is how many started runs get a line of their own.
+const startedRunsDescribed = 10
+
+// removesWork reports whether the change is a cancel or a delete.
+func (c *change) removesWork() bool {
+	return c.action == heddlev1.Action_ACTION_CANCEL || c.action == heddlev1.Action_ACTION_DELETE
+}
+
+// lacksTaggedWorkflows reports whether an error says that the engine, or its leader, does not know Selection.tagged_workflows.
+func lacksTaggedWorkflows(err error) bool {
+	return dial.UnknownField(err) == "taggedWorkflows" || err != nil && strings.Contains(err.Error(), "selection has a field that this engine does not know")
+}
+
+// addStartedRuns adds the started runs of one count or plan to a sum.
+func addStartedRuns(sum *heddlev1.OperationServiceCountResponse, started *heddlev1.StartedRuns) {
+	if started == nil {
+		return
+	}
+	if sum.StartedRuns == nil {
+		sum.StartedRuns = &heddlev1.StartedRuns{}
+	}
+	proto.Merge(sum.StartedRuns, started)
+}
+
+// findStartedRuns returns the runs that a cancel or delete leaves behind. For ids it asks for the plans, which is quicker than a count.
+func (c *change) findStartedRuns(ctx context.Context, pl *plan) (*heddlev1.StartedRuns, error) {
+	if pl.many {
+		n, err := c.count(ctx, pl)
+		return n.GetStartedRuns(), err
+	}
+	plans, err := c.forecast(ctx, pl)
+	if err == nil || dial.NoAnswer(err) || ctx.Err() != nil {
+		return c.sumUp(pl, plans).GetStartedRuns(), err
+	}
+	if !isDenied(err) { // advice must not hold up a cancel, and the command itself says what it is denied
+		c.p.say("could not look for runs that these have started: " + c.p.engine.Explain(err).Error())
+	}
+	return nil, nil
+}
+
+// nameStartedRuns says which runs a cancel or delete leaves behind, and how to include them.
+func (c *change) nameStartedRuns(ctx context.Context, pl *plan) error {
+	if !c.removesWork() {
+		return nil
+	}
+	started, err := c.findStartedRuns(ctx, pl)
+	if err != nil {
+		return err
+	}
+	isListed := map[string]bool{}
+	for _, s := range pl.named {
+		isListed[s.node.workflow] = true
+	}
+	var runs []*heddlev1.StartedRun
+	for _, run := range started.GetRuns() {
+		if !isListed[run.GetId()] {
+			isListed[run.GetId()] = true
+			runs = append(runs, run)
+		}
+	}
+	if len(runs) > 0 {
+		c.p.say(fmt.Sprintf("this leaves out %s that these have started:", howMany(int64(len(runs)), "run")))
+		c.p.say(mapped(runs[:min(len(runs), startedRunsDescribed)], describeStartedRun)...)
+		c.sayHowToInclude(runs)
+	}
+	if started.GetMore() {
+		c.p.say("there was too much to look for all runs that these have started; to be sure, take fewer at a time, such as with created:")
+	}
+	return nil
+}
+
+func describeStartedRun(run *heddlev1.StartedRun) string {
+	text := "  " + run.GetId() + "  " + run.GetKind()
+	if run.GetUnique() != "" {
+		text += fmt.Sprintf(", with the unique key %q", run.GetUnique())
+	}
+	return text
+}
+
+// sayHowToInclude prints the commands for started runs. It names every id, since nothing leads to them once their
+// starters are deleted. Runs with a unique key get a command of their own, because they may do the work of others too.
+func (c *change) sayHowToInclude(runs []*heddlev1.StartedRun) {
+	var own, shared []string
+	for _, run := range runs {
+		if run.GetUnique() == "" {
+			own = append(own, run.GetId())
+		} else {
+			shared = append(shared, run.GetId())
+		}
+	}
+	if len(own) > 0 {
+		c.p.say("to include them: " + c.p.command(append([]string{c.name}, own...)...))
+	}
+	if len(shared) > 0 {
+		c.p.say("others may share a run that has a unique key; to include those all the same: " + c.p.command(append([]string{c.name}, shared...)...))
+	}
+	if c.action == heddlev1.Action_ACTION_DELETE && slices.ContainsFunc(runs, (*heddlev1.StartedRun).GetOpen) {
+		c.p.say("some of them have not ended; cancel those first")
+	}
+}

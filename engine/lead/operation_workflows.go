@@ -1,0 +1,37 @@
+package lead
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/views"
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+// cancelWorkflows cancels the whole workflows of a page as the command does, and then stores the operation's progress.
+// Cancelling only their jobs would leave those that are being added, and batches that are open.
+func (l *Leader) cancelWorkflows(ctx context.Context, op *views.RunningOperation, page *model.OperationPage) error {
+	asAuthor := access.WithNote(access.With(ctx, access.Caller{Name: op.Author, Role: access.Operator}), op.Request.GetNote())
+	step := &store.OperationStep{Page: page}
+	for _, w := range page.WorkflowsToCancel {
+		err := commander{l}.Cancel(asAuthor, w.ID, dag.Root, op.Request.GetForce())
+		pace.Progress(ctx)
+		switch {
+		case err == nil:
+			step.ChangedBefore += w.Jobs
+		case errors.Is(err, model.ErrRefused), errors.Is(err, model.ErrNotFound):
+			step.PassedOver += w.Jobs
+		case ctx.Err() != nil, isTemporary(err):
+			return err
+		default:
+			step.Failed += w.Jobs
+			step.Fault = fmt.Sprintf("workflow %s: %v", w.ID, err)
+		}
+	}
+	return l.runOperationTx(ctx, op, nil, step)
+}
