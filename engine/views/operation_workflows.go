@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/reach"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -66,13 +68,30 @@ func filterWithin(f *heddlev1.JobFilter, workflow uid.Workflow) *heddlev1.JobFil
 }
 
 // readTaggedWorkflows returns the next workflows with a tag whose ids are below before, newest first. If next is not zero,
-// further ones may lie below it.
+// further ones may lie below it. It leaves out those that are not wholly in the caller's scope.
 func (v *Views) readTaggedWorkflows(ctx context.Context, tag string, before uid.Workflow) (tagged []db.Workflow, next uid.Workflow, err error) {
 	tagged, err = v.readDB.TaggedWorkflows(ctx, db.TaggedWorkflowsParams{Hash: tables.TagHash([]byte(tag), true), ID: before, MaxRows: taggedWorkflowsPerPage})
 	if len(tagged) == taggedWorkflowsPerPage {
 		next = tagged[len(tagged)-1].ID
 	}
-	return slices.DeleteFunc(tagged, func(w db.Workflow) bool { return !slices.Contains(tagsIn(w.Headers), tag) }), next, err
+	tagged = slices.DeleteFunc(tagged, func(w db.Workflow) bool { return !slices.Contains(tagsIn(w.Headers), tag) })
+	caller := access.From(ctx)
+	if err != nil || caller.Scope.IsZero() {
+		return tagged, next, err
+	}
+	by := &model.Restriction{Caller: caller.Name, Queues: caller.Scope.Queues(), Tenant: caller.Scope.Tenant(), SeesScope: true}
+	claims := make([]model.Claim, len(tagged))
+	for i := range tagged {
+		claims[i] = model.Claim{By: by, Run: tagged[i].ID, NeedsScope: true}
+	}
+	answers, err := reach.Decide(ctx, v.readDB, claims)
+	var inScope []db.Workflow
+	for i, answer := range answers {
+		if answer == model.InReach {
+			inScope = append(inScope, tagged[i])
+		}
+	}
+	return inScope, next, err
 }
 
 // appliesToWorkflow reports whether a cancel or a delete can change a workflow.
