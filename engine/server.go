@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/owners"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/port"
 )
 
@@ -211,6 +212,7 @@ func (s *server) addr() string {
 
 // ServeHTTP implements http.Handler.
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	pace.GrowStack()
 	h := s.api.Load()
 	if h == nil || !s.beginCall() {
 		s.respondUnavailable(w, r)

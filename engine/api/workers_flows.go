@@ -129,8 +129,8 @@ func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[hed
 		return nil, wire.Invalid("rounds", "%d rounds are over the limit of %d", n, maxItemsPerCall)
 	}
 	results := make([]*heddlev1.StoredRound, len(m.GetRounds()))
-	var valid []model.Report
-	var requestIndexes []int // where each valid round is in the request
+	valid := make([]model.Report, 0, len(results))
+	requestIndexes := make([]int, 0, len(results)) // where each valid round is in the request
 	for i, round := range m.GetRounds() {
 		report, err := s.convertLeasedRound(ctx, m.GetSession(), round)
 		switch {

@@ -87,7 +87,7 @@ func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 }
 
 // WithStep returns the context of a step of a flow. era rises when a retry makes the flow forget calls, so a step that runs
-// again then gets a new StepKey. key derives the step's idempotency key from that of the flow.
+// again then gets a new StepKey. key derives the step's idempotency key from that of the flow, at any later time.
 func (a *Attempt) WithStep(ctx context.Context, era int32, name string, key func(flow idempotency.Key) idempotency.Key) context.Context {
-	return context.WithValue(ctx, stepContextKey{}, stepKeys{stepKey: a.stepKey(strconv.Itoa(int(era)) + "/" + name), idempotency: key(a.jobKey())})
+	return context.WithValue(ctx, stepContextKey{}, stepKeys{attempt: a, name: strconv.Itoa(int(era)) + "/" + name, deriveKey: key})
 }

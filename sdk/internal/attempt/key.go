@@ -6,10 +6,13 @@ import (
 	"github.com/heddle-io/heddle/internal/idempotency"
 )
 
-// stepKeys are the two keys of a running step.
+// stepKeys has what the two keys of a running step are made from. Most steps ask for neither, so they are derived on demand.
 type stepKeys struct {
-	stepKey     string          // what heddle.StepKey returns
-	idempotency idempotency.Key // what heddle.IdempotencyKey returns
+	attempt *Attempt
+	// name is what heddle.StepKey is derived from.
+	name string
+	// deriveKey derives what heddle.IdempotencyKey returns from the key of the job. Any goroutine may call it.
+	deriveKey func(ofJob idempotency.Key) idempotency.Key
 }
 
 // jobKey returns the idempotency key of the job.
@@ -22,7 +25,7 @@ func (a *Attempt) jobKey() idempotency.Key {
 // IdempotencyKey returns the key of the step that runs, or else that of the job. Outside a handler it is "".
 func IdempotencyKey(ctx context.Context) string {
 	if keys, ok := ctx.Value(stepContextKey{}).(stepKeys); ok {
-		return keys.idempotency.String()
+		return keys.deriveKey(keys.attempt.jobKey()).String()
 	}
 	if a := From(ctx); a != nil {
 		return a.jobKey().String()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/failedstep"
+	"github.com/heddle-io/heddle/internal/idempotency"
 )
 
 // StoredSteps is what earlier attempts of a job have stored.
@@ -158,7 +159,8 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		}
 	}()
 	start := time.Now()
-	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{stepKey: a.stepKey(name), idempotency: a.jobKey().Step(name)})
+	deriveKey := func(ofJob idempotency.Key) idempotency.Key { return ofJob.Step(name) }
+	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{attempt: a, name: name, deriveKey: deriveKey})
 	result, err = steps.runStep(stepCtx, a.WrappedStep(name, do))
 	if err != nil {
 		return nil, a.storeIfFinal(ctx, name, err, time.Since(start))
@@ -184,8 +186,11 @@ func (a *Attempt) stepKey(name string) string {
 
 // StepKey returns the key of the step whose context this is. Outside a step, it returns "".
 func StepKey(ctx context.Context) string {
-	keys, _ := ctx.Value(stepContextKey{}).(stepKeys)
-	return keys.stepKey
+	keys, isStep := ctx.Value(stepContextKey{}).(stepKeys)
+	if !isStep {
+		return ""
+	}
+	return keys.attempt.stepKey(keys.name)
 }
 
 // FinishInTx lets a handler finish its job in a transaction of its own. write inserts the row that says so, for

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -50,6 +51,7 @@ func (r *Round) startGoroutine(fn func() ([]byte, error)) {
 	done := make(chan *exit, 2) // nobody receives from an abandoned function, which may first park and then end
 	r.exits = done
 	go func() {
+		pace.GrowStack()
 		var end *exit
 		unregister := r.registerGoroutine()
 		defer unregister()
@@ -105,10 +107,11 @@ func (r *Round) checkCaller() {
 		r.warnOfDroppedCall(end)
 		runtime.Goexit()
 	}
+	stack := callers(make([]uintptr, 32))
 	var misuse error
 	if r.inStepOrFill.Load() {
 		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
-	} else if !slices.Contains(callers(make([]uintptr, 32)), entryPC.Load()) {
+	} else if !slices.Contains(stack, entryPC.Load()) {
 		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
 	}
 	if misuse != nil {
@@ -118,6 +121,26 @@ func (r *Round) checkCaller() {
 		}
 		runtime.Goexit()
 	}
+	r.callerIsPanicking = slices.ContainsFunc(stack, isInPanic)
+}
+
+// panicEntry is the address of the runtime's function that runs deferred functions during a panic.
+var panicEntry = findPanicEntry()
+
+func findPanicEntry() (entry uintptr) {
+	defer func() {
+		_ = recover()
+		var caller [1]uintptr
+		runtime.Callers(2, caller[:])
+		entry = runtime.FuncForPC(caller[0] - 1).Entry()
+	}()
+	panic("only to be recovered")
+}
+
+// isInPanic reports whether an address of a stack is in that function. Looking up an address is slow, so it does that only nearby.
+func isInPanic(pc uintptr) bool {
+	const maxFunctionBytes = 64 << 10
+	return pc-panicEntry < maxFunctionBytes && runtime.FuncForPC(pc-1).Entry() == panicEntry
 }
 
 // callers returns the whole stack of its caller. It uses buffer if that is large enough.
@@ -133,10 +156,8 @@ func callers(buffer []uintptr) []uintptr {
 // exitIfPanicking keeps a deferred function from doing anything new while the flow's function panics. The round
 // will be tried again, so whatever the deferred function would release or undo is still needed.
 func (r *Round) exitIfPanicking() {
-	for _, pc := range callers(make([]uintptr, 32)) {
-		if f := runtime.FuncForPC(pc - 1); f != nil && f.Name() == "runtime.gopanic" {
-			r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
-		}
+	if r.callerIsPanicking {
+		r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
 	}
 }
 

@@ -106,12 +106,13 @@ func (r *Round) noteCutOff(c *Call, err error) {
 // stepContext returns the context of a step, which carries its keys. name has the step's number, and plain does not.
 func (r *Round) stepContext(plain, name string) context.Context {
 	history := idempotency.HistoryOf(r.state)
-	return r.attempt.WithStep(r.workCtx, r.state.GetEra(), name, func(ofFlow idempotency.Key) idempotency.Key {
-		if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
-			return ofFlow.UndoStep(history, r.undoMarker.GetName(), plain, r.undoNameUses[plain])
-		}
-		return ofFlow.Call(history, name)
-	})
+	deriveKey := func(ofFlow idempotency.Key) idempotency.Key { return ofFlow.Call(history, name) }
+	if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
+		start := r.undoMarker.GetName()
+		uses := r.undoNameUses[plain]
+		deriveKey = func(ofFlow idempotency.Key) idempotency.Key { return ofFlow.UndoStep(history, start, plain, uses) }
+	}
+	return r.attempt.WithStep(r.workCtx, r.state.GetEra(), name, deriveKey)
 }
 
 // storesStepsFirst reports whether a new step is stored before it begins. Otherwise a

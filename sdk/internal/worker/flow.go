@@ -178,10 +178,11 @@ func (j *job) StoreCalls(ctx context.Context, changes *heddlev1.Round) (*heddlev
 		if err != nil {
 			return nil, err
 		}
+		if stored.GetStatus() == heddlev1.ReportStatus_REPORT_STATUS_DONE {
+			return stored, nil
+		}
 		why := errors.New(callerr.TrimGroupIndex(stored.GetReason()))
 		switch stored.GetStatus() {
-		case heddlev1.ReportStatus_REPORT_STATUS_DONE:
-			return stored, nil
 		case heddlev1.ReportStatus_REPORT_STATUS_STALE:
 			j.Cancel(attempt.ErrLeaseLost)
 			return nil, attempt.ErrLeaseLost

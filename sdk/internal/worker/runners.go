@@ -1,5 +1,7 @@
 package worker
 
+import "github.com/heddle-io/heddle/internal/pace"
+
 // runners has the state of the goroutines that run handlers. The worker's mutex guards it.
 //
 // A runner whose handler has returned takes the next waiting job. While jobs wait, one more runner is always starting.
@@ -26,6 +28,7 @@ func (w *worker) ensureRunner() {
 // runJobs is a runner: it runs jobs until none is waiting. A handler may end its goroutine with runtime.Goexit.
 // That strands no job, because nextJob has started another runner for those that were waiting.
 func (w *worker) runJobs() {
+	pace.GrowStack()
 	for isNewRunner := true; ; isNewRunner = false {
 		j := w.nextJob(isNewRunner)
 		if j == nil {
