@@ -57,6 +57,10 @@ const warmUp = time.Second
 func short(ctx context.Context, pg *postgres, c caller, s shape, o options, r *Result) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// Callers that came before the peer was ready would still be backing off after the warm-up.
+	if _, err := c.call(ctx, shape{}, 0); err != nil {
+		return err
+	}
 	var measuring, over atomic.Bool
 	var wg sync.WaitGroup
 	times := make([][]time.Duration, o.callers)
