@@ -58,8 +58,11 @@ func writesNothingButCalls(round *model.Round) bool {
 
 // simpleRounds has the items of writeSimpleRounds, as the arguments of its statements.
 type simpleRounds struct {
-	// These two are locked first. They are in ascending order.
+	// These two are in ascending order, in which their rows must be locked. The workflows come first.
 	loneFlows, workflows []uid.Workflow
+	// The ends and then the steps lock their own rows, each in that order. So only the loneFlows before the last end
+	// need a lock of their own, and only if a step is among them. lockedFirst is their number.
+	lockedFirst int
 
 	stepIndexes []int
 	steps       db.StoreStepCallsParams
@@ -77,6 +80,9 @@ func (s *simpleRounds) add(index int, item *model.Finish) {
 	}
 	if item.Ending == model.EndSucceeded {
 		s.endIndexes = append(s.endIndexes, index)
+		if followsStep := len(s.loneFlows) > len(s.endIndexes); followsStep {
+			s.lockedFirst = len(s.loneFlows) - 1
+		}
 		s.ends.add(item, nil)
 		s.endWrites = append(s.endWrites, item.Round.Writes)
 		return
@@ -117,8 +123,12 @@ func (f *flush) writeSimpleRounds(ctx context.Context, todo []int) (unsettled []
 			paused[row.ID()] = row.Flags()&tables.FlagPaused != 0
 		})
 	}
-	if len(rounds.loneFlows) > 1 { // a single one is locked by the statement that writes it
-		tx.queue(db.LockLoneJobsSQL, rounds.loneFlows)
+	if early := rounds.loneFlows[:rounds.lockedFirst]; len(early) > 0 {
+		tx.queue(db.LockLoneJobsSQL, early)
+	}
+	var rowsMoved int64
+	if len(rounds.endIndexes) > 0 {
+		tx.queueCounted(&rowsMoved, db.FinishLoneSQL, rounds.ends.loneArgs(rounds.endWrites)...)
 	}
 	stored := make(map[int]*model.StoredRound, len(rounds.stepIndexes))
 	if p := &rounds.steps; len(p.Ids) > 0 {
@@ -129,10 +139,6 @@ func (f *flush) writeSimpleRounds(ctx context.Context, todo []int) (unsettled []
 			stopping := row.Flags()&tables.FlagStopping != 0
 			stored[i] = &model.StoredRound{MustStop: forceCancelled, Stopping: forceCancelled || stopping, Paused: paused[f.items[i].Job.Workflow]}
 		})
-	}
-	var rowsMoved int64
-	if len(rounds.endIndexes) > 0 {
-		tx.queueCounted(&rowsMoved, db.FinishLoneSQL, rounds.ends.loneArgs(rounds.endWrites)...)
 	}
 	if err := tx.commit(ctx); err != nil {
 		return nil, err
