@@ -1,18 +1,10 @@
 -- The part of the audit that does not go with a run. Its migration explains runs_prefix.
 
 -- name: AddSubmitters :exec
+-- Each row gets a slice of the ids, which all have one author and one prefix.
 INSERT INTO audit_trail (type, action, author, runs_prefix, runs)
-SELECT 'submission', 'submit', r.author, substr(uuid_send(r.id), 1, 5), array_agg(r.id)
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@authors::text[]) COLLATE "C" AS author) r
- GROUP BY 3, 4;
-
--- name: AddSubmittersOfOpenJobs :exec
--- Like AddSubmitters, but without the lone jobs that this transaction has removed again because their ids were taken.
-INSERT INTO audit_trail (type, action, author, runs_prefix, runs)
-SELECT 'submission', 'submit', r.author, substr(uuid_send(r.id), 1, 5), array_agg(r.id)
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@authors::text[]) COLLATE "C" AS author) r
- WHERE EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.batch IS NULL OFFSET 0)
- GROUP BY 3, 4;
+SELECT 'submission', 'submit', r.author, substr(uuid_send((@ids::uuid[])[r.lo]), 1, 5), (@ids::uuid[])[r.lo:r.hi]
+  FROM (SELECT unnest(@authors::text[]) AS author, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r;
 
 -- name: AddTrailEntry :exec
 -- An entry without runs is one row. Without a time, it gets that of the transaction.

@@ -4,13 +4,6 @@
 -- name: AddOwners :exec
 INSERT INTO run_owners (workflow_id, owner) SELECT unnest(@ids::uuid[]), unnest(@owners::text[]) ON CONFLICT DO NOTHING;
 
--- name: AddOwnersOfLoneJobs :exec
--- For the transaction that has inserted these jobs, and has then deleted those whose ids were taken.
-INSERT INTO run_owners (workflow_id, owner)
-SELECT r.id, r.owner FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@owners::text[]) AS owner) r
- CROSS JOIN LATERAL (SELECT 1 FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 LIMIT 1) inserted
-ON CONFLICT DO NOTHING;
-
 -- name: InheritOwners :exec
 INSERT INTO run_owners (workflow_id, owner)
 SELECT @successor::uuid, o.owner FROM run_owners o WHERE o.workflow_id = @holder ON CONFLICT DO NOTHING;

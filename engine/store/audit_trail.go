@@ -1,8 +1,11 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,13 +64,25 @@ func (s *Store) RetainTrail(ctx context.Context, cutoff time.Time) error {
 	return nil
 }
 
-// submittersOf returns who has submitted the plans. It leaves out what the engine has started itself.
+// runsPrefixBytes is how many bytes the runs in one row of the trail have in common.
+const runsPrefixBytes = 5
+
+// submittersOf returns who has submitted the plans, as rows of the trail. It leaves out what the engine has started itself.
 func submittersOf(plans []*create.Plan) db.AddSubmittersParams {
-	params := db.AddSubmittersParams{Ids: make([]uid.Workflow, 0, len(plans)), Authors: make([]string, 0, len(plans))}
-	for _, p := range plans {
-		if p.Author != "" {
-			params.Ids = append(params.Ids, p.ID)
+	sorted := slices.DeleteFunc(slices.Clone(plans), func(p *create.Plan) bool { return p.Author == "" })
+	compareRows := func(a, b *create.Plan) int {
+		return cmp.Or(strings.Compare(a.Author, b.Author), bytes.Compare(a.ID[:runsPrefixBytes], b.ID[:runsPrefixBytes]))
+	}
+	slices.SortStableFunc(sorted, compareRows)
+	params := db.AddSubmittersParams{Ids: planIDs(sorted)}
+	for i, p := range sorted {
+		place := int32(i + 1) // Postgres counts from 1
+		if i == 0 || compareRows(sorted[i-1], p) != 0 {
 			params.Authors = append(params.Authors, textcut.ForPostgres(p.Author))
+			params.Los = append(params.Los, place)
+		}
+		if i == len(sorted)-1 || compareRows(p, sorted[i+1]) != 0 {
+			params.His = append(params.His, place)
 		}
 	}
 	return params

@@ -60,7 +60,7 @@ func TestOneRecentDayIsReadByItsName(t *testing.T) {
 	at := func(d tables.Day) uid.Workflow { return uid.First(d.Time().Add(time.Hour)) }
 	for _, sql := range []string{
 		db.EdgesOutSQL, db.EdgesInSQL, db.EdgesOfEndsSQL, db.MembersOfSQL, db.NodesByNumberSQL, db.TextDeleteResurrectedJobs,
-		db.TextFindLoneJobs, db.TextRefuseIDsOfLoneJobs, db.FindFinishedSQL, db.FindAttemptsSQL, db.PutResultsSQL,
+		db.TextFindLoneJobs, db.TextRefuseTakenIDs, db.TextRefuseIDsOfLoneJobs, db.FindFinishedSQL, db.FindAttemptsSQL, db.PutResultsSQL,
 	} {
 		for _, other := range [][]uid.Workflow{nil, {at(today), at(today - 1)}, {at(today - 2)}, {at(today + 2)}} {
 			if got := tables.WithDayPartitions(sql, other); got != sql {

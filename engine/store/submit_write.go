@@ -3,9 +3,9 @@ package store
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/pg"
@@ -14,20 +14,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// errRepeated says that an id of a group exists already. It looks like a unique violation, so that commitGroup handles
-// both in the same way.
-var errRepeated = &pgconn.PgError{Code: pg.CodeUnique, Message: "submitted before"}
-
 // writeNew is the fast way to write a group, which assumes that every id is new. If one is not, it fails with a unique
 // violation. No index notices the id of a job that has ended and moved to the history, so a statement after the inserts
 // looks for those (C7).
 func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	graphs, lone := splitGraphsAndLone(group)
-	if len(graphs) == 0 && len(lone) < create.MinRowsForCopy {
-		return s.writeLone(ctx, lone)
-	}
-	if len(lone) == 0 && fitOneRoundTrip(graphs) {
-		return s.writeSmallGraphs(ctx, graphs)
+	if fitOneRoundTrip(graphs, lone) {
+		return s.writeInOneRoundTrip(ctx, graphs, lone)
 	}
 	tx, err := pg.Begin(ctx, s.flushPool)
 	if err != nil {
@@ -50,12 +43,10 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	if err := addSubmitters(ctx, db.New(pipe), group); err != nil {
 		return err
 	}
-	duplicates, err := s.findDuplicateIDs(ctx, tx, &pipe.Batch, planIDs(graphs), planIDs(lone))
-	if err != nil {
+	queueRefusalOfTakenIDs(pipe, graphs, lone)
+	s.clock.Take(&pipe.Batch)
+	if err := tx.SendBatch(ctx, &pipe.Batch).Close(); err != nil {
 		return err
-	}
-	if len(duplicates) > 0 {
-		return errRepeated
 	}
 	if err := tx.Commit(ctx); err != nil {
 		return err
@@ -67,61 +58,22 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	return nil
 }
 
-// writeLone writes a few lone jobs in one round trip and one implicit
-// transaction.
-func (s *Store) writeLone(ctx context.Context, lone []*create.Plan) error {
-	conn, err := s.flushPool.Acquire(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Release()
-	if err := s.routes.Current(lone); err != nil {
-		return err
-	}
-	pipe := &create.Pipe{}
-	if err := create.RowsOf(lone).Queue(ctx, db.New(pipe)); err != nil {
-		return err
-	}
-	existed := map[uid.Workflow]bool{}
-	collect := func(rows pgx.Rows) error {
-		found, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])
-		for _, id := range found {
-			existed[id] = true
-		}
-		return err
-	}
-	span := tables.SpanOf(planIDs(lone))
-	pipe.Queue(tables.WithDayPartitions(db.TextDeleteResurrectedJobs, span.Ids), span.Ids, span.First, span.Last).Query(collect)
-	pipe.Queue(db.TextDeleteMisplacedJobs, span.Ids).Query(collect)
-	if submitters := submittersOf(lone); len(submitters.Ids) > 0 {
-		if err := db.New(pipe).AddSubmittersOfOpenJobs(ctx, db.AddSubmittersOfOpenJobsParams(submitters)); err != nil {
-			return err
+// queueRefusalOfTakenIDs queues statements that raise a unique violation if another table has the id of a plan that has
+// just been inserted: a lone job's in the history or in workflows, and a graph's as a lone job.
+func queueRefusalOfTakenIDs(pipe *create.Pipe, graphs, lone []*create.Plan) {
+	queue := func(sql string, plans []*create.Plan) {
+		if span := tables.SpanOf(planIDs(plans)); len(plans) > 0 {
+			pipe.Queue(tables.WithDayPartitions(sql, span.Ids), span.Ids, span.First, span.Last)
 		}
 	}
-	if owners := ownersOf(lone); len(owners.Ids) > 0 {
-		if err := db.New(pipe).AddOwnersOfLoneJobs(ctx, db.AddOwnersOfLoneJobsParams(owners)); err != nil {
-			return err
-		}
-	}
-	if err := s.commitPipe(ctx, conn.Conn(), pipe); err != nil {
-		return err
-	}
-	var repeats []*create.Plan
-	for _, p := range lone {
-		if existed[p.ID] {
-			repeats = append(repeats, p)
-		} else {
-			p.MarkCreated()
-		}
-	}
-	conn.Release() // the comparison takes a connection from the same pool
-	return s.setResultsOfRepeats(ctx, s.flushQueries, repeats)
+	queue(db.TextRefuseTakenIDs, lone)
+	queue(db.TextRefuseIDsOfLoneJobs, graphs)
 }
 
-// fitOneRoundTrip reports whether graphs need neither COPY nor a decision of the rules.
-func fitOneRoundTrip(graphs []*create.Plan) bool {
+// fitOneRoundTrip reports whether plans need neither COPY nor a decision of the rules.
+func fitOneRoundTrip(graphs, lone []*create.Plan) bool {
 	const maxPayloadBytes = 1 << 20
-	jobs, edges, payloadBytes := 0, 0, 0
+	jobs, edges, payloadBytes := len(lone), 0, 0
 	for _, p := range graphs {
 		if len(p.EmptyBatchEvents) > 0 {
 			return false
@@ -135,36 +87,40 @@ func fitOneRoundTrip(graphs []*create.Plan) bool {
 	return max(jobs, edges) < create.MinRowsForCopy && payloadBytes <= maxPayloadBytes
 }
 
-// writeSmallGraphs writes graphs in one round trip and one implicit transaction.
-func (s *Store) writeSmallGraphs(ctx context.Context, graphs []*create.Plan) error {
+// writeInOneRoundTrip writes plans in one pipeline, which is one implicit transaction.
+func (s *Store) writeInOneRoundTrip(ctx context.Context, graphs, lone []*create.Plan) error {
 	conn, err := s.flushPool.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Release()
-	if err := s.routes.Current(graphs); err != nil {
+	group := slices.Concat(graphs, lone)
+	if err := s.routes.Current(group); err != nil {
 		return err
 	}
 	pipe := &create.Pipe{}
 	q := db.New(pipe)
+	if len(graphs) > 0 {
+		if err := s.insertWorkflows(ctx, pipe, graphs); err != nil {
+			return err
+		}
+	}
 	err = errors.Join(
-		s.insertWorkflows(ctx, pipe, graphs),
-		create.RowsOf(graphs).Queue(ctx, q),
+		create.RowsOf(graphs, lone).Queue(ctx, q),
 		create.QueueCards(ctx, q, graphs),
-		addOwners(ctx, q, graphs),
-		addSubmitters(ctx, q, graphs),
+		addOwners(ctx, q, graphs, lone),
+		addSubmitters(ctx, q, group),
 	)
 	if err != nil {
 		return err
 	}
-	span := tables.SpanOf(planIDs(graphs))
-	pipe.Queue(tables.WithDayPartitions(db.TextRefuseIDsOfLoneJobs, span.Ids), span.Ids, span.First, span.Last)
+	queueRefusalOfTakenIDs(pipe, graphs, lone)
 	keepReadAhead := s.queueReadAheadOfGraphs(&pipe.Batch, graphs)
 	if err := s.commitPipe(ctx, conn.Conn(), pipe); err != nil {
 		return err
 	}
 	keepReadAhead()
-	for _, p := range graphs {
+	for _, p := range group {
 		p.MarkCreated()
 	}
 	return nil
@@ -276,7 +232,7 @@ func (s *Store) claimIDs(ctx context.Context, tx pgx.Tx, graphs, lone []*create.
 			isNew[row.WorkflowID] = true
 		}
 	}
-	duplicates, err := s.findDuplicateIDs(ctx, tx, &pgx.Batch{}, planIDs(graphs), planIDs(lone))
+	duplicates, err := s.findDuplicateIDs(ctx, tx, planIDs(graphs), planIDs(lone))
 	if err != nil {
 		return nil, err
 	}
@@ -310,8 +266,8 @@ func idsAmongPlans(ids []uid.Workflow, plans []*create.Plan) []uid.Workflow {
 
 // findDuplicateIDs returns those of the ids just inserted that another table already has: a lone job's in the history or
 // in workflows, and a graph's as a lone job. It deletes the new rows of such lone jobs, but not those of graphs.
-// The statements in batch are sent in the same round trip.
-func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, batch *pgx.Batch, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
+func (s *Store) findDuplicateIDs(ctx context.Context, tx pgx.Tx, graphs, lone []uid.Workflow) ([]uid.Workflow, error) {
+	batch := &pgx.Batch{}
 	var found []uid.Workflow
 	collect := func(rows pgx.Rows) error {
 		ids, err := pgx.CollectRows(rows, pgx.RowTo[uid.Workflow])

@@ -15,38 +15,26 @@ import (
 const addSubmitters = `-- name: AddSubmitters :exec
 
 INSERT INTO audit_trail (type, action, author, runs_prefix, runs)
-SELECT 'submission', 'submit', r.author, substr(uuid_send(r.id), 1, 5), array_agg(r.id)
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::text[]) COLLATE "C" AS author) r
- GROUP BY 3, 4
+SELECT 'submission', 'submit', r.author, substr(uuid_send(($1::uuid[])[r.lo]), 1, 5), ($1::uuid[])[r.lo:r.hi]
+  FROM (SELECT unnest($2::text[]) AS author, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS hi) r
 `
 
 type AddSubmittersParams struct {
 	Ids     []uid.Workflow
 	Authors []string
+	Los     []int32
+	His     []int32
 }
 
 // The part of the audit that does not go with a run. Its migration explains runs_prefix.
+// Each row gets a slice of the ids, which all have one author and one prefix.
 func (q *Queries) AddSubmitters(ctx context.Context, arg AddSubmittersParams) error {
-	_, err := q.db.Exec(ctx, addSubmitters, arg.Ids, arg.Authors)
-	return err
-}
-
-const addSubmittersOfOpenJobs = `-- name: AddSubmittersOfOpenJobs :exec
-INSERT INTO audit_trail (type, action, author, runs_prefix, runs)
-SELECT 'submission', 'submit', r.author, substr(uuid_send(r.id), 1, 5), array_agg(r.id)
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::text[]) COLLATE "C" AS author) r
- WHERE EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.batch IS NULL OFFSET 0)
- GROUP BY 3, 4
-`
-
-type AddSubmittersOfOpenJobsParams struct {
-	Ids     []uid.Workflow
-	Authors []string
-}
-
-// Like AddSubmitters, but without the lone jobs that this transaction has removed again because their ids were taken.
-func (q *Queries) AddSubmittersOfOpenJobs(ctx context.Context, arg AddSubmittersOfOpenJobsParams) error {
-	_, err := q.db.Exec(ctx, addSubmittersOfOpenJobs, arg.Ids, arg.Authors)
+	_, err := q.db.Exec(ctx, addSubmitters,
+		arg.Ids,
+		arg.Authors,
+		arg.Los,
+		arg.His,
+	)
 	return err
 }
 

@@ -4,6 +4,7 @@ package db
 const (
 	TextDeleteResurrectedJobs = deleteResurrectedJobs
 	TextDeleteMisplacedJobs   = deleteMisplacedJobs
+	TextRefuseTakenIDs        = refuseTakenIDs
 	TextFindLoneJobs          = findLoneJobs
 	TextRefuseIDsOfLoneJobs   = refuseIDsOfLoneJobs
 )

@@ -28,24 +28,6 @@ func (q *Queries) AddOwners(ctx context.Context, arg AddOwnersParams) error {
 	return err
 }
 
-const addOwnersOfLoneJobs = `-- name: AddOwnersOfLoneJobs :exec
-INSERT INTO run_owners (workflow_id, owner)
-SELECT r.id, r.owner FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::text[]) AS owner) r
- CROSS JOIN LATERAL (SELECT 1 FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 LIMIT 1) inserted
-ON CONFLICT DO NOTHING
-`
-
-type AddOwnersOfLoneJobsParams struct {
-	Ids    []uid.Workflow
-	Owners []string
-}
-
-// For the transaction that has inserted these jobs, and has then deleted those whose ids were taken.
-func (q *Queries) AddOwnersOfLoneJobs(ctx context.Context, arg AddOwnersOfLoneJobsParams) error {
-	_, err := q.db.Exec(ctx, addOwnersOfLoneJobs, arg.Ids, arg.Owners)
-	return err
-}
-
 const compareRunsWithScope = `-- name: CompareRunsWithScope :one
 WITH run_jobs AS NOT MATERIALIZED (
     SELECT j.route, j.key FROM jobs j WHERE j.workflow_id = ANY(ARRAY[$3::uuid, $4::uuid]) AND j.route + 0 > 0
