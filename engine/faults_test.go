@@ -410,12 +410,12 @@ func TestIdleEngineIsQuiet(t *testing.T) {
 	// A new leader reads the inbox and the outbox up to firstReads times, with pauses that grow to the interval. That may
 	// not be over yet, so these reads are counted from the launch.
 	const firstReads = 13
-	for _, name := range []string{"TakeSubmissions", "DueDeliveries"} {
+	for _, name := range []string{"FirstSubmission", "DueDeliveries"} {
 		if n := after[name]; n == 0 || n > firstReads+maxRuns(launched) {
 			t.Errorf("%s has run %d times in the first %v", name, n, time.Since(launched))
 		}
 	}
-	inboxReads := after["TakeSubmissions"] - before["TakeSubmissions"]
+	inboxReads := after["FirstSubmission"] - before["FirstSubmission"]
 	maps.DeleteFunc(after, func(name string, total int) bool { return total == before[name] })
 	const maxDifferentStatements = 20
 	if len(after) > maxDifferentStatements {
@@ -426,7 +426,7 @@ func TestIdleEngineIsQuiet(t *testing.T) {
 		switch name {
 		case "-- ping": // The pool sends it before another statement.
 			continue
-		case "TakeSubmissions", "DueDeliveries", "begin", "UseIndexes", "SetIdleTimeout", "rollback":
+		case "FirstSubmission", "DueDeliveries":
 			allowed += inboxReads
 		}
 		if n := total - before[name]; n > allowed {

@@ -83,16 +83,19 @@ SELECT name FROM queues WHERE paused_at IS NOT NULL ORDER BY name;
 SELECT id FROM workflows WHERE flags & 1 <> 0 UNION SELECT run FROM timely_runs WHERE start_by <= now() ORDER BY 1;
 
 -- Jobs whose time is over, leased or not. A wait in the queue of a paused
--- workflow does not end; its deadline does.
+-- workflow does not end; its deadline does. The leader reads at least every ten seconds, so the look ahead ends soon
+-- after that. It would otherwise walk over the entries of all jobs that have ended before their time.
 -- name: FirstExpiry :many
-SELECT j.expires_at, (j.expires_at <= now())::bool AS past FROM jobs j WHERE j.expires_at IS NOT NULL ORDER BY j.expires_at LIMIT 1;
+SELECT j.expires_at, now()::timestamptz AS now FROM jobs j
+ WHERE j.expires_at BETWEEN coalesce(now() - sqlc.narg(look_back_us)::int8 * interval '1 microsecond', '-infinity') AND now() + interval '15 seconds'
+ ORDER BY j.expires_at LIMIT 1;
 
 -- name: ExpiredJobs :many
 SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priority, (j.deadline_at IS NOT NULL AND j.deadline_at <= now())::bool AS deadline
   FROM jobs j
- WHERE j.expires_at <= now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
+ WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
    AND (j.deadline_at <= now() OR j.flags & 8192 <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
  ORDER BY j.expires_at LIMIT @lim;
 
 -- name: NextExpiry :many
-SELECT j.expires_at FROM jobs j WHERE j.expires_at > now() ORDER BY j.expires_at LIMIT 1;
+SELECT j.expires_at FROM jobs j WHERE j.expires_at > now() AND j.expires_at <= now() + interval '15 seconds' ORDER BY j.expires_at LIMIT 1;

@@ -26,22 +26,10 @@ SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coale
        coalesce((SELECT e.number FROM outbox e WHERE e.delayed AND e.lane >= o.lane AND e.lane <= o.lane ORDER BY e.lane, e.number LIMIT 1) < o.number, false)::bool AS behind,
        (o.workflow_id IS NOT NULL AND (o.cancelled OR NOT EXISTS (
             SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & 32 = 0 AND (o.undo OR j.flags & 16384 = 0) OFFSET 0)))::bool AS gives_up,
-       EXISTS (SELECT FROM submissions) AS inbox_has_rows
+       ((SELECT s.number FROM submissions s WHERE s.part = 0 AND s.number >= @inbox_first::int8 ORDER BY s.number LIMIT 1) IS NOT NULL)::bool AS inbox_has_rows
   FROM (SELECT d.*, sum(octet_length(d.body)) OVER (ORDER BY d.number) - octet_length(d.body) AS before
           FROM (SELECT * FROM outbox i WHERE NOT i.delayed AND i.number >= @first::int8 ORDER BY i.number LIMIT @max_rows) d) o
  WHERE o.before < @bytes::int8 ORDER BY o.number;
-
--- name: LastOutboxNumber :one
--- The highest number that has been drawn. It is 0 if the role may not read the sequence.
-SELECT coalesce(max(s.last_value), 0)::int8 FROM pg_catalog.pg_sequences s
- WHERE format('%I.%I', s.schemaname, s.sequencename) = pg_get_serial_sequence('outbox', 'number');
-
--- name: OutboxWriters :many
--- The open transactions that may have added rows. Each takes this lock before it draws a number, and keeps it until it has ended.
--- A transaction that is prepared for a two-phase commit has lost its name.
-SELECT (CASE WHEN l.pid IS NULL THEN 'prepared' ELSE l.virtualtransaction END)::text AS writer FROM pg_catalog.pg_locks l
- WHERE l.locktype = 'relation' AND l.relation = 'outbox'::regclass AND l.mode = 'RowExclusiveLock'
-   AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = current_database());
 
 -- name: MarkDelivered :execrows
 -- Each row moves into a lane of its own, so that it holds up no other while it waits for the lock of its sender.

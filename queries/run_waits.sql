@@ -42,7 +42,7 @@ UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error
 
 -- name: NextDueRunWaits :many
 SELECT workflow_id, node, (extract(epoch FROM due_at - now()) * 1000000)::int8 AS micros_left
-  FROM run_waits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT @max_rows;
+  FROM run_waits WHERE due_at >= coalesce(now() - sqlc.narg(look_back_us)::int8 * interval '1 microsecond', '-infinity') ORDER BY due_at LIMIT @max_rows;
 
 -- name: OpenRunWaits :many
 SELECT workflow_id, node FROM run_waits

@@ -1,14 +1,17 @@
 -- name: UseIndexes :exec
 -- The statistics of an inbox are those of another moment.
-SELECT set_config('enable_seqscan', 'off', true);
+SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true);
+
+-- name: FirstSubmission :many
+-- The lowest number in the inbox from a number on, also if another node is importing that row.
+SELECT number FROM submissions WHERE part = 0 AND number >= @first::int8 ORDER BY number LIMIT 1;
 
 -- name: TakeSubmissions :many
--- Submissions that no other node is importing, the oldest first, by their ids:
--- in the order of the primary key ("+ 0": and in no other way), however many
--- wait. Their parts were committed together. Small ones come with their bodies.
-SELECT workflow_id, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
-       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
- ORDER BY workflow_id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
+-- The oldest submissions from a number on that no other node is importing.
+-- Their parts were committed together. Small ones come with their bodies.
+SELECT workflow_id, number, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
+       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole
+  FROM submissions WHERE part = 0 AND number >= @first::int8 ORDER BY number, workflow_id LIMIT @max_rows FOR UPDATE SKIP LOCKED;
 
 -- name: SubmissionParts :many
 SELECT parts, body FROM submissions WHERE workflow_id = @workflow_id ORDER BY part;

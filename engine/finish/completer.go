@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -40,7 +41,7 @@ const (
 type Store interface {
 	Flush(ctx context.Context, reign model.Reign, finishes []model.Finish) ([]model.Flushed, model.Effects, error)
 	Leases(ctx context.Context, leases []fsm.Lease) ([]takeover.LeaseFact, error)
-	Expired(ctx context.Context, limit int) (due []takeover.ExpiredJob, next time.Time, err error)
+	Expired(ctx context.Context, cursor *pace.DueCursor, limit int) (due []takeover.ExpiredJob, next time.Time, err error)
 }
 
 // Scheduler keeps the leases of the running attempts. *raftsched.Current implements it.

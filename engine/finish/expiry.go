@@ -24,16 +24,16 @@ const (
 )
 
 // Expire ends the waits and sleeps whose time is over, and fails the jobs that have waited too long in their queue
-// or are past their deadline. It returns when the next job expires.
+// or are past their deadline. It returns when it should be called again, or zero.
 //
 // A leased job is no longer waiting, although its row does not show that. Expire ends its attempt only if the
 // deadline is over and the worker has not reported it.
-func (c *Completer) Expire(ctx context.Context) (next time.Time, err error) {
+func (c *Completer) Expire(ctx context.Context, cursor *pace.DueCursor) (next time.Time, err error) {
 	// Jobs that are leased, or whose end was refused, stay expired and are read again with every page.
 	stillExpired := 0
 	for {
 		limit := expiryPageSize + 2*stillExpired // the doubling keeps the number of pages small
-		expired, next, err := c.cfg.Store.Expired(ctx, limit)
+		expired, next, err := c.cfg.Store.Expired(ctx, cursor, limit)
 		if err != nil {
 			return time.Time{}, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -47,7 +48,7 @@ func (s *fakeFacts) Leases(_ context.Context, leases []fsm.Lease) ([]takeover.Le
 	return facts, nil
 }
 
-func (s *fakeFacts) Expired(context.Context, int) (due []takeover.ExpiredJob, next time.Time, err error) {
+func (s *fakeFacts) Expired(context.Context, *pace.DueCursor, int) (due []takeover.ExpiredJob, next time.Time, err error) {
 	return
 }
 

@@ -10,11 +10,12 @@ import (
 // expireJobs ends the jobs and waits whose time is over, until ctx ends.
 func (l *Leader) expireJobs(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "expiry of jobs")
+	var cursor pace.DueCursor
 	for {
 		l.wakes.takeEarliestExpiry() // Expire reads all that was noted so far from the database
 		var next time.Time
 		failed, stop := loop.try(ctx, func() (err error) {
-			next, err = l.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress))
+			next, err = l.cfg.Completer.Expire(pace.WithProgress(ctx, loop.progress), &cursor)
 			return err
 		})
 		if stop {

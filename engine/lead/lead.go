@@ -194,6 +194,7 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 	l.limitsMu.Lock()
 	clear(l.closedUntil) // another leader may have opened these resources
 	l.limitsMu.Unlock()
+	l.store.ResetInboxCursor()
 	var wg sync.WaitGroup
 	for _, work := range []func(context.Context){
 		l.runCascades, l.runOperations, l.expireJobs, l.importInbox, l.listenInbox, l.deliverOutbox,

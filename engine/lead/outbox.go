@@ -31,7 +31,7 @@ func (l *Leader) deliverOutbox(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "delivery of the outbox")
 	hasDelayed := true // an earlier leader may have left some
 	var resumeAt time.Time
-	var cursor store.OutboxCursor
+	var cursor store.QueueCursor
 	for {
 		var found bool
 		failed, stop := loop.try(ctx, func() (err error) {
@@ -39,15 +39,26 @@ func (l *Leader) deliverOutbox(ctx context.Context) {
 			if !leading {
 				return api.ErrNotLeader
 			}
-			if begin := time.Now(); hasDelayed && !begin.Before(resumeAt) {
+			begin := time.Now()
+			resumes := hasDelayed && !begin.Before(resumeAt)
+			if resumes {
 				hasDelayed, err = l.store.ResumeOutbox(ctx, reign, &cursor)
 				if err != nil {
 					return err
 				}
+			}
+			rows, inboxHasRows, err := l.store.ReadOutbox(ctx, &cursor)
+			if resumes {
 				resumeAt = time.Now().Add(max(minResumePause, min(resumePauseFactor*time.Since(begin), InboxPoll)))
 			}
-			var delayed bool
-			found, delayed, err = l.deliverDueRows(ctx, reign, &cursor)
+			found = len(rows) > 0
+			if !found {
+				return err
+			}
+			if inboxHasRows {
+				l.drainInbox(ctx)
+			}
+			delayed, err := l.deliverRows(ctx, reign, &cursor, rows)
 			hasDelayed = hasDelayed || delayed
 			return err
 		})
@@ -70,24 +81,17 @@ type delivery struct {
 	child *model.Submission
 }
 
-// deliverDueRows delivers the oldest rows that are due. It reports whether it has found any, and delayed any.
-func (l *Leader) deliverDueRows(ctx context.Context, reign model.Reign, cursor *store.OutboxCursor) (found, delayed bool, err error) {
-	rows, inboxHasRows, err := l.store.ReadOutbox(ctx, cursor)
-	if err != nil || len(rows) == 0 {
-		return false, false, err
-	}
-	if inboxHasRows {
-		l.drainInbox(ctx)
-	}
+// deliverRows delivers rows that are due. It reports whether it has delayed any.
+func (l *Leader) deliverRows(ctx context.Context, reign model.Reign, cursor *store.QueueCursor, rows []*store.OutboxRow) (delayed bool, err error) {
 	messages, children := l.decodeDeliveries(rows)
 	if err := l.setOrigins(ctx, slices.Concat(messages, children)); err != nil {
 		return false, false, err
 	}
 	if err := deliverApart(children, func(part []*delivery) error { return l.detach(ctx, reign, part) }); err != nil {
-		return false, false, err
+		return false, err
 	}
 	if err := l.deliverMessages(ctx, messages); err != nil {
-		return false, false, err
+		return false, err
 	}
 	for _, row := range rows {
 		if row.GivesUp && row.MustWait() {
@@ -99,7 +103,7 @@ func (l *Leader) deliverDueRows(ctx context.Context, reign model.Reign, cursor *
 	mark := l.node.Begin()
 	delayed, effects, err := l.store.AnswerOutbox(ctx, reign, cursor, rows)
 	l.afterTx(mark, &effects, err)
-	return true, delayed, err
+	return delayed, err
 }
 
 // decodeDeliveries decodes the rows that have yet to be tried. An invalid one gets its error, and is left out.

@@ -223,7 +223,7 @@ func TestRunWaitStatementsReadOnlyTheirRows(t *testing.T) {
 		s.check(err)
 		_, err = q.OpenRunWaits(ctx, db.OpenRunWaitsParams{AfterID: waiter, AfterNode: 1500, LastID: waiter, MaxRows: 5})
 		s.check(err)
-		_, err = q.NextDueRunWaits(ctx, 5)
+		_, err = q.NextDueRunWaits(ctx, db.NextDueRunWaitsParams{MaxRows: 5})
 		s.check(err)
 		waits, err := targets.ReadWithResults(ctx, q, []uid.Job{{Workflow: waiter, Node: 1}, {Workflow: waiter, Node: 1500}})
 		s.check(err)

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -252,13 +253,13 @@ func TestSetPaused(t *testing.T) {
 			t.Fatalf("paused %v, %v", paused, err)
 		}
 		exec(t, s, `UPDATE jobs SET run_at = run_at - interval '1 hour', expires_at = expires_at - interval '1 hour' WHERE workflow_id = $1`, sub.ID)
-		if expired, _, err := s.Expired(ctx, 10); err != nil || len(expired) != 0 {
+		if expired, _, err := s.Expired(ctx, &pace.DueCursor{}, 10); err != nil || len(expired) != 0 {
 			t.Errorf("a wait ended in a pause: %v, %v", expired, err)
 		}
 		if _, err := s.SetPaused(ctx, reign, sub.ID, false); err != nil {
 			t.Fatal(err)
 		}
-		if expired, _, err := s.Expired(ctx, 10); err != nil || len(expired) != 0 {
+		if expired, _, err := s.Expired(ctx, &pace.DueCursor{}, 10); err != nil || len(expired) != 0 {
 			t.Errorf("a wait counts the pause: %v, %v", expired, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,13 @@ const maxImportBytes = 32 << 20
 // The returned error is one of the database.
 func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Submission, error), limit int) ([]model.Submitted, error) {
 	wrap := func(err error) error { return fmt.Errorf("import submissions: %w", err) }
+	first, err := s.findFirstSubmission(ctx)
+	if err != nil {
+		return nil, wrap(err)
+	}
+	if len(first) == 0 {
+		return nil, nil
+	}
 	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
 		return nil, wrap(err)
@@ -37,13 +45,15 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 	if err := errors.Join(q.UseIndexes(ctx), q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor))); err != nil {
 		return nil, wrap(err)
 	}
-	rows, err := q.TakeSubmissions(ctx, int32(limit))
+	rows, err := q.TakeSubmissions(ctx, db.TakeSubmissionsParams{First: first[0], MaxRows: int32(limit)})
 	if err != nil {
 		return nil, wrap(err)
 	}
 	if len(rows) == 0 {
 		return nil, nil
 	}
+	s.inbox.noteTaken(rows)
+	slices.SortFunc(rows, func(a, b db.TakeSubmissionsRow) int { return uid.Compare(a.WorkflowID, b.WorkflowID) })
 	batch, err := readInboxBatch(ctx, q, rows, decode)
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func TestImportOfALongQueue(t *testing.T) {
 			t.Fatalf("%d submissions, %v", len(out), err)
 		}
 		for _, plan := range e.Plans {
-			if strings.Contains(plan, "Seq Scan") || strings.Contains(plan, "LockRows") && strings.Contains(plan, "Sort") {
+			if strings.Contains(plan, "Seq Scan on submissions") || strings.Contains(plan, "LockRows") && strings.Contains(plan, "Sort") {
 				t.Errorf("analyzed %t:\n%s", analyzed, plan)
 			}
 		}

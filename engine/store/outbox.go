@@ -60,16 +60,17 @@ type storedRestriction struct {
 
 // ReadOutbox returns the oldest rows that are due. Those behind a delayed row have an error already. inboxHasRows
 // says that some of their recipients may not have been imported yet.
-func (s *Store) ReadOutbox(ctx context.Context, cursor *OutboxCursor) (rows []*OutboxRow, inboxHasRows bool, err error) {
-	if err := cursor.beforeRead(ctx, s.queries); err != nil {
+func (s *Store) ReadOutbox(ctx context.Context, cursor *QueueCursor) (rows []*OutboxRow, inboxHasRows bool, err error) {
+	if err := cursor.beforeRead(ctx, s.queries, "outbox"); err != nil {
 		return nil, false, fmt.Errorf("find the writers of the outbox: %w", err)
 	}
-	due, err := s.queries.DueDeliveries(ctx, db.DueDeliveriesParams{First: cursor.from, MaxRows: maxOutboxRows, Bytes: maxOutboxBytes})
+	due, err := s.queries.DueDeliveries(ctx, db.DueDeliveriesParams{First: cursor.from, InboxFirst: s.inbox.from.Load(), MaxRows: maxOutboxRows, Bytes: maxOutboxBytes})
 	if err != nil {
 		return nil, false, fmt.Errorf("read the outbox: %w", err)
 	}
-	cursor.afterRead(due)
-	for _, d := range due {
+	numbers := make([]int64, len(due))
+	for i, d := range due {
+		numbers[i] = d.Number
 		row := &OutboxRow{Number: d.Number, Lane: d.Lane, Parent: d.Parent, Author: d.Author, Body: d.Body, GivesUp: d.GivesUp, Address: d.DeliveredTo}
 		if d.WorkflowID != nil {
 			row.Sender = uid.Job{Workflow: *d.WorkflowID, Node: d.Node}
@@ -86,12 +87,13 @@ func (s *Store) ReadOutbox(ctx context.Context, cursor *OutboxCursor) (rows []*O
 		rows = append(rows, row)
 		inboxHasRows = d.InboxHasRows
 	}
+	cursor.afterRead(numbers)
 	return rows, inboxHasRows, nil
 }
 
 // ResumeOutbox makes the first delayed row of each lane due again, and reports whether there was any.
 // It is fenced, because the cursor of a later leader would not find a row that an earlier one resumes.
-func (s *Store) ResumeOutbox(ctx context.Context, reign model.Reign, cursor *OutboxCursor) (bool, error) {
+func (s *Store) ResumeOutbox(ctx context.Context, reign model.Reign, cursor *QueueCursor) (bool, error) {
 	cursor.rewind()
 	var resumed int64
 	err := s.Pipeline(ctx, reign, func(b *pgx.Batch) {

@@ -29,7 +29,7 @@ const (
 
 // AnswerOutbox removes the rows that were delivered or refused, gives their calls the answer and wakes their flows.
 // It delays all other rows, and reports whether there are any. It must not run at the same time as Post.
-func (s *Store) AnswerOutbox(ctx context.Context, reign model.Reign, cursor *OutboxCursor, rows []*OutboxRow) (delayed bool, effects model.Effects, err error) {
+func (s *Store) AnswerOutbox(ctx context.Context, reign model.Reign, cursor *QueueCursor, rows []*OutboxRow) (delayed bool, effects model.Effects, err error) {
 	removed, effects, err := s.tryAnswer(ctx, reign, cursor, rows)
 	if errors.Is(err, model.ErrFlowLocked) { // the second try leaves out the senders that are still locked
 		removed, effects, err = s.tryAnswer(ctx, reign, cursor, rows)
@@ -61,7 +61,7 @@ func (s *Store) auditPost(ctx context.Context, row *OutboxRow) {
 }
 
 // tryAnswer is one transaction of AnswerOutbox. It returns the rows that it has removed, by their numbers.
-func (s *Store) tryAnswer(ctx context.Context, reign model.Reign, cursor *OutboxCursor, rows []*OutboxRow) (map[int64]*OutboxRow, model.Effects, error) {
+func (s *Store) tryAnswer(ctx context.Context, reign model.Reign, cursor *QueueCursor, rows []*OutboxRow) (map[int64]*OutboxRow, model.Effects, error) {
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
 		return nil, model.Effects{}, err

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -179,12 +180,13 @@ func TestExpired(t *testing.T) {
 	for _, sub := range []model.Submission{wait, deadline, later} {
 		submitOne(t, s, sub)
 	}
-	if jobs, next, err := s.Expired(ctx, 10); err != nil || len(jobs) != 0 || next.IsZero() {
+	if jobs, next, err := s.Expired(ctx, &pace.DueCursor{}, 10); err != nil || len(jobs) != 0 || !next.IsZero() {
 		t.Fatalf("%v, next %s, %v", jobs, next, err)
 	}
 	exec(t, s, `UPDATE jobs SET expires_at = expires_at - interval '2 hours', deadline_at = deadline_at - interval '2 hours'`)
-	jobs, next, err := s.Expired(ctx, 10)
-	if err != nil || len(jobs) != 2 || next.Before(time.Now().Add(30*time.Minute)) {
+	exec(t, s, `UPDATE jobs SET expires_at = now() + interval '15 seconds' WHERE workflow_id = $1`, later.ID)
+	jobs, next, err := s.Expired(ctx, &pace.DueCursor{}, 10)
+	if err != nil || len(jobs) != 2 || next.IsZero() {
 		t.Fatalf("%v, next %s, %v", jobs, next, err)
 	}
 	laneOf := func(sub model.Submission) dispatch.LanePriority {

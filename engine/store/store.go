@@ -68,6 +68,7 @@ type Store struct {
 	routes    *routes.Dictionary
 	knownDays dayCache // the days whose partitions are known to exist
 	hops      hopMemory
+	inbox     inboxCursor
 	// These are used only by Post. They need no lock, because only one call of Post is under way at a time.
 	suspectedRuns    suspectedRuns
 	recentAddressees recentAddressees

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -26,20 +29,39 @@ type ExpiredJob struct {
 	Reason string
 }
 
-// Expired returns up to limit expired jobs, the oldest first, including leased ones. It also returns when the next job
-// expires, or zero if it knows of none. The limit on the wait in the queue does not apply while a workflow is paused.
-func (r *Reader) Expired(ctx context.Context, limit int) (jobs []ExpiredJob, next time.Time, err error) {
-	first, err := r.queries.FirstExpiry(ctx)
+// Expired returns up to limit expired jobs, the oldest first, including leased ones. It also returns when to call it
+// again, or zero if nothing expires in the next 15 seconds. The limit on the wait in the queue does not apply while a workflow is paused.
+func (r *Reader) Expired(ctx context.Context, cursor *pace.DueCursor, limit int) (jobs []ExpiredJob, next time.Time, err error) {
+	var first []db.FirstExpiryRow
+	wholeReadIn, err := cursor.Read(func(lookBackUs *int64) (overdue time.Duration, err error) {
+		first, err = r.queries.FirstExpiry(ctx, lookBackUs)
+		if len(first) == 0 {
+			return 0, err
+		}
+		return first[0].Now.Time.Sub(first[0].ExpiresAt.Time), err
+	})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("find the first expiry: %w", err)
 	}
-	if len(first) == 0 {
-		return nil, time.Time{}, nil
+	if len(first) > 0 {
+		next = first[0].ExpiresAt.Time
 	}
-	if !first[0].Past { // this is the usual case, so an idle engine needs only one query
-		return nil, first[0].ExpiresAt.Time, nil
+	if len(first) > 0 && !next.After(first[0].Now.Time) { // this is the rare case, so an idle engine needs only one query
+		jobs, next, err = r.readExpired(ctx, first[0].ExpiresAt, limit)
 	}
-	rows, err := r.queries.ExpiredJobs(ctx, int32(min(limit, math.MaxInt32)))
+	if err != nil || wholeReadIn == 0 {
+		return jobs, next, err
+	}
+	now, err := r.clock.Now(ctx)
+	if wholeReadAt := now.Add(wholeReadIn); next.IsZero() || wholeReadAt.Before(next) {
+		next = wholeReadAt
+	}
+	return jobs, next, err
+}
+
+// readExpired returns the jobs that have expired since a time, and when the next one will.
+func (r *Reader) readExpired(ctx context.Context, since pgtype.Timestamptz, limit int) (jobs []ExpiredJob, next time.Time, err error) {
+	rows, err := r.queries.ExpiredJobs(ctx, db.ExpiredJobsParams{First: since, Lim: int32(min(limit, math.MaxInt32))})
 	if err != nil {
 		return nil, time.Time{}, fmt.Errorf("find expired jobs: %w", err)
 	}

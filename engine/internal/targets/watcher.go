@@ -1,6 +1,7 @@
 package targets
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -50,6 +52,7 @@ type Watcher struct {
 	// hasSwept is false until the first sweep is over. That one does not rest, since no target is watched before it.
 	hasSwept bool
 
+	dueCursor                       pace.DueCursor
 	nextDue, nextSweep, nextTouched time.Time
 }
 
@@ -168,12 +171,19 @@ func (w *Watcher) examineDue(ctx context.Context) error {
 	if time.Now().Before(w.nextDue) {
 		return nil
 	}
-	rows, err := w.read.NextDueRunWaits(ctx, partSize)
+	var rows []db.NextDueRunWaitsRow
+	wholeReadIn, err := w.dueCursor.Read(func(lookBackUs *int64) (overdue time.Duration, err error) {
+		rows, err = w.read.NextDueRunWaits(ctx, db.NextDueRunWaitsParams{LookBackUs: lookBackUs, MaxRows: partSize})
+		if len(rows) == 0 {
+			return 0, err
+		}
+		return -time.Duration(rows[0].MicrosLeft) * time.Microsecond, err
+	})
 	if err != nil {
 		return err
 	}
 	var due []uid.Job
-	pause := duePoll
+	pause := cmp.Or(wholeReadIn, duePoll)
 	for _, row := range rows {
 		left := time.Duration(row.MicrosLeft) * time.Microsecond
 		if left > 0 && left <= 2*maxComingPause { // a later time means that the clock has been set back

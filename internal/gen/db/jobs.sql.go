@@ -87,10 +87,15 @@ func (q *Queries) DueRoutes(ctx context.Context, maxStreams int32) ([]Route, err
 const expiredJobs = `-- name: ExpiredJobs :many
 SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priority, (j.deadline_at IS NOT NULL AND j.deadline_at <= now())::bool AS deadline
   FROM jobs j
- WHERE j.expires_at <= now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
+ WHERE j.expires_at BETWEEN $1::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
    AND (j.deadline_at <= now() OR j.flags & 8192 <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
- ORDER BY j.expires_at LIMIT $1
+ ORDER BY j.expires_at LIMIT $2
 `
+
+type ExpiredJobsParams struct {
+	First pgtype.Timestamptz
+	Lim   int32
+}
 
 type ExpiredJobsRow struct {
 	WorkflowID uid.Workflow
@@ -104,8 +109,8 @@ type ExpiredJobsRow struct {
 	Deadline   bool
 }
 
-func (q *Queries) ExpiredJobs(ctx context.Context, lim int32) ([]ExpiredJobsRow, error) {
-	rows, err := q.db.Query(ctx, expiredJobs, lim)
+func (q *Queries) ExpiredJobs(ctx context.Context, arg ExpiredJobsParams) ([]ExpiredJobsRow, error) {
+	rows, err := q.db.Query(ctx, expiredJobs, arg.First, arg.Lim)
 	if err != nil {
 		return nil, err
 	}
@@ -188,18 +193,21 @@ func (q *Queries) FindStreams(ctx context.Context, arg FindStreamsParams) ([]Fin
 }
 
 const firstExpiry = `-- name: FirstExpiry :many
-SELECT j.expires_at, (j.expires_at <= now())::bool AS past FROM jobs j WHERE j.expires_at IS NOT NULL ORDER BY j.expires_at LIMIT 1
+SELECT j.expires_at, now()::timestamptz AS now FROM jobs j
+ WHERE j.expires_at BETWEEN coalesce(now() - $1::int8 * interval '1 microsecond', '-infinity') AND now() + interval '15 seconds'
+ ORDER BY j.expires_at LIMIT 1
 `
 
 type FirstExpiryRow struct {
 	ExpiresAt pgtype.Timestamptz
-	Past      bool
+	Now       pgtype.Timestamptz
 }
 
 // Jobs whose time is over, leased or not. A wait in the queue of a paused
-// workflow does not end; its deadline does.
-func (q *Queries) FirstExpiry(ctx context.Context) ([]FirstExpiryRow, error) {
-	rows, err := q.db.Query(ctx, firstExpiry)
+// workflow does not end; its deadline does. The leader reads at least every ten seconds, so the look ahead ends soon
+// after that. It would otherwise walk over the entries of all jobs that have ended before their time.
+func (q *Queries) FirstExpiry(ctx context.Context, lookBackUs *int64) ([]FirstExpiryRow, error) {
+	rows, err := q.db.Query(ctx, firstExpiry, lookBackUs)
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +215,7 @@ func (q *Queries) FirstExpiry(ctx context.Context) ([]FirstExpiryRow, error) {
 	var items []FirstExpiryRow
 	for rows.Next() {
 		var i FirstExpiryRow
-		if err := rows.Scan(&i.ExpiresAt, &i.Past); err != nil {
+		if err := rows.Scan(&i.ExpiresAt, &i.Now); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -391,7 +399,7 @@ func (q *Queries) LoadReady(ctx context.Context, arg LoadReadyParams) ([]LoadRea
 }
 
 const nextExpiry = `-- name: NextExpiry :many
-SELECT j.expires_at FROM jobs j WHERE j.expires_at > now() ORDER BY j.expires_at LIMIT 1
+SELECT j.expires_at FROM jobs j WHERE j.expires_at > now() AND j.expires_at <= now() + interval '15 seconds' ORDER BY j.expires_at LIMIT 1
 `
 
 func (q *Queries) NextExpiry(ctx context.Context) ([]pgtype.Timestamptz, error) {

@@ -653,6 +653,7 @@ type Submission struct {
 	CreatedAt  pgtype.Timestamptz
 	Body       []byte
 	WrittenBy  *string
+	Number     int64
 }
 
 type Tag struct {

@@ -98,16 +98,17 @@ SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coale
        coalesce((SELECT e.number FROM outbox e WHERE e.delayed AND e.lane >= o.lane AND e.lane <= o.lane ORDER BY e.lane, e.number LIMIT 1) < o.number, false)::bool AS behind,
        (o.workflow_id IS NOT NULL AND (o.cancelled OR NOT EXISTS (
             SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & 32 = 0 AND (o.undo OR j.flags & 16384 = 0) OFFSET 0)))::bool AS gives_up,
-       EXISTS (SELECT FROM submissions) AS inbox_has_rows
+       ((SELECT s.number FROM submissions s WHERE s.part = 0 AND s.number >= $1::int8 ORDER BY s.number LIMIT 1) IS NOT NULL)::bool AS inbox_has_rows
   FROM (SELECT d.number, d.lane, d.workflow_id, d.node, d.place, d.parent, d.undo, d.cancelled, d.delayed, d.delivered_to, d.author, d.restriction, d.body, sum(octet_length(d.body)) OVER (ORDER BY d.number) - octet_length(d.body) AS before
-          FROM (SELECT number, lane, workflow_id, node, place, parent, undo, cancelled, delayed, delivered_to, author, restriction, body FROM outbox i WHERE NOT i.delayed AND i.number >= $1::int8 ORDER BY i.number LIMIT $2) d) o
- WHERE o.before < $3::int8 ORDER BY o.number
+          FROM (SELECT number, lane, workflow_id, node, place, parent, undo, cancelled, delayed, delivered_to, author, restriction, body FROM outbox i WHERE NOT i.delayed AND i.number >= $2::int8 ORDER BY i.number LIMIT $3) d) o
+ WHERE o.before < $4::int8 ORDER BY o.number
 `
 
 type DueDeliveriesParams struct {
-	First   int64
-	MaxRows int32
-	Bytes   int64
+	InboxFirst int64
+	First      int64
+	MaxRows    int32
+	Bytes      int64
 }
 
 type DueDeliveriesRow struct {
@@ -128,7 +129,12 @@ type DueDeliveriesRow struct {
 // The oldest rows that are not delayed, from a number on: as many as begin within so many bytes. behind: an earlier row of the lane is delayed.
 // gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force (32), or is stopping (16384).
 func (q *Queries) DueDeliveries(ctx context.Context, arg DueDeliveriesParams) ([]DueDeliveriesRow, error) {
-	rows, err := q.db.Query(ctx, dueDeliveries, arg.First, arg.MaxRows, arg.Bytes)
+	rows, err := q.db.Query(ctx, dueDeliveries,
+		arg.InboxFirst,
+		arg.First,
+		arg.MaxRows,
+		arg.Bytes,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -158,19 +164,6 @@ func (q *Queries) DueDeliveries(ctx context.Context, arg DueDeliveriesParams) ([
 		return nil, err
 	}
 	return items, nil
-}
-
-const lastOutboxNumber = `-- name: LastOutboxNumber :one
-SELECT coalesce(max(s.last_value), 0)::int8 FROM pg_catalog.pg_sequences s
- WHERE format('%I.%I', s.schemaname, s.sequencename) = pg_get_serial_sequence('outbox', 'number')
-`
-
-// The highest number that has been drawn. It is 0 if the role may not read the sequence.
-func (q *Queries) LastOutboxNumber(ctx context.Context) (int64, error) {
-	row := q.db.QueryRow(ctx, lastOutboxNumber)
-	var column_1 int64
-	err := row.Scan(&column_1)
-	return column_1, err
 }
 
 const lockDeliveries = `-- name: LockDeliveries :many
@@ -233,34 +226,6 @@ func (q *Queries) MarkDelivered(ctx context.Context, arg MarkDeliveredParams) (i
 		return 0, err
 	}
 	return result.RowsAffected(), nil
-}
-
-const outboxWriters = `-- name: OutboxWriters :many
-SELECT (CASE WHEN l.pid IS NULL THEN 'prepared' ELSE l.virtualtransaction END)::text AS writer FROM pg_catalog.pg_locks l
- WHERE l.locktype = 'relation' AND l.relation = 'outbox'::regclass AND l.mode = 'RowExclusiveLock'
-   AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = current_database())
-`
-
-// The open transactions that may have added rows. Each takes this lock before it draws a number, and keeps it until it has ended.
-// A transaction that is prepared for a two-phase commit has lost its name.
-func (q *Queries) OutboxWriters(ctx context.Context) ([]string, error) {
-	rows, err := q.db.Query(ctx, outboxWriters)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []string
-	for rows.Next() {
-		var writer string
-		if err := rows.Scan(&writer); err != nil {
-			return nil, err
-		}
-		items = append(items, writer)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
 }
 
 const putDeliveries = `-- name: PutDeliveries :exec

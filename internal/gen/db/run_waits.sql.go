@@ -75,8 +75,13 @@ func (q *Queries) IsJobAfterRun(ctx context.Context, id uid.Workflow) (bool, err
 
 const nextDueRunWaits = `-- name: NextDueRunWaits :many
 SELECT workflow_id, node, (extract(epoch FROM due_at - now()) * 1000000)::int8 AS micros_left
-  FROM run_waits WHERE due_at IS NOT NULL ORDER BY due_at LIMIT $1
+  FROM run_waits WHERE due_at >= coalesce(now() - $1::int8 * interval '1 microsecond', '-infinity') ORDER BY due_at LIMIT $2
 `
+
+type NextDueRunWaitsParams struct {
+	LookBackUs *int64
+	MaxRows    int32
+}
 
 type NextDueRunWaitsRow struct {
 	WorkflowID uid.Workflow
@@ -84,8 +89,8 @@ type NextDueRunWaitsRow struct {
 	MicrosLeft int64
 }
 
-func (q *Queries) NextDueRunWaits(ctx context.Context, maxRows int32) ([]NextDueRunWaitsRow, error) {
-	rows, err := q.db.Query(ctx, nextDueRunWaits, maxRows)
+func (q *Queries) NextDueRunWaits(ctx context.Context, arg NextDueRunWaitsParams) ([]NextDueRunWaitsRow, error) {
+	rows, err := q.db.Query(ctx, nextDueRunWaits, arg.LookBackUs, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

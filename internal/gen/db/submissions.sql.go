@@ -24,6 +24,31 @@ func (q *Queries) AwaitSubmission(ctx context.Context, workflowID uid.Workflow) 
 	return part, err
 }
 
+const firstSubmission = `-- name: FirstSubmission :many
+SELECT number FROM submissions WHERE part = 0 AND number >= $1::int8 ORDER BY number LIMIT 1
+`
+
+// The lowest number in the inbox from a number on, also if another node is importing that row.
+func (q *Queries) FirstSubmission(ctx context.Context, first int64) ([]int64, error) {
+	rows, err := q.db.Query(ctx, firstSubmission, first)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int64
+	for rows.Next() {
+		var number int64
+		if err := rows.Scan(&number); err != nil {
+			return nil, err
+		}
+		items = append(items, number)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const forgetRefusals = `-- name: ForgetRefusals :many
 DELETE FROM finished_jobs f USING (SELECT unnest($1::uuid[]) AS id) r
  WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0
@@ -122,23 +147,28 @@ func (q *Queries) SubmissionParts(ctx context.Context, workflowID uid.Workflow) 
 }
 
 const takeSubmissions = `-- name: TakeSubmissions :many
-SELECT workflow_id, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
-       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole FROM submissions WHERE part + 0 = 0
- ORDER BY workflow_id LIMIT $1 FOR UPDATE SKIP LOCKED
+SELECT workflow_id, number, created_at, coalesce('postgres:' || left(written_by, 63), '')::text AS author,
+       (CASE WHEN parts = 1 AND octet_length(body) <= 16384 THEN body END)::bytea AS whole
+  FROM submissions WHERE part = 0 AND number >= $1::int8 ORDER BY number, workflow_id LIMIT $2 FOR UPDATE SKIP LOCKED
 `
+
+type TakeSubmissionsParams struct {
+	First   int64
+	MaxRows int32
+}
 
 type TakeSubmissionsRow struct {
 	WorkflowID uid.Workflow
+	Number     int64
 	CreatedAt  pgtype.Timestamptz
 	Author     string
 	Whole      []byte
 }
 
-// Submissions that no other node is importing, the oldest first, by their ids:
-// in the order of the primary key ("+ 0": and in no other way), however many
-// wait. Their parts were committed together. Small ones come with their bodies.
-func (q *Queries) TakeSubmissions(ctx context.Context, maxRows int32) ([]TakeSubmissionsRow, error) {
-	rows, err := q.db.Query(ctx, takeSubmissions, maxRows)
+// The oldest submissions from a number on that no other node is importing.
+// Their parts were committed together. Small ones come with their bodies.
+func (q *Queries) TakeSubmissions(ctx context.Context, arg TakeSubmissionsParams) ([]TakeSubmissionsRow, error) {
+	rows, err := q.db.Query(ctx, takeSubmissions, arg.First, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -148,6 +178,7 @@ func (q *Queries) TakeSubmissions(ctx context.Context, maxRows int32) ([]TakeSub
 		var i TakeSubmissionsRow
 		if err := rows.Scan(
 			&i.WorkflowID,
+			&i.Number,
 			&i.CreatedAt,
 			&i.Author,
 			&i.Whole,
@@ -163,7 +194,7 @@ func (q *Queries) TakeSubmissions(ctx context.Context, maxRows int32) ([]TakeSub
 }
 
 const useIndexes = `-- name: UseIndexes :exec
-SELECT set_config('enable_seqscan', 'off', true)
+SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)
 `
 
 // The statistics of an inbox are those of another moment.

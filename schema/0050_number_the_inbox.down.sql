@@ -1,0 +1,2 @@
+-- Takes ACCESS EXCLUSIVE on submissions for a moment.
+ALTER TABLE submissions DROP COLUMN number;
