@@ -15,7 +15,9 @@ import (
 var (
 	// fittingShapes has the hashes of such shapes. A hash replaces the one that was at its index.
 	fittingShapes [4096]atomic.Uint64
-	shapeSeed     = maphash.MakeSeed()
+	// exactShapes is the same for the shapes that do both.
+	exactShapes [4096]atomic.Uint64
+	shapeSeed   = maphash.MakeSeed()
 )
 
 // typedJSON is a stored value with the Go type that reads it. It implements round.Gaps. The zero value has no gaps.
@@ -24,12 +26,21 @@ type typedJSON struct {
 	goType reflect.Type
 }
 
-// All is fieldGaps.All.
+// All is fieldGaps.All, but skips the comparison if the shape is known to have no gaps.
 func (v typedJSON) All() *heddlev1.FieldGaps {
 	if v.goType == nil {
 		return &heddlev1.FieldGaps{}
 	}
-	return compareWithType(v.stored, v.goType).All()
+	shape := v.hashShape()
+	known := &exactShapes[shape%uint64(len(exactShapes))]
+	if known.Load() == shape {
+		return &heddlev1.FieldGaps{}
+	}
+	gaps := compareWithType(v.stored, v.goType)
+	if len(gaps.missing) == 0 && !gaps.hasUnknownKey {
+		known.Store(shape)
+	}
+	return gaps.All()
 }
 
 // Dropped is fieldGaps.Dropped.
