@@ -16,6 +16,8 @@ const (
 	maxConcurrentLoads = 2
 	// walkPause is how long sweeps do not try to walk the index of ready jobs after it has proved too long.
 	walkPause = 30 * time.Second
+	// slowSweep is how long a sweep may take before hints no longer search from the start of a stream.
+	slowSweep = 50 * time.Millisecond
 	// maxClockAge is the age at which the estimate of the database's clock needs a new reading.
 	maxClockAge = 30 * time.Second
 	// The pause after a failed read grows from minReadBackoff to maxReadBackoff.
@@ -156,6 +158,7 @@ func (l *loop) startSweep() {
 		s := l.readForSweep(walk, sweeps, scan)
 		l.reign.post(func(l *loop) {
 			r.sweeping = false
+			l.dispatcher.SetSweepsAreSlow(l.now.Sub(asked) > slowSweep)
 			if l.recordReadResult(s.err) {
 				l.clock.sampleFromRead(asked, s.loaded)
 			}

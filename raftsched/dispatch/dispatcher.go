@@ -68,6 +68,7 @@ type Dispatcher struct {
 	streamTimers streamTimers
 	// hasUnknownStreams says that the database may have rows of streams that were left out for MaxStreams.
 	hasUnknownStreams bool
+	sweepsAreSlow     bool
 
 	// The polls.
 	sessions      map[uint64]*session

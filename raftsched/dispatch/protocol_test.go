@@ -184,6 +184,29 @@ func TestLateHint(t *testing.T) {
 	}
 }
 
+func TestHintsLeaveOldRowsToSlowSweeps(t *testing.T) {
+	r := newRig(t, Config{})
+	first := r.row(1, 5)
+	r.ready(first)
+	r.wait(1, 1)
+	r.take(1)
+	r.finished(first)
+	r.wait(1, 9)
+	r.now += 60 * second
+	r.serveAll()
+
+	r.d.SetSweepsAreSlow(true)
+	old, recent := r.row(1, 30*second), r.row(1, second)
+	r.store(old, recent)
+	r.d.Hint([]LanePriority{recent.streamID()})
+	r.serveAll()
+	r.wantRows(r.take(9), []Row{recent})
+	r.wait(1, 9)
+	r.now += 2 * second
+	r.serveAll()
+	r.wantRows(r.take(9), []Row{old})
+}
+
 func TestNothingIsRememberedWithoutOldMarks(t *testing.T) {
 	r := newRig(t, Config{})
 	rows := r.rows(1, 3)

@@ -15,6 +15,8 @@ const (
 	firstPageRows  = 128 // of a search; each further page has twice as many
 	maxSearchPages = 8   // after so many, a search pauses until the next sweep
 
+	hintLookBackMicros = 5_000_000 // see SetSweepsAreSlow
+
 	streamsPerScan        = 1_000
 	urgentScanEveryMicros = 20_000 // replaces Config.ScanEvery while scans are urgent
 )
@@ -216,10 +218,17 @@ func (d *Dispatcher) hintStream(id LanePriority) {
 		d.createAndLoadStream(id)
 	case !s.atEnd && s.resumeReadAt == 0 && !s.load.inFlight:
 		d.queueLoadIfNeeded(s) // the stream has unread rows anyway, and refills will get to the new ones
+	case d.sweepsAreSlow:
+		recent := Cursor{RunAt: min(s.cursor.RunAt, d.now-hintLookBackMicros)}
+		d.searchNow(s, recent)
 	default:
 		d.searchNow(s, Cursor{})
 	}
 }
+
+// SetSweepsAreSlow says whether it takes long to read a stream from its start, as while an old snapshot keeps the index
+// entries of finished jobs. Hints then search only among the rows that have become due lately, and leave the others to the sweeps.
+func (d *Dispatcher) SetSweepsAreSlow(slow bool) { d.sweepsAreSlow = slow }
 
 // Scanned hands in the streams that a scan has found, in order. ok is false if the scan has failed.
 func (d *Dispatcher) Scanned(scan Scan, streams []LanePriority, ok bool) {
