@@ -175,7 +175,7 @@ var contents = map[string]string{
 	"read_tokens":         "read tokens",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
-	"problems": "", "submissions.written_by": "", "closings.since": "", "stats_minutely.times": "",
+	"problems": "", "submissions.written_by": "", "submissions.number": "", "closings.since": "", "stats_minutely.times": "",
 	"tags": "", "tag_index": "", "jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
 	"flows.undo_positions": "records of the undo functions that flows owe",

@@ -32,23 +32,26 @@ type ExpiredJob struct {
 // Expired returns up to limit expired jobs, the oldest first, including leased ones. It also returns when to call it
 // again, or zero if nothing expires in the next 15 seconds. The limit on the wait in the queue does not apply while a workflow is paused.
 func (r *Reader) Expired(ctx context.Context, cursor *pace.DueCursor, limit int) (jobs []ExpiredJob, next time.Time, err error) {
-	var first []db.FirstExpiryRow
-	wholeReadIn, err := cursor.Read(func(lookBackUs *int64) (overdue time.Duration, err error) {
-		first, err = r.queries.FirstExpiry(ctx, lookBackUs)
-		if len(first) == 0 {
+	wholeReadIn, err := cursor.Read(func(lookBackUs *int64) (backlogAge time.Duration, err error) {
+		found, err := r.queries.FirstExpiry(ctx, lookBackUs)
+		if err != nil {
+			return 0, fmt.Errorf("find the first expiry: %w", err)
+		}
+		if len(found) == 0 {
+			return 0, nil
+		}
+		first := found[0]
+		age := first.Now.Time.Sub(first.ExpiresAt.Time)
+		if age < 0 { // this is the usual case, so an idle engine needs only one query
+			next = first.ExpiresAt.Time
+			return 0, nil
+		}
+		jobs, next, err = r.readExpired(ctx, first.ExpiresAt, limit)
+		if len(jobs) < limit {
 			return 0, err
 		}
-		return first[0].Now.Time.Sub(first[0].ExpiresAt.Time), err
+		return age, err
 	})
-	if err != nil {
-		return nil, time.Time{}, fmt.Errorf("find the first expiry: %w", err)
-	}
-	if len(first) > 0 {
-		next = first[0].ExpiresAt.Time
-	}
-	if len(first) > 0 && !next.After(first[0].Now.Time) { // this is the rare case, so an idle engine needs only one query
-		jobs, next, err = r.readExpired(ctx, first[0].ExpiresAt, limit)
-	}
 	if err != nil || wholeReadIn == 0 {
 		return jobs, next, err
 	}

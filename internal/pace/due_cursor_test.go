@@ -11,7 +11,7 @@ func TestWholeReadsGetASmallShareOfTheTime(t *testing.T) {
 		const wholeRead = 100 * time.Millisecond
 		const isWhole = -1
 		var cursor DueCursor
-		wants := func(overdue, wantLookBack, wantWholeReadIn time.Duration) {
+		wants := func(backlogAge, wantLookBack, wantWholeReadIn time.Duration) {
 			t.Helper()
 			var lookBack time.Duration = isWhole
 			wholeReadIn, err := cursor.Read(func(lookBackUs *int64) (time.Duration, error) {
@@ -20,7 +20,7 @@ func TestWholeReadsGetASmallShareOfTheTime(t *testing.T) {
 				} else {
 					lookBack = time.Duration(*lookBackUs) * time.Microsecond
 				}
-				return overdue, nil
+				return backlogAge, nil
 			})
 			if err != nil || lookBack != wantLookBack || wholeReadIn != wantWholeReadIn {
 				t.Fatalf("looked back %v, with a whole read in %v; want %v and %v: %v", lookBack, wholeReadIn, wantLookBack, wantWholeReadIn, err)
@@ -28,7 +28,7 @@ func TestWholeReadsGetASmallShareOfTheTime(t *testing.T) {
 		}
 		const pause = wholeReadFactor * wholeRead
 		wants(time.Hour, isWhole, 0)
-		wants(-time.Second, time.Hour+dueMargin+wholeRead, pause) // a row that is still due stays in sight
+		wants(0, time.Hour+dueMargin+wholeRead, pause) // the backlog stays in sight
 		wants(0, dueMargin, pause)
 		<-time.After(time.Second)
 		wants(0, dueMargin+time.Second, pause-time.Second)

@@ -80,6 +80,7 @@ func (w *Watcher) Reset() {
 	w.released, w.scans = nil, nil
 	w.sweep = newSweep()
 	w.hasSwept = false
+	w.dueCursor = pace.DueCursor{}
 	w.nextDue, w.nextSweep = time.Time{}, time.Time{}
 }
 
@@ -172,9 +173,9 @@ func (w *Watcher) examineDue(ctx context.Context) error {
 		return nil
 	}
 	var rows []db.NextDueRunWaitsRow
-	wholeReadIn, err := w.dueCursor.Read(func(lookBackUs *int64) (overdue time.Duration, err error) {
+	wholeReadIn, err := w.dueCursor.Read(func(lookBackUs *int64) (backlogAge time.Duration, err error) {
 		rows, err = w.read.NextDueRunWaits(ctx, db.NextDueRunWaitsParams{LookBackUs: lookBackUs, MaxRows: partSize})
-		if len(rows) == 0 {
+		if len(rows) < partSize {
 			return 0, err
 		}
 		return -time.Duration(rows[0].MicrosLeft) * time.Microsecond, err
