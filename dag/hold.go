@@ -6,6 +6,11 @@ func (n *Node) holdsEdgeOpen(condition Outcome) bool {
 	return n.Hold && n.Outcome == Failed && condition&Failed == 0
 }
 
+// HasFailuresWithoutHold reports whether n has ended, and it or a member has failed, but it has no hold to give up.
+func (n Node) HasFailuresWithoutHold() bool {
+	return !n.Hold && n.State == Ended && (n.Outcome == Failed || n.NumFailed > 0)
+}
+
 // applyGiveUp takes Hold from a node, whether it has failed yet or not.
 func (d *decider) applyGiveUp(e *Event) error {
 	node, loaded := d.require(e.Node)

@@ -66,11 +66,8 @@ func (a statusAdapter) Health() *heddlev1.Health {
 // Workers implements live.Node.
 func (a statusAdapter) Workers() int { return len(a.engine.node.Sessions()) }
 
-// Serves implements live.Node.
-func (a statusAdapter) Serves(queue, kind string) (polled, handled bool) {
-	served := a.engine.scheduler().Serving(queue, kind)
-	return served.Queue, served.Kind
-}
+// ProblemSearch implements live.Node.
+func (a statusAdapter) ProblemSearch() model.ProblemSearch { return a.engine.problemSearch() }
 
 // Running implements live.Node.
 func (a statusAdapter) Running() map[string]int { return a.engine.scheduler().Running() }

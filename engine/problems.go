@@ -50,7 +50,9 @@ func (e *Engine) newProblemNotifier() (*problems.Teller, error) {
 	job.Kinds = e.kinds.Table()
 	job.Page = cmp.Or(e.cfg.PublicURL, e.URL()+e.cfg.Prefix)
 	find := func(ctx context.Context) (*model.Problems, error) {
-		return e.views.Problems(ctx, model.ProblemSearch{Serves: statusAdapter{e}.Serves, WithoutKey: problems.Key})
+		search := e.problemSearch()
+		search.WithoutKey = problems.Key
+		return e.views.Problems(ctx, search)
 	}
 	return &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: find, Job: job}, nil
 }

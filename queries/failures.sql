@@ -62,3 +62,17 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
 -- name: OwingFlows :many
 -- The flows of some workflows that have an open mark.
 SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);
+
+-- name: GivenUpNodes :many
+-- The nodes of some workflows that somebody has given up, and when last.
+SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz AS at
+  FROM unnest(@ids::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' OFFSET 0) a
+ GROUP BY 1, 2;
+
+-- name: OpenWorkflowsAmong :many
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> 2;
+
+-- name: UndoneFlowsAmong :many
+-- The flows of some workflows that have the mark "undone".
+SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]) AND x.mark + 0 = 1;

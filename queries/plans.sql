@@ -91,3 +91,32 @@ SELECT coalesce(bool_or(w.state <> 2 OR w.id IS NULL AND EXISTS (SELECT FROM job
         UNION SELECT x.workflow_id FROM flows x WHERE @whole_flow::bool AND x.origin = (SELECT heddle_first_run(@id::uuid))) r
   LEFT JOIN workflows w ON w.id = r.id
  CROSS JOIN LATERAL (SELECT count(*) AS jobs FROM finished_jobs f WHERE w.id IS NULL AND f.workflow_id = r.id AND f.node = 1) lone;
+
+-- name: UnsuccessfulCalls :many
+-- The calls among the last 1,000 of some flows that may have ended without success, the latest first. ord counts from 1.
+-- Of a call without a node only the body can tell. A large body has an answer, so that call has succeeded.
+SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
+  FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.place FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 1000) c
+ WHERE c.child IS NULL AND octet_length(c.body) <= 32768
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 OFFSET 0)
+    OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 OFFSET 0)
+ ORDER BY r.ord, c.place DESC;
+
+-- name: ContinuationsOf :many
+-- The nodes that follow some nodes on one of some outcomes. A node without a name has that of its kind.
+SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_blocked::bool AS is_blocked
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node AND i.on_set & @outcomes::int2 <> 0 LIMIT @max_rows) e
+ CROSS JOIN LATERAL (
+       SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = 0 AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
+       UNION ALL
+       SELECT coalesce(f.name, (SELECT t.kind FROM routes t WHERE t.id = f.route)), false FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child
+       UNION ALL
+       SELECT coalesce(b.name, ''), b.state = 0 FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
+       LIMIT 1) n
+ ORDER BY 1, 2;
+
+-- name: RunsWaitingFor :many
+-- The runs with an open wait for one of these runs, or for a node of one.
+SELECT DISTINCT w.workflow_id FROM run_waits w WHERE w.open AND w.target = ANY(@ids::uuid[]) LIMIT @max_rows;

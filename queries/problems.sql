@@ -90,3 +90,36 @@ SELECT j.workflow_id, j.node FROM jobs j
  WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text)) AND j.run_at > now() AND j.turn > j.attempt
    AND a.how IN (3, 8) AND strpos(a.error, @mark::text) > 0 AND a.finished_at < @before::timestamptz
  LIMIT @max_rows::int4;
+
+-- name: AddUnreadFailure :exec
+-- The flow must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
+WITH removed AS (
+    DELETE FROM unread_failures u
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at LIMIT 100 FOR UPDATE SKIP LOCKED)
+)
+INSERT INTO unread_failures (run, node, route)
+SELECT j.workflow_id, j.node, j.route FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+ON CONFLICT DO NOTHING;
+
+-- name: UnreadFailures :many
+-- The newest ones of the last day, without those of deleted runs.
+SELECT u.at, u.run, u.route
+  FROM (SELECT i.at, i.run, i.node, i.route FROM unread_failures i WHERE i.at >= now() - interval '1 day' ORDER BY i.at DESC LIMIT @max_rows) u
+ WHERE EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
+    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0)
+ ORDER BY u.at DESC;
+
+-- name: QueuesWithEnds :many
+-- The queues in which an attempt has ended since a minute.
+SELECT DISTINCT r.queue FROM stats_minutely m JOIN routes r ON r.id = m.route WHERE m.minute >= @since;
+
+-- name: LongDueJobs :many
+-- Among the first jobs of each of these routes, those that have been due since a time.
+SELECT r.route::int4 AS route, d.workflow_id, d.node, d.run_at
+  FROM unnest(@routes::int4[]) AS r (route)
+ CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= now() LIMIT @max_rows) d
+ WHERE d.run_at <= @since::timestamptz
+ ORDER BY d.run_at;
+
+-- name: HasSubmittedSince :one
+SELECT EXISTS (SELECT FROM audit_trail t WHERE t.author = @author AND t.type = 'submission' AND t.at >= @since);

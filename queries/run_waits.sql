@@ -15,11 +15,17 @@ UPDATE run_waits w SET open = true, life = w.life + 1, due_at = now(), sought_si
 DELETE FROM run_waits WHERE workflow_id = ANY(@ids::uuid[]);
 
 -- name: ReadRunWaits :many
--- state is that of the wait's job, or 2 if it has ended.
+-- state is that of the wait's job, or 2 if it has ended. is_being_repaired: an operation is under way, and the wait's run has been
+-- retried since that began. An operation that waits for the jobs which it has tried first does not count, since these may need the wait.
 SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
        w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
-       coalesce((SELECT j.state FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node), 2)::int2 AS state
+       coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
+       EXISTS (SELECT FROM operations o
+                WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
+                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'dismiss') AND a.at >= o.created_at OFFSET 0)
+               OFFSET 0)::bool AS is_being_repaired
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  LEFT JOIN LATERAL (SELECT j.state, j.run_at FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) job ON true
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.open, i.found, i.target, i.target_node, i.unique_key, i.path, i.reach, i.due_at, i.sought_since
                        FROM run_waits i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) w;
 
@@ -119,3 +125,27 @@ SELECT w.node FROM run_waits w
 -- A parked flow (8192) is blocked too, but has begun.
 SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = 0 AND coalesce(j.flags, 0) & 8192 = 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id AND b.node = @node AND b.state = 0))::bool;
+
+-- name: TimesOfRunsAndTargets :many
+-- Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
+SELECT r.ord::int4 AS ord, own.fire_at AS own_time, other.fire_at AS target_time, s.spec, s.created_at, (s.due_at IS NOT NULL)::bool AS has_next_time
+  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@targets::uuid[]) AS target) r
+ CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT f.fire_at, f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
+  JOIN schedules s ON s.id = other.schedule;
+
+-- name: EndlessRunWaits :many
+-- Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
+-- call (268435456), its flow waits for nothing else. target is the live run.
+-- The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
+-- their one wait counts too, once no such message can be on its way.
+SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
+  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT @max_rows) w
+ CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
+ WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
+   AND (coalesce(j.flags, 0) & 268435456 = 0 OR EXISTS (
+        SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = 0 AND f.expires_at IS NULL
+           AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
+                OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
+                   AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
+        OFFSET 0));

@@ -236,6 +236,9 @@ SELECT id, name, spec FROM schedules WHERE id = ANY(@ids::int8[]) ORDER BY id FO
 SELECT s.id AS schedule, r.id::uuid AS run FROM schedules s CROSS JOIN LATERAL unnest(s.runs) r(id)
  WHERE s.id = ANY(@ids::int8[]) AND NOT heddle_ended(r.id);
 
+-- name: NoteRevivedRun :exec
+UPDATE schedule_fires SET revived_at = now() WHERE run = @run::uuid AND fate = 1;
+
 -- name: RejoinSchedule :exec
 WITH listed AS (
   UPDATE schedules s SET runs = array_append(s.runs, @run::uuid) WHERE s.id = @schedule AND NOT s.runs @> ARRAY[@run::uuid]

@@ -36,7 +36,7 @@ type EndedOptions struct {
 // has no result of its own; to get one, name a job with Path. Without a Path, the wait follows
 // a flow through [FlowKind.Again].
 //
-// The other run may have ended already, or be submitted up to a minute after the wait is reached.
+// The other run may have ended already, or be submitted within [EndedOptions.Within], or else a minute, after the wait is reached.
 // After that the wait fails. Cancelling the wait does not cancel the other run. If there are
 // several options, the last one counts.
 func Ended(id string, opts ...EndedOptions) Job {

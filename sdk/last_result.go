@@ -9,9 +9,9 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// LastResult returns the result of the job of this kind in the schedule's last run that succeeded, so that a nightly job can go
-// on where it has stopped. Until there is one, it returns the zero value. It works only inside a handler or a step, and
-// returns ErrNoResult if no schedule has started the run.
+// LastResult returns the result with which a job of this kind has last ended, in a run of the schedule that has succeeded. So a
+// nightly job can go on where it has stopped. It passes over a job without a result, such as a dismissed one, and returns the zero
+// value until there is one. It works only inside a handler or a step, and returns ErrNoResult if no schedule has started the run.
 //
 // A job that asks for its own kind and has a name gets the result of the job of that name. If several jobs fit, the error is ErrInvalid.
 //

@@ -390,7 +390,8 @@ type RetryOptions struct {
 // because of them. It returns the number of jobs that will run again, or
 // ErrRefused if nothing there failed or was cancelled. Retry is not repeated
 // after a lost answer: it then returns ErrUnavailable, and the jobs may or may
-// not run again.
+// not run again. The client logs a warning if the retry takes back a cancel, or
+// repeats no call of a flow.
 func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 	c, err := r.client()
 	if err != nil {
@@ -402,6 +403,9 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 		}))
 		if err != nil {
 			return 0, err
+		}
+		for _, note := range res.Msg.GetNotes() {
+			c.cfg.Logger.Warn("the retry may not do what you expect", "workflow", r.id, "note", note)
 		}
 		return int(res.Msg.GetJobs()), nil
 	})
@@ -435,7 +439,8 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 }
 
 // GiveUp ends the hold of a failed node (see [Node.HoldOnFailure]): the edges
-// that it kept open die. It returns ErrRefused if the node holds nothing.
+// that it kept open die. The failures in the node stay failed, but are no longer a problem on the overview; that
+// needs no hold. The empty path stands for the run. It returns ErrRefused if the node has neither a hold nor a failure.
 func (r *Run) GiveUp(ctx context.Context, path string) error {
 	return r.callForPaths(ctx, "give up", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))

@@ -12,9 +12,9 @@ func (j Job) UniqueKey() string {
 	switch {
 	case j.opts == nil:
 		return ""
-	case j.opts.UniqueByValues:
+	case j.opts.UniqueByValues && !j.hasSet:
 		return argskey.OfValues(j.Kind(), j.args)
-	case j.opts.UniqueByArgs:
+	case j.opts.UniqueByValues, j.opts.UniqueByArgs:
 		return argskey.AsWritten(j.Kind(), j.args)
 	}
 	return j.opts.Unique

@@ -300,8 +300,9 @@ func (c *change) amount(n *heddlev1.OperationServiceCountResponse) string {
 func (c *change) each(ctx context.Context, pl *plan) error {
 	named := pl.named
 	var faults []error
-	var answers []proto.Message
-	for _, s := range named {
+	answers := make([]proto.Message, len(named))
+	for _, i := range c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow }) {
+		s := named[i]
 		answer, text, err := c.one(ctx, pl, s)
 		switch {
 		case err != nil && (len(named) == 1 || dial.NoAnswer(err) || ctx.Err() != nil):
@@ -309,15 +310,29 @@ func (c *change) each(ctx context.Context, pl *plan) error {
 		case err != nil:
 			faults = append(faults, fmt.Errorf("%s: %s", s.node, c.p.engine.Explain(err).Error())) // wrapped, only one would be shown
 		case len(named) > 1 && c.p.format == output.JSON && !c.p.quiet:
-			answers = append(answers, answer)
+			answers[i] = answer
 		default:
 			faults = append(faults, c.p.done(answer, s.node.String(), "%s: %s", path.Join(c.p.short(s.node.String()), s.inside), text))
 		}
 	}
 	if len(named) > 1 && c.p.format == output.JSON && !c.p.quiet {
+		answers = slices.DeleteFunc(answers, func(answer proto.Message) bool { return answer == nil })
 		faults = append(faults, c.p.out.Messages(answers))
 	}
 	return errors.Join(faults...)
+}
+
+// orderOfChanges returns the indexes of n things in the order in which to change them. A retry takes the older run first,
+// because a run that waits for another by its id is the younger one, and would find that one still failed.
+func (c *change) orderOfChanges(n int, runOf func(i int) string) []int {
+	order := make([]int, n)
+	for i := range order {
+		order[i] = i
+	}
+	if c.retries() {
+		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(runOf(a), runOf(b)) })
+	}
+	return order
 }
 
 // one changes what an id names.
@@ -336,13 +351,13 @@ func (c *change) one(ctx context.Context, pl *plan, s sight) (proto.Message, str
 // operate has the engine work through the selections, and waits for it.
 func (c *change) operate(ctx context.Context, selections []*heddlev1.Selection) error {
 	var all []*heddlev1.Operation
-	for _, sel := range selections {
+	for _, i := range c.orderOfChanges(len(selections), func(i int) string { return selections[i].GetFilter().GetWorkflowId() }) {
 		id, err := uuid.NewV7()
 		if err != nil {
 			return err
 		}
 		res, err := c.e.Operations.Start(ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
-			Id: id.String(), Action: c.action, Selection: sel, Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
+			Id: id.String(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
 			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON,
 		}))
 		if err != nil {

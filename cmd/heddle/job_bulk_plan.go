@@ -139,7 +139,7 @@ func (c *change) countSelections(ctx context.Context, pl *plan) (*heddlev1.Opera
 }
 
 // warn comes before a change that asks nothing by itself. It says what work would be repeated, skipped or left alone.
-// On a terminal, it asks before work is repeated. Scripts go on as they always have.
+// On a terminal, it asks before work is repeated or a cancel is taken back. Scripts go on as they always have.
 func (c *change) warn(ctx context.Context, pl *plan) error {
 	switch {
 	case c.action == heddlev1.Action_ACTION_DELETE || c.action == heddlev1.Action_ACTION_DISMISS_MARK:
@@ -148,7 +148,7 @@ func (c *change) warn(ctx context.Context, pl *plan) error {
 		n, err := c.count(ctx, pl)
 		c.p.say(n.GetNotes()...)
 		return err
-	case !c.force && !c.retries():
+	case !c.force && !c.retries() && !c.affectsFollowers(pl):
 		return nil
 	}
 	plans, err := c.forecast(ctx, pl)
@@ -164,10 +164,18 @@ func (c *change) warn(ctx context.Context, pl *plan) error {
 	}
 	n := c.sumUp(allowed, allowed.forecasts)
 	c.p.say(n.GetNotes()...)
-	if mayRepeat := n.GetRepeats() > 0 || n.GetMore() && c.repeatsOnPurpose; !mayRepeat || !c.p.asks || c.yes {
+	mayRepeat := n.GetRepeats() > 0 || n.GetMore() && c.repeatsOnPurpose
+	takesBackCancel := slices.ContainsFunc(allowed.forecasts, func(p *heddlev1.Plan) bool { return p.GetCancelsTakenBack() > 0 })
+	if !mayRepeat && !takesBackCancel || !c.p.asks || c.yes {
 		return nil
 	}
 	return c.ask(n)
+}
+
+// affectsFollowers reports whether the change is a dismissal, or the cancel of a part of a run. The plan then says what follows.
+func (c *change) affectsFollowers(pl *plan) bool {
+	namesPart := slices.ContainsFunc(pl.named, func(s sight) bool { return s.node.number > 0 })
+	return c.action == heddlev1.Action_ACTION_DISMISS || c.action == heddlev1.Action_ACTION_CANCEL && namesPart
 }
 
 // refusal returns why the plan for an id has nothing to do, or "".

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -131,6 +132,17 @@ func TestChanges(t *testing.T) {
 		c.Want(ids[3], "", heddlev1.State_STATE_CANCELLED)
 	})
 
+	t.Run("a terminal asks before it takes back a cancel", func(t *testing.T) {
+		id := c.Put(Lone("unserved", "", nil))[0]
+		want("cancel "+id, exitDone)
+		if asked := typed(at, "n\n", true, "retry "+id); !strings.Contains(fmt.Sprint(asked), "takes back the cancel of 1 job") {
+			t.Errorf("the terminal has said %v", asked)
+		}
+		c.Want(id, "", heddlev1.State_STATE_CANCELLED)
+		want("retry "+id, exitDone, "takes back the cancel", "retried 1 job")
+		want("cancel "+id, exitDone)
+	})
+
 	t.Run("a hold ends by dismiss or give-up", func(t *testing.T) {
 		id := held(c)
 		want("dismiss "+id+"/tests", exitUsage, "Dismiss 1 job?")
@@ -158,7 +170,9 @@ func TestChanges(t *testing.T) {
 		want("list kind:bad --by workflow", exitUsage, "takes only the words")
 		want("list -n 1", exitDone, "there are more")
 		want("list kind:none -o json", exitDone, `"jobs": []`)
-		want("status", exitDone, "workers    1", "no such user")
+		if status := want("status", exitDone, "workers    1", "mailbox full"); strings.Contains(fmt.Sprint(status), "no such user") {
+			t.Errorf("the failure that was given up is still a problem: %v", status)
+		}
 
 		want("delete "+id+"/tests -y", exitUsage, "can only be deleted as a whole")
 		want("delete "+id, exitUsage, "Delete 2 jobs (1 whole workflow)?")

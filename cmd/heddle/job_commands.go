@@ -202,9 +202,9 @@ func (p *program) giveUp() *cobra.Command {
 	var note string
 	cmd := p.onID(&cobra.Command{
 		Use:   "give-up ID",
-		Short: "let a failure that is on hold take effect",
-		Long: `Ends the hold of a failed batch or job: what needs its success is skipped. The id of a workflow is enough if one of its
-batches is on hold.`,
+		Short: "let a failure stand, and take it off the overview",
+		Long: `Says that nobody will repair a failed run, batch or job. It stays failed, and is no longer a problem on the overview.
+If it is on hold, what needs its success is skipped. The id of an open workflow is enough if one of its batches is on hold.`,
 		Example: "heddle give-up 01a28975-3a9f/tests --note 'next release'",
 	}, func(ctx context.Context, e *dial.Engine, s sight) (proto.Message, string, error) {
 		number, err := p.heldIn(s)
@@ -213,7 +213,7 @@ batches is on hold.`,
 		}
 		return answered(e.Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{
 			WorkflowId: s.node.workflow, Node: number, Note: note,
-		})))("given up; what needs its success is skipped")
+		})))("given up; what needs its success is skipped, and the failure is no longer a problem")
 	})
 	cmd.Flags().StringVar(&note, "note", "", "`why`, for the record")
 	return cmd
@@ -221,12 +221,12 @@ batches is on hold.`,
 
 // heldIn returns the number of the node that give-up means.
 func (p *program) heldIn(s sight) (int32, error) {
-	if s.workflow == nil {
-		return s.node.number, nil
+	if s.workflow == nil || s.ended {
+		return max(s.node.number, 0), nil
 	}
 	var held []*heddlev1.Batch
 	for _, b := range s.workflow.GetBatches() {
-		if isHeld(b) && !s.ended {
+		if isHeld(b) {
 			held = append(held, b)
 		}
 	}

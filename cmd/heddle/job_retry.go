@@ -41,7 +41,7 @@ func (p *program) retry() *cobra.Command {
 		Short: "run failed or cancelled jobs again",
 		Long: `Runs jobs again that have failed or were cancelled, with a full set of attempts. What was skipped because of them waits
 again. If mails among them may have been delivered already, it says how many, and asks. On a terminal, it also asks
-before it sends rows that were cancelled.
+before it takes back a cancel. If it repeats no call of a failed flow, it says so.
 
 With --from, flows forget a call and all later ones, and run again from there. Nothing is undone first. That works for
 flows that have ended, also with success, and for open ones, whose open calls are cancelled. With search words, each

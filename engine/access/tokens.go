@@ -18,6 +18,8 @@ type Tokens struct {
 	path string
 	log  *slog.Logger
 	list atomic.Pointer[[]Token]
+	// lastUsed maps the hash of each token that expires to an *atomic.Int64, which has the Unix time of its last call.
+	lastUsed sync.Map
 
 	mu      sync.Mutex // held by who looks at the file
 	checked time.Time
@@ -99,6 +101,9 @@ func (t *Tokens) find(secret string) (Caller, error) {
 		if subtle.ConstantTimeCompare(list[i].hash[:], hash) == 1 {
 			found = &list[i]
 		}
+	}
+	if found != nil && !found.Expires.IsZero() {
+		t.lastUseOf(found).Store(time.Now().Unix())
 	}
 	switch {
 	case found == nil:

@@ -35,7 +35,10 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		case plan.WhyNoEffect != "":
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: plan.WhyNoEffect})
 		default:
-			res.Plans = append(res.Plans, &heddlev1.Plan{Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), Notes: plan.Notes(), StartedRuns: plan.StartedRuns})
+			res.Plans = append(res.Plans, &heddlev1.Plan{
+				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
+				StartedRuns: plan.StartedRuns,
+			})
 		}
 	}
 	return connect.NewResponse(res), nil

@@ -66,7 +66,6 @@ func TestRequestsAreChecked(t *testing.T) {
 		{failure(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID, Node: 1, ResultJson: "{"}), `result_json: is not JSON; look at byte 1 of its 1`},
 		{failure(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID, Node: 1, Result: []byte("1"), ResultJson: "1"}), `result_json: is set, but so is result; set only one of them`},
 		{failure(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID, Node: 1, ResultJson: strings.Repeat("1", 1<<20+1)}), `result_json: 1048577 bytes are over the limit of 1048576`},
-		{failure(w.GiveUp, &heddlev1.GiveUpRequest{WorkflowId: textID}), `path: is empty, and node is 0; set one of them`},
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID}), `nodes: is empty, and so is keys; set at least one of them`},
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Nodes: []int32{0}}), `nodes: has 0; the numbers of jobs begin with 1`},
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Nodes: make([]int32, 2001)}), `nodes: has 2001 jobs, but at most 2000 are allowed; make several calls`},

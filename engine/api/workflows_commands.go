@@ -101,7 +101,7 @@ func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.resolveSingleNode(ctx, req.Msg)
+	id, node, err := s.resolveTarget(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -21,8 +21,9 @@ func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	jobs, err := s.retry(ctx, req.Msg)
-	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs)}, err)
+	var findings model.RetryFindings
+	jobs, err := s.retry(model.WithRetryFindings(ctx, &findings), req.Msg)
+	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
 }
 
 // retry chooses the sort of retry that a request asks for, and returns how many jobs run again.

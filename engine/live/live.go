@@ -66,8 +66,8 @@ type Node interface {
 	Health() *heddlev1.Health
 	// Workers counts the open sessions.
 	Workers() int
-	// Serves reports whether a connected worker polls a queue, and whether one of those handles a kind.
-	Serves(queue, kind string) (polled, handled bool)
+	// ProblemSearch returns what the search for problems needs to know about workers, limits and tokens.
+	ProblemSearch() model.ProblemSearch
 	// Running counts leases by queue.
 	Running() map[string]int
 	// Rates returns the counts of attempts for each of the last seconds. An engine only counts while it leads.
@@ -114,7 +114,7 @@ func NewPages(ctx context.Context, store Store, node Node) *Pages {
 		return store.LastMinutes(ctx, overviewMinutes)
 	})
 	p.problems = newReading(p, problemsInterval, func(ctx context.Context) (*model.Problems, error) {
-		return store.Problems(ctx, model.ProblemSearch{Serves: node.Serves})
+		return store.Problems(ctx, node.ProblemSearch())
 	})
 	p.slowest = newReading(p, queuesInterval, p.readSlowest)
 	p.running = newReading(p, runningInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) {

@@ -12,7 +12,7 @@ func (f *fakePage) Problems(context.Context, model.ProblemSearch) (*model.Proble
 	return &model.Problems{Failures: []*heddlev1.FailureGroup{{Kind: "k"}}}, nil
 }
 
-func (f *fakePage) Serves(_, _ string) (polled, handled bool) { return true, true }
+func (f *fakePage) ProblemSearch() model.ProblemSearch { return model.ProblemSearch{} }
 
 // A kind whose errors all differ hides neither its own large cause nor other kinds.
 func TestShownProblems(t *testing.T) {

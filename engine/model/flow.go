@@ -42,6 +42,8 @@ type Round struct {
 	Stopping  bool               // the round knows that its flow is stopping
 	Awaited   *heddlev1.Awaited  // what the flow waits for, or nil
 	NextRead  *NextRead          // nil unless the worker wants the state with its next lease
+	// HasUnreadFailure is true if the function has succeeded without reading a call that has failed.
+	HasUnreadFailure bool
 	// Deliveries are what its calls put into the outbox.
 	Deliveries []Delivery
 	// ContinueArgs are the arguments of the next run or lap. They are nil unless the function has returned Again.

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxNamedCalls is how many of the repeated calls a plan names.
-	maxNamedCalls = 8
+	// maxNames is how many calls or nodes a note names.
+	maxNames = 8
 	// maxPassedOverGroups is how many different reasons a plan gives for leaving jobs alone.
 	maxPassedOverGroups = 5
 )
@@ -32,7 +32,7 @@ type Plan struct {
 	// RepeatedJobs, RepeatedSteps and RepeatedCalls count work that has succeeded and would be done again.
 	// The steps are those of handlers; a step of a flow is a call.
 	RepeatedJobs, RepeatedSteps, RepeatedCalls int64
-	callNames                                  []string // the distinct names of the repeated calls, up to one more than maxNamedCalls
+	repeatedCalls                              Names
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
 	// HasUncountedRepeats is true if flows would forget more calls than the plan could read and count.
@@ -45,6 +45,13 @@ type Plan struct {
 	UndoneFlows int64
 	// UndoingFlows counts the retried flows that would continue to undo their work.
 	UndoingFlows int64
+	// Retry has what the answer of a retry says too.
+	Retry RetryFindings
+
+	// ReadersOfZero are the continuations, flows and other runs that can read the result of a job which is dismissed without one.
+	ReadersOfZero Names
+	// StillStarting are the continuations that a cancel of a part of their run would not stop.
+	StillStarting Names
 
 	// StoppingFlows counts the cancelled flows that would run their undo functions before they end.
 	StoppingFlows int64
@@ -99,9 +106,7 @@ func PlanOf(ctx context.Context) *Plan {
 // RepeatCall counts a call that a flow would make again. The caller strips the number from a numbered call's name.
 func (p *Plan) RepeatCall(name string) {
 	p.RepeatedCalls++
-	if len(p.callNames) <= maxNamedCalls && !slices.Contains(p.callNames, name) {
-		p.callNames = append(p.callNames, name)
-	}
+	p.repeatedCalls.Add(strconv.Quote(name))
 }
 
 // TotalRepeats counts the work that has succeeded and would be done again.
@@ -122,13 +127,11 @@ func (p *Plan) PassOver(job uid.Job, group, why string) {
 func (p *Plan) Notes() []string {
 	var notes []string
 	noteCount := func(n int64, noun, format string) {
-		if n == 1 {
-			notes = append(notes, strings.Replace(format, "%s", "1 "+noun, 1))
-		} else if n > 1 {
-			notes = append(notes, strings.Replace(format, "%s", withCommas(n)+" "+noun+"s", 1))
+		if n > 0 {
+			notes = append(notes, strings.Replace(format, "%s", countOf(n, noun), 1))
 		}
 	}
-	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.namesOfCalls()+".")
+	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.repeatedCalls.String()+".")
 	if p.HasUncountedRepeats {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
@@ -139,6 +142,13 @@ func (p *Plan) Notes() []string {
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
 	noteCount(p.UndoneFlows, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
 	noteCount(p.UndoingFlows, "flow", "%s would go on undoing the work, and then end without success.")
+	notes = append(notes, p.Retry.Notes()...)
+	if len(p.ReadersOfZero) > 0 {
+		notes = append(notes, fmt.Sprintf("No result is given, so these get a zero value if they read it: %s. To give one, dismiss a single job with --result.", p.ReadersOfZero))
+	}
+	if len(p.StillStarting) > 0 {
+		notes = append(notes, fmt.Sprintf("These also follow a cancel, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
+	}
 	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
 	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")
 	if p.HasUncountedSkips {
@@ -172,15 +182,30 @@ func withCommas(n int64) string {
 	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }
 
-func (p *Plan) namesOfCalls() string {
-	var names []string
-	for _, name := range p.callNames[:min(len(p.callNames), maxNamedCalls)] {
-		names = append(names, strconv.Quote(name))
+// countOf writes a count with its noun, as in "1,500 jobs".
+func countOf(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
 	}
-	if len(p.callNames) > maxNamedCalls {
-		names = append(names, "and others")
+	return withCommas(n) + " " + noun + "s"
+}
+
+// Names are the first few distinct names for a note.
+type Names []string
+
+// Add adds a name, unless it is there already or enough are.
+func (n *Names) Add(name string) {
+	if len(*n) <= maxNames && !slices.Contains(*n, name) {
+		*n = append(*n, name)
 	}
-	return strings.Join(names, ", ")
+}
+
+// String returns the names with commas between them.
+func (n Names) String() string {
+	if len(n) > maxNames {
+		return strings.Join(n[:maxNames], ", ") + ", and others"
+	}
+	return strings.Join(n, ", ")
 }
 
 // Reason returns only the explanation from the text of an ErrRefused or ErrNotFound, without the name of the command

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // ProblemSearch says how to look for problems.
@@ -12,6 +13,30 @@ type ProblemSearch struct {
 	Serves func(queue, kind string) (polled, handled bool)
 	// WithoutKey leaves out the jobs with this key. If empty, all jobs count.
 	WithoutKey string
+	// Congestion says what running work keeps a due job from starting. If it is nil, no queue counts as stalled.
+	Congestion func(due *heddlev1.Job) Congestion
+	// StalledAfter is how long a queue must have stood still to be a problem.
+	StalledAfter time.Duration
+	// Expiries are the tokens and certificates that expire soon, or have just expired.
+	Expiries []Expiry
+}
+
+// Congestion is what keeps a due job from starting until other jobs end. It is zero if nothing does, or if time alone will help.
+type Congestion struct {
+	// Cause says what is taken, as a part of a sentence.
+	Cause string
+	// Holders are some of the running jobs that take it.
+	Holders []uid.Job
+}
+
+// Expiry is the end of a token or a certificate.
+type Expiry struct {
+	// Subject is the name of the token or the engine. What names the thing in a sentence, and WayOut says what to do.
+	Subject, What, WayOut string
+	// At is when it expires, and WarnFrom when that has become a problem.
+	At, WarnFrom time.Time
+	// OnlyIfSubmitting is true for a token that this engine has not seen. It counts if runs were submitted under its name.
+	OnlyIfSubmitting bool
 }
 
 // Problems are what is wrong at one moment.

@@ -36,10 +36,19 @@ func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, 
 }
 
 // GiveUp ends the hold of a node with HoldOnFailure. The edges that its failure has left open can then never fire.
+// Its entry of the audit also takes the failures in the node off the overview, whether or not they have held anything.
 func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
 		name: "give up", id: id, node: node,
-		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.GiveUp, Node: node}} },
+		prepare: func(cmd *lockedCommand) error {
+			if err := cmd.loadNodes(cmd.node); err != nil {
+				return err
+			}
+			if !cmd.graph.rows[cmd.node].before.HasFailuresWithoutHold() {
+				cmd.graph.events = []dag.Event{{Kind: dag.GiveUp, Node: cmd.node}}
+			}
+			return nil
+		},
 	}
 	effects, _, err = s.runCommand(ctx, reign, &c)
 	return effects, err
@@ -70,9 +79,10 @@ type command struct {
 	node   dag.ID
 	leases Leases // of the jobs of the workflow
 
-	fresh     bool // retried jobs forget their steps
-	forced    bool // somebody has asked for a cancel with force, and the audit says so
-	skipAudit bool // no person has asked for the command, or it writes its own entry
+	fresh       bool // retried jobs forget their steps
+	forced      bool // somebody has asked for a cancel with force, and the audit says so
+	givesResult bool // a dismissal stores a result
+	skipAudit   bool // no person has asked for the command, or it writes its own entry
 
 	// precheck, if set, runs right after the workflow is locked. An error refuses the command.
 	precheck func(tx *pipelinedTx) error
@@ -149,6 +159,12 @@ func (cmd *lockedCommand) decideAndCommit(c *command) error {
 		return err
 	}
 	tx := cmd.tx
+	if findings := model.RetryFindingsOf(cmd.ctx); findings != nil {
+		*findings = model.RetryFindings{} // an earlier try may have filled them in
+		if err := addRetryFindings(cmd.ctx, tx, cmd.writer, findings, cmd.graph); err != nil {
+			return err
+		}
+	}
 	cmd.writer.queue(tx)
 	cmd.graph.queueWaitCleanup(tx)
 	if c.queueExtraWrites != nil {

@@ -76,6 +76,9 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 		if err := q.RejoinSchedule(ctx, db.RejoinScheduleParams{Schedule: r.Schedule, Run: r.Run}); err != nil {
 			return nil, err
 		}
+		if err := q.NoteRevivedRun(ctx, r.Run); err != nil { // it may now bring the last result
+			return nil, err
+		}
 	}
 	return refused, nil
 }

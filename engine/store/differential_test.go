@@ -112,7 +112,7 @@ func (tw *twin) event(intn func(int) int) {
 			return err
 		})
 	case 9:
-		if intn(2) == 0 {
+		if intn(2) == 0 && !tw.sim.Node(node).HasFailuresWithoutHold() { // the store accepts that without asking the rules
 			tw.command(dag.Event{Kind: dag.GiveUp, Node: node}, func(ctx context.Context) error {
 				_, err := tw.s.GiveUp(ctx, tw.reign, tw.id, node)
 				return err

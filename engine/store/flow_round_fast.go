@@ -45,7 +45,7 @@ func isPlainSuccessOfLoneFlow(item *model.Finish) bool {
 		return false
 	}
 	storesNothing := writesNothingButCalls(round) && len(round.Calls) == 0
-	nothingFollows := round.ContinueArgs == nil && item.Then == nil
+	nothingFollows := round.ContinueArgs == nil && item.Then == nil && !round.HasUnreadFailure
 	isFlowWithoutUniqueKey := item.Flags&(tables.FlagFlow|tables.FlagUnique) == tables.FlagFlow
 	resultFitsRow := len(item.Result) <= tables.PayloadThreshold
 	return storesNothing && nothingFollows && isFlowWithoutUniqueKey && resultFitsRow

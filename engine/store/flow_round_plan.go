@@ -5,6 +5,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -51,6 +52,10 @@ func (p *roundPlanner) plan() error {
 	p.graph.region.Put(node)
 
 	action := p.roundEnd(&node).Next()
+	succeeds := action == flow.EndSucceeded || action == flow.ContinueInPlace || action == flow.ContinueAsNewRun
+	if succeeds && round != nil && round.HasUnreadFailure {
+		p.addRareWrite(db.AddUnreadFailureSQL, p.graph.id, int32(p.id))
+	}
 	switch action {
 	case flow.KeepRunning:
 		p.keepRunning(&node)

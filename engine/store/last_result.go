@@ -10,8 +10,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// LastResult returns the result of a job of this kind and name in the last successful run of the asker's schedule.
-// The empty name stands for any. From then on, retention keeps the newest run that has such a result.
+// LastResult returns the result with which a job of this kind and name has last ended, in a successful run of the asker's
+// schedule. The empty name stands for any. From then on, retention keeps the run that has that result.
 func (s *Store) LastResult(ctx context.Context, asker uid.Job, kind, name string) (*heddlev1.LastResultResponse, error) {
 	schedules, err := s.queries.AskForLastResult(ctx, db.AskForLastResultParams{Run: asker.Workflow, Kind: kind, Name: name})
 	if err != nil {

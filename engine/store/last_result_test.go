@@ -24,6 +24,7 @@ func TestRetentionKeepsLastResults(t *testing.T) {
 			for schedule, queues := range [][]string{{"mail"}, {"mail", "shop"}, {"mail"}} {
 				for i, outcome := range []dag.Outcome{dag.Succeeded, dag.Succeeded, dag.Failed} {
 					run := endedIn(t, s, 22-i, outcome, queues...)
+					exec(t, s, `UPDATE finished_jobs SET result = '1' WHERE workflow_id = $1 AND outcome = 1`, run)
 					exec(t, s, `INSERT INTO schedule_fires (schedule, fire_at, decided_at, fate, run) VALUES ($1, to_timestamp($2::int4), now(), 1, $3)`, schedule, i, run)
 					stays[run] = i == 1 && schedule < 2
 					if i > 0 || schedule == 2 {

@@ -21,7 +21,7 @@ const reasonAlreadyUndone = "the flow has undone its work, so a retry would only
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {
 	plan := cmd.tx.plan
-	d := planDescriber{tx: cmd.tx, writer: cmd.writer, namedNode: cmd.node}
+	d := planDescriber{tx: cmd.tx, writer: cmd.writer, namedNode: cmd.node, givesResult: c.givesResult}
 	if err := d.describe(cmd.ctx, cmd.graph); err != nil {
 		return err
 	}
@@ -99,6 +99,9 @@ type planDescriber struct {
 	writer *decisionWriter
 	// namedNode is the node that a command names. A cancel reaches it even if it is a cleanup job.
 	namedNode dag.ID
+	// givesResult is true for a dismissal with a result.
+	givesResult bool
+	graphs      []*graph
 
 	// describeChange collects the rest.
 	cancelledJobs  int64
@@ -110,18 +113,21 @@ type planDescriber struct {
 
 // describe goes through the decisions of the graphs, and then reads what is needed to say what they would cause.
 func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
+	d.graphs = graphs
 	d.forced = map[uid.Job]bool{}
 	for _, g := range graphs {
 		for i := range g.decision.Changes {
 			d.describeChange(g, &g.decision.Changes[i])
 		}
 	}
-	for _, read := range []func(context.Context) error{d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps} {
+	for _, read := range []func(context.Context) error{
+		d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps, d.readReadersOfZero, d.readStillStarting,
+	} {
 		if err := read(ctx); err != nil {
 			return err
 		}
 	}
-	return nil
+	return addRetryFindings(ctx, d.tx, d.writer, &d.tx.plan.Retry, graphs...)
 }
 
 // describeChange counts what the decision does to one node.
@@ -232,10 +238,7 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 
 // readRevivedFlows finds the flows that a retry would revive after they have begun to undo their work.
 func (d *planDescriber) readRevivedFlows(ctx context.Context) error {
-	forgets := map[uid.Job]bool{}
-	for i, id := range d.writer.flows.forgottenCalls.Ids {
-		forgets[uid.Job{Workflow: id, Node: d.writer.flows.forgottenCalls.Nodes[i]}] = true
-	}
+	forgets := d.writer.flowsThatForgetCalls()
 	marks, err := readMarks(ctx, d.tx, d.writer.flows.marks.revived)
 	for job, mark := range marks {
 		switch {

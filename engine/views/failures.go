@@ -89,11 +89,15 @@ type failure struct {
 	stuck       bool       // it is a stuck flow
 	node        nestedNode // set only if it has failed for good
 	hasOpenMark bool       // it is a flow with an open mark, or lies inside one
+	isOnHold    bool       // it, or a batch around it, holds back the rest of an open workflow
+	isUndone    bool       // it is a flow that has undone its work
 }
 
 // failures is the result of one search for failures.
 type failures struct {
 	all []failure
+	// around has the batches and flows around those that have failed for good.
+	around containers
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
 	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero
 	// if its search has read all jobs.
@@ -195,10 +199,11 @@ const causeGap = time.Hour
 // cause is a group of failures with the same kind and, apart from details such as ids, the same error.
 type cause struct {
 	*heddlev1.FailureGroup
-	began       time.Time // the first failure after the last long pause
-	earliest    *failure  // the first job since then that has failed for good
-	repeated    bool      // a job has failed for good, or more than once
-	hasOpenMark bool      // one of the failures has left a flow with an open mark
+	began          time.Time // the first failure after the last long pause
+	earliest       *failure  // the first job since then that has failed for good
+	repeated       bool      // a job has failed for good, or more than once
+	waitsForPerson bool      // one of the failures has left a flow with an open mark, or is on hold
+	undone         int64     // how many of the jobs are flows that have undone their work
 }
 
 // groupByCause groups failures by kind and error. The cause with the latest failure comes first.
@@ -251,7 +256,10 @@ func (c *cause) add(f *failure, uses []string) {
 	if f.due {
 		c.Due++
 	}
-	c.hasOpenMark = c.hasOpenMark || f.hasOpenMark
+	if f.isUndone {
+		c.undone++
+	}
+	c.waitsForPerson = c.waitsForPerson || f.hasOpenMark || f.isOnHold
 	c.repeated = c.repeated || f.attempts != 1
 	c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) }) // what all jobs use
 	if f.first.Before(c.First.AsTime()) {

@@ -107,6 +107,7 @@ func (fs *failures) dropHandled(ctx context.Context, q *db.Queries, dropPassedOn
 	if err != nil {
 		return err
 	}
+	fs.around = around
 	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return around.handling(f.job.Workflow, f.node) != unhandled })
 	var flows db.FlowsFailedByCallsParams
 	for _, f := range fs.all {

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
 const (
@@ -27,7 +28,17 @@ const (
 	maxKindsNamed = 5
 )
 
-// Problems returns the problems for the overview. The ongoing ones come first, then the newest.
+// urgency orders the ongoing problems, the highest first: money that may be owed, and then work that stands still until
+// a person acts. The other types have 0.
+var urgency = map[heddlev1.ProblemType]int{
+	heddlev1.ProblemType_PROBLEM_TYPE_MARKED:    2,
+	heddlev1.ProblemType_PROBLEM_TYPE_STUCK:     1,
+	heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE:    1,
+	heddlev1.ProblemType_PROBLEM_TYPE_STALLED:   1,
+	heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER: 1,
+}
+
+// Problems returns the problems for the overview. The ongoing ones come first, by their urgency and then the newest.
 // Each of its reads is bounded.
 func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error) {
 	now, err := v.clock.Now(ctx)
@@ -41,8 +52,11 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 		v.addOpenMarkProblems,
 		v.addMailboxProblems,
 		v.addClosedAndHeldBackProblems,
-		v.addNoWorkerProblems,
+		v.addQueueProblems,
 		v.addScheduleProblems,
+		v.addCircleProblems,
+		v.addUnreadFailureProblems,
+		v.addExpiryProblems,
 	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)
@@ -55,7 +69,7 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 		case b.Ongoing && !a.Ongoing:
 			return 1
 		case a.Ongoing:
-			return cmp.Or(b.First.AsTime().Compare(a.First.AsTime()), cmp.Compare(a.Path, b.Path))
+			return cmp.Or(cmp.Compare(urgency[b.Type], urgency[a.Type]), b.First.AsTime().Compare(a.First.AsTime()), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Title, b.Title))
 		}
 		return cmp.Or(b.Last.AsTime().Compare(a.Last.AsTime()), cmp.Compare(a.Path, b.Path))
 	})
@@ -69,6 +83,9 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		return err
 	}
 	failed.all = slices.DeleteFunc(failed.all, func(f failure) bool { return f.stuck || search.WithoutKey != "" && f.key == search.WithoutKey })
+	if err := failed.applyDecisions(ctx, v.readDB); err != nil {
+		return err
+	}
 	found.Partial = !failed.retryingSearchedTo.IsZero() || found.At.Sub(failed.failedSearchedTo) < ongoingAfterFailure
 	causes, err := v.groupByCause(ctx, failed)
 	if err != nil {
@@ -84,6 +101,9 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			continue
 		}
 		since := found.At.Sub(c.Last.AsTime())
+		if c.undone == c.Jobs.N && since >= ongoingAfterFailure { // nothing is left to repair, and no more fail
+			continue
+		}
 		p := &heddlev1.Problem{
 			Type:     heddlev1.ProblemType_PROBLEM_TYPE_FAILURES,
 			Subject:  c.Kind,
@@ -92,7 +112,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			Count:    c.Jobs,
 			First:    tables.ProtoTime(c.began),
 			Last:     c.Last,
-			Ongoing:  c.Retrying > 0 || c.hasOpenMark || since < ongoingAfterFailure,
+			Ongoing:  c.Retrying > 0 || c.waitsForPerson || since < ongoingAfterFailure,
 			Path:     failuresPath(c.FailureGroup),
 			Failures: c.FailureGroup,
 		}
@@ -145,12 +165,20 @@ func searchWord(name, value string) string {
 	return name + `:"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(value) + `"`
 }
 
-// addNoWorkerProblems adds a problem for each queue with due jobs that no connected worker takes.
-func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+// addQueueProblems adds the problems of the queues whose due jobs do not start.
+func (v *Views) addQueueProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	due, err := v.DueRoutes(ctx)
 	if err != nil {
 		return err
 	}
+	if err := v.addNoWorkerProblems(ctx, search, due, found); err != nil {
+		return err
+	}
+	return v.addStalledProblems(ctx, search, due, found)
+}
+
+// addNoWorkerProblems adds a problem for each queue with due jobs that no connected worker takes.
+func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSearch, due []dispatch.Route, found *model.Problems) error {
 	var params db.DueOfRoutesParams
 	for _, r := range due {
 		if _, handled := search.Serves(r.Queue, r.Kind); !handled {

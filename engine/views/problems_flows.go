@@ -13,6 +13,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+// maxUnreadFailuresRead bounds the flows that are read for the problems of unread failures.
+const maxUnreadFailuresRead = 1000
+
 // addStuckFlowProblems adds a problem for each kind of stuck flows and each cause.
 func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	rows, err := v.readDB.StuckFlows(ctx, maxGroupedRows)
@@ -102,6 +105,39 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 			p.First = tables.ProtoTimeOfColumn(r.First)
 		}
 		p.Last = tables.ProtoTime(laterOf(p.Last.AsTime(), r.Last.Time))
+	}
+	return nil
+}
+
+// addUnreadFailureProblems adds a problem for each kind of flows that have lately succeeded without reading a failed call.
+func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+	rows, err := v.readDB.UnreadFailures(ctx, maxUnreadFailuresRead)
+	if err != nil {
+		return err
+	}
+	byKind := map[string]*heddlev1.Problem{}
+	for _, r := range rows { // the newest comes first
+		route, err := v.writer.Route(ctx, r.Route)
+		if err != nil {
+			return err
+		}
+		p := byKind[route.Kind]
+		if p == nil {
+			p = &heddlev1.Problem{
+				Type:    heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE,
+				Subject: route.Kind,
+				Title:   route.Kind + " ignores failed calls",
+				Cause:   fmt.Sprintf("run %s has succeeded, although a call had failed that its function never read; call Get, and handle the error", r.Run),
+				Count:   &heddlev1.Count{More: len(rows) == maxUnreadFailuresRead},
+				Last:    tables.ProtoTimeOfColumn(r.At),
+				Ongoing: true,
+				Path:    runPath(r.Run),
+			}
+			byKind[route.Kind] = p
+			found.All = append(found.All, p)
+		}
+		p.Count.N++
+		p.First = tables.ProtoTimeOfColumn(r.At)
 	}
 	return nil
 }

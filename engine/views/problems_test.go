@@ -60,9 +60,9 @@ func TestProblems(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s: %s, %d, %v %v", p.GetTitle(), p.GetCause(), p.GetCount().GetN(), p.GetOngoing(), p.GetFailures().GetUses()))
 	}
 	want := []string{
+		"Queue default has jobs without a worker: its workers have no handler for backup, 1, true []",
 		"pay fails: key … expired, 2, true []",
 		"smtp/yahoo is closed: , 0, true []",
-		"Queue default has jobs without a worker: its workers have no handler for backup, 1, true []",
 		"Schedule backups keeps skipping: still running, 6, true []",
 		"nightly fails: disk full, 1, true []",
 		"mail fails: 451 4.7.500 busy, 2, false [smtp/outlook]",

@@ -124,7 +124,7 @@ func jobsOfNodes(id uid.Workflow, nodes []int32) []uid.Job {
 }
 
 var phaseWords = map[targets.Phase]string{
-	targets.Missing: ", which does not exist; the wait fails if that lasts for a minute",
+	targets.Missing: ", which does not exist",
 	targets.Coming:  ", which has been submitted, but is still in the inbox or waiting for its unique key",
 	targets.NotYet:  ", which that run does not have so far; the wait fails if the run ends without it",
 	targets.NoNode:  ", which does not exist",
@@ -133,8 +133,15 @@ var phaseWords = map[targets.Phase]string{
 
 func describeTarget(w *targets.Wait) string {
 	text := "the end of " + target.Describe(w.Describe())
-	if w.MayShowTarget() || w.Other.Phase == targets.Missing {
+	isMissing := w.Other.Phase == targets.Missing
+	switch {
+	case w.Other.HasEarlierRun:
+		text += ", which its schedule has not started for this period"
+	case w.MayShowTarget() || isMissing:
 		text += phaseWords[w.Other.Phase]
+	}
+	if isMissing && w.HasOnlyGrace() {
+		text += "; the wait fails if that lasts for a minute"
 	}
 	return text
 }

@@ -71,12 +71,18 @@ func LoadIdentity(node string, f Files, log *slog.Logger) (*Identity, error) {
 
 // NotAfter is when the first of the certificates in use expires.
 func (i *Identity) NotAfter() time.Time {
+	_, until := i.Validity()
+	return until
+}
+
+// Validity returns from when and until when that certificate is valid.
+func (i *Identity) Validity() (from, until time.Time) {
 	m := i.current()
-	first := m.cert.Leaf.NotAfter
-	if m.public != nil && m.public.Leaf.NotAfter.Before(first) {
-		first = m.public.Leaf.NotAfter
+	first := m.cert.Leaf
+	if m.public != nil && m.public.Leaf.NotAfter.Before(first.NotAfter) {
+		first = m.public.Leaf
 	}
-	return first
+	return first.NotBefore, first.NotAfter
 }
 
 // Mutual tells whether there is a CA, so that nodes can know each other.

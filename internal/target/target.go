@@ -17,7 +17,7 @@ import (
 // Kind is the kind of the job that stands for such a wait.
 const Kind = "heddle.ended"
 
-// Grace is how long a wait gives its target to be submitted.
+// Grace is how long a wait without a limit gives its target to be submitted.
 const Grace = time.Minute
 
 // ShortFormName is the name of the wait that SubmitAfter puts before a job. A workflow whose node 1 is a job without a
@@ -63,6 +63,11 @@ func describeRun(t *heddlev1.Target) string {
 // Missing is the error of a wait whose target was not submitted within Grace.
 func Missing(t *heddlev1.Target) string {
 	return describeRun(t) + " does not exist, and was not submitted within a minute; submit it, and retry this wait"
+}
+
+// OfEarlierPeriod is the error of a scheduled wait whose key leads only to a run of an earlier period, and whose target's schedule will start no other.
+func OfEarlierPeriod(t *heddlev1.Target) string {
+	return describeRun(t) + " is from an earlier period, and its schedule is paused or has ended; trigger that schedule, and retry this wait"
 }
 
 // Deleted is the error of a wait whose target was deleted.

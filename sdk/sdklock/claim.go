@@ -19,6 +19,9 @@ var (
 	granted   = heddle.NewSignal[heddle.None]("granted")
 )
 
+// tellPlacesAfter is how long a claim waits in the line before it tells the keeper its number of places.
+const tellPlacesAfter = 5 * time.Second
+
 // claim is the arguments of the child that asks for a place.
 type claim struct {
 	KeeperKey string
@@ -59,6 +62,7 @@ func claimPlace(f *heddle.Flow, c claim) (claimAnswer, error) {
 		granted.Receive(f)
 		return claimAnswer{KeeperKey: c.KeeperKey, Ticket: asked.Ticket}
 	}
+	mustTellPlaces := c.Places > 1 && f.Since("tells places")
 	for {
 		// An earlier message may bring the place while this one is delayed. A full line would then be waiting for this claim.
 		told := requested.TellOrStart(f, newKeeper, asked)
@@ -71,6 +75,14 @@ func claimPlace(f *heddle.Flow, c claim) (claimAnswer, error) {
 			return claimAnswer{}, err
 		}
 		keeperEnded := heddle.Await[heddle.None](f, heddle.Ended(keeperAddress))
+		if mustTellPlaces {
+			mustTellPlaces = false
+			// The keeper reads no request while its places are taken, so it would not learn that a release has added some.
+			waited := heddle.For(tellPlacesAfter)
+			if f.First("place at once", append(grantedOr(keeperEnded), waited)...) == waited {
+				_, _ = changed.Tell(f, c.KeeperKey, change{InLine: &asked}).Get() // without it, the claim only waits longer
+			}
+		}
 		if event := f.First("place", grantedOr(keeperEnded)...); event != keeperEnded {
 			return answerAfter(event), nil
 		}

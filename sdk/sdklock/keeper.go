@@ -33,12 +33,14 @@ type request struct {
 	MayGiveUp bool // the claim has a time limit
 }
 
-// change is a message about a place that has been granted. One of its fields is set.
+// change is a message that does not wait in the line. One of its fields is set.
 type change struct {
 	// Release is the ticket of a place that is free again.
 	Release string
 	// TakeOver gets the place of its holder, if that has one.
 	TakeOver *request
+	// InLine is a request that is waiting in the line. The keeper learns its number of places.
+	InLine *request `json:",omitempty"`
 }
 
 // keeperState is what one run of the keeper passes to the next.
@@ -48,6 +50,8 @@ type keeperState struct {
 	Next *request
 	// Places is the number in the last request.
 	Places int
+	// RaisedBy is the ticket of a request in the line that has raised Places. The requests before it do not lower that again.
+	RaisedBy string `json:",omitempty"`
 }
 
 // grant is a place that is taken.
@@ -69,10 +73,12 @@ type watch interface {
 type keeper struct {
 	keeperState
 	flow *heddle.Flow
+	// isEnding is true once the keeper grants no further places.
+	isEnding bool
 }
 
 func keep(f *heddle.Flow, state keeperState) error {
-	k := &keeper{state, f}
+	k := &keeper{keeperState: state, flow: f}
 	f.Undo(k.outliveHolders)
 	for range turnsPerRun {
 		if len(k.Grants) > 0 {
@@ -89,6 +95,7 @@ func keep(f *heddle.Flow, state keeperState) error {
 
 // outliveHolders lets a cancelled keeper keep its unique key until all its places are free. The next keeper would not know of them.
 func (k *keeper) outliveHolders() error {
+	k.isEnding = true
 	for _, g := range k.Grants {
 		// The cancel has withdrawn the watch, and may have stopped the keeper before its message.
 		g.watch = nil
@@ -121,7 +128,10 @@ func (k *keeper) handleEvent(takesRequests bool) {
 
 // lineUp makes a request the next one to be granted, unless it has its place already.
 func (k *keeper) lineUp(r request) {
-	k.Places = min(max(r.Places, 1), maxPlaces)
+	if k.RaisedBy == "" || k.RaisedBy == r.Ticket {
+		k.Places = min(max(r.Places, 1), maxPlaces)
+		k.RaisedBy = ""
+	}
 	if k.findTicket(r.Ticket) == nil {
 		k.Next = &r
 	}
@@ -151,7 +161,20 @@ func (k *keeper) tellGranted(g *grant) bool {
 	}
 }
 
+// raisePlaces applies a higher number of places at once, and not only when its request has come to the head of the line.
+func (k *keeper) raisePlaces(r *request) {
+	hasBeenRead := k.findTicket(r.Ticket) != nil || k.Next != nil && k.Next.Ticket == r.Ticket
+	if r.Places > k.Places && !hasBeenRead && !k.isEnding && k.flow.Since("raises places") {
+		k.Places = min(r.Places, maxPlaces)
+		k.RaisedBy = r.Ticket
+	}
+}
+
 func (k *keeper) applyChange(c change) {
+	if c.InLine != nil {
+		k.raisePlaces(c.InLine)
+		return
+	}
 	if c.TakeOver == nil {
 		if g := k.findTicket(c.Release); g != nil {
 			k.free(g)

@@ -47,8 +47,8 @@ type Lock struct {
 // New returns a lock with 1 to 90 places for each key. The name has up to 30 letters, digits, spaces, dots, dashes
 // and underscores. If the name or the number is invalid, a flow that asks for the lock is stuck.
 //
-// A release may change the number of places. The new number applies from the turn of the first flow that has asked with it. So a
-// key whose places are all taken gets more only after one has become free.
+// A release may change the number of places. A higher number applies a few seconds after the first flow has asked with it, also
+// to the flows that are already waiting. A lower one applies from the turn of the first flow that has asked with it.
 func New(name string, places int) Lock { return Lock{name: name, places: places} }
 
 // InQueue returns the lock with its own work in this queue, instead of the default one.

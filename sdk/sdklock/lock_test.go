@@ -263,6 +263,21 @@ func TestFewerPlacesInARelease(t *testing.T) {
 	h.wantLog("a b c")
 }
 
+func TestMorePlacesInARelease(t *testing.T) {
+	h := newHouse(t, 1)
+	a := h.enter("a")
+	h.enter("b")
+	h.enter("c")
+	h.lock = sdklock.New("rooms", 3)
+	h.enter("d")
+	h.enter("e")
+	h.wantLog("a")
+	h.Advance(10 * time.Second)
+	h.wantLog("a b c")
+	h.tell(a, "return")
+	h.wantLog("a b c d")
+}
+
 func TestMistakesMakeTheFlowStuck(t *testing.T) {
 	rooms := sdklock.New("rooms", 1)
 	errorOf := func(_ *sdklock.Place, err error) error { return err }

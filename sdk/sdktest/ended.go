@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,6 +52,8 @@ type runWait struct {
 	foundID   string // which run of the chain a path refers to
 	reachedAt time.Time
 	limitAt   time.Time
+	// earlierOf is the schedule of the run to which the key leads, if that run is of an earlier period.
+	earlierOf *Schedule
 }
 
 // targetEnd is how a wait for another run ends.
@@ -93,8 +96,8 @@ func (r *Run) watchTarget(id dag.ID) {
 	due := j.runWait.limitAt
 	if j.runWait.found != nil {
 		watched = j.runWait.found.state
-	} else if graceOver := j.runWait.reachedAt.Add(target.Grace); graceOver.Before(due) {
-		due = graceOver
+	} else if j.hasOnlyGrace() {
+		due = j.runWait.reachedAt.Add(target.Grace)
 	}
 	r.queue(&e.waiting, id, due)
 	e.targets.waiters[watched] = append(e.targets.waiters[watched], entry{run: r, node: id, job: j, turn: j.turn})
@@ -123,7 +126,7 @@ func (r *Run) endRunWait(id dag.ID) {
 	case end != nil:
 	case !r.e.now.Before(j.runWait.limitAt):
 		end = &targetEnd{outcome: dag.Failed, err: target.TimeIsOver, codes: errcode.Timeout}
-	case j.runWait.found == nil:
+	case j.runWait.found == nil && j.hasOnlyGrace():
 		end = &targetEnd{outcome: dag.Failed, err: target.Missing(j.wait.GetEnded())}
 	default:
 		r.watchTarget(id)
@@ -133,8 +136,42 @@ func (r *Run) endRunWait(id dag.ID) {
 	r.end(id, end.outcome)
 }
 
+// hasOnlyGrace reports whether a wait fails if it finds no run within target.Grace.
+func (j *job) hasOnlyGrace() bool {
+	hasLimit := j.wait.GetFor().AsDuration() > 0 || j.wait.GetUntil() != nil
+	return !hasLimit && j.runWait.earlierOf == nil
+}
+
+// scheduleAndTime returns the schedule that has started a run, and the time of that run. The schedule is nil if there is none.
+func (r *Run) scheduleAndTime() (*Schedule, time.Time) {
+	for _, s := range r.e.schedules {
+		if i := slices.IndexFunc(s.runs, func(own *Run) bool { return own.state == r.state }); i >= 0 {
+			return s, s.times[i]
+		}
+		if s.startingID == r.ID() {
+			return s, s.startingTime
+		}
+	}
+	return nil, time.Time{}
+}
+
+// ignoreEarlierPeriod lets a wait of a scheduled run go on looking, if the run that it has found is out of date.
+func (r *Run) ignoreEarlierPeriod(w *runWait) {
+	w.earlierOf = nil
+	if w.found == nil {
+		return
+	}
+	own, ownTime := r.scheduleAndTime()
+	other, otherTime := w.found.scheduleAndTime()
+	if own != nil && other != nil && other.rules.IsSuperseded(otherTime, ownTime) {
+		w.found = nil
+		w.earlierOf = other
+	}
+}
+
 // findTarget looks for the run of a wait, unless it has found that before.
-func (e *Engine) findTarget(j *job) {
+func (r *Run) findTarget(j *job) {
+	e := r.e
 	w, named := &j.runWait, j.wait.GetEnded()
 	if w.found != nil {
 		return
@@ -145,6 +182,7 @@ func (e *Engine) findTarget(j *job) {
 		w.found = e.targetByID(id)
 	} else {
 		w.found = e.findByStoredKey(named.GetUnique())
+		r.ignoreEarlierPeriod(w)
 	}
 	if e.targets.earlier[id] != nil {
 		w.foundID = id
@@ -156,7 +194,7 @@ func (e *Engine) findTarget(j *job) {
 // readTarget returns how the target of a wait has ended, or nil if it is open or its run does not exist.
 func (r *Run) readTarget(id dag.ID) *targetEnd {
 	j := r.jobs[id]
-	r.e.findTarget(j)
+	r.findTarget(j)
 	other, named := j.runWait.found, j.wait.GetEnded()
 	switch {
 	case other == nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// LastResult reads the result of such a job in the last successful run of the job's schedule.
+// LastResult reads the result with which such a job has last ended, in a successful run of the job's schedule.
 func (b backend) LastResult(_ context.Context, kind, name string) (*heddlev1.LastResultResponse, error) {
 	defer b.r.e.lock()()
 	return b.lastResult(kind, name)
@@ -22,12 +22,17 @@ func (b backend) lastResult(kind, name string) (*heddlev1.LastResultResponse, er
 			continue
 		}
 		res.Scheduled = true
+		lastEnd := 0
 		for _, run := range slices.Backward(s.runs) {
-			if nodes := run.succeededJobs(kind, name); len(nodes) > 0 {
+			nodes := run.succeededJobs(kind, name)
+			if len(nodes) == 0 {
+				continue
+			}
+			if first := run.jobs[nodes[0]]; len(first.result) > 0 && first.endNumber > lastEnd {
+				lastEnd = first.endNumber
 				res.WorkflowId = run.id.String()
-				res.Result = run.jobs[nodes[0]].result
+				res.Result = first.result
 				res.Ambiguous = recur.IsLastResultAmbiguous(int32(b.id), int32(nodes[0]), len(nodes))
-				return res, nil
 			}
 		}
 	}

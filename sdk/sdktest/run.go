@@ -71,6 +71,7 @@ type job struct {
 	due         time.Time // when it runs next
 	again       bool      // because an attempt failed
 	endedAt     time.Time
+	endNumber   int // orders the ends, also while the clock stands still
 	result      []byte
 	err         string
 	codes       errcode.Set       // of err, once the job has ended
@@ -293,6 +294,8 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 			j.endedAt = time.Time{}
 		} else if c.Reset || j.endedAt.IsZero() {
 			j.endedAt = r.e.now
+			r.e.ends++
+			j.endNumber = r.e.ends
 			r.callEnded(c.Node)
 		}
 		if c.Node.IsBatch {
@@ -459,6 +462,9 @@ func (r *Run) commandAt(event dag.Event, paths ...string) {
 			err = r.rewind(id, c)
 		} else {
 			event.Node = r.find(path)
+			if event.Kind == dag.GiveUp && r.sim.Node(event.Node).HasFailuresWithoutHold() {
+				continue // an engine would only take them off its overview
+			}
 			err = r.command(event)
 		}
 		if err != nil {

@@ -32,6 +32,9 @@ type Schedule struct {
 	runs       []*Run
 	times      []time.Time // of the runs
 	timely     []timelyRun
+	// startingID and startingTime are those of the run that was submitted last. Its waits begin before it is among runs.
+	startingID   string
+	startingTime time.Time
 }
 
 // timelyRun is a run that is cancelled unless one of its jobs has begun by then.
@@ -171,6 +174,8 @@ func (s *Schedule) start(at time.Time) {
 	if uniqueFor := work.GetUniqueFor(); uniqueFor != nil {
 		work.UniqueFor = durationpb.New(s.rules.KeyHoldTime(at, s.e.now, uniqueFor.AsDuration()))
 	}
+	s.startingID = work.GetId()
+	s.startingTime = at
 	r, err := s.e.submit(work)
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)

@@ -122,6 +122,7 @@ type Engine struct {
 	limits    limits
 	kinds     storedKinds
 	targets   targets
+	ends      int // how many nodes have ended
 }
 
 var _ heddle.Registry = (*Engine)(nil)

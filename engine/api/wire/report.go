@@ -87,6 +87,7 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		if err != nil {
 			return model.Report{}, Within("round", err)
 		}
+		report.Round.HasUnreadFailure = m.GetHasUnreadFailure()
 	}
 	switch {
 	case m.GetThen() == nil:

@@ -120,7 +120,8 @@ func fields(m message, page string) map[string]any {
 		sort, noun = "more", "Problems"
 	case heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS, heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS:
 		noun = "Times"
-	case heddlev1.ProblemType_PROBLEM_TYPE_STUCK, heddlev1.ProblemType_PROBLEM_TYPE_MARKED, heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX:
+	case heddlev1.ProblemType_PROBLEM_TYPE_STUCK, heddlev1.ProblemType_PROBLEM_TYPE_MARKED, heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX,
+		heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE:
 		noun = "Flows"
 	}
 	count := ""

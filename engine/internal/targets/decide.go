@@ -68,11 +68,11 @@ func (d *Decision) decide(denied *model.Restriction) {
 	case phase == Missing && d.Found:
 		d.end(dag.Failed, target.Deleted(d.Describe()))
 		d.forgetRun()
-	case phase == Missing && d.timeSought() >= target.Grace:
-		d.end(dag.Failed, target.Missing(d.Describe()))
+	case phase == Missing && d.HasOnlyGrace() && d.timeSought() >= target.Grace:
+		d.end(dag.Failed, d.whyMissing())
 		d.forgetRun()
 	case phase == Missing:
-		d.searchAgain(maxMissingPause)
+		d.searchAgain(d.maxSearchPause())
 	case phase == Coming:
 		d.Target = d.Other.Anchor
 		d.searchAgain(maxComingPause)
@@ -97,6 +97,8 @@ func (d *Decision) followTarget() {
 	case outcome == dag.Succeeded:
 		d.end(outcome, "")
 		d.Result = d.Other.Result
+	case d.IsBeingRepaired: // the operation that has retried the wait may yet come to its target
+		d.searchAgain(d.maxSearchPause())
 	case outcome == dag.Skipped: // a skipped wait could not be retried, and its run would succeed
 		d.end(dag.Cancelled, target.Unsuccessful(d.Describe(), heddlev1.Outcome(outcome)))
 	case d.Other.JobOutcome != d.Other.Outcome:
@@ -131,6 +133,19 @@ func (d *Decision) timeSought() time.Duration {
 		return 0
 	}
 	return d.Now.Time.Sub(d.before.SoughtSince.Time)
+}
+
+// maxSearchPause returns the longest pause of a wait that no event will wake. It grows once the grace is over.
+func (d *Decision) maxSearchPause() time.Duration {
+	graces := max(d.timeSought()/target.Grace, 1)
+	return min(graces*maxMissingPause, maxComingPause)
+}
+
+func (d *Decision) whyMissing() string {
+	if d.Other.HasEarlierRun {
+		return target.OfEarlierPeriod(d.Describe())
+	}
+	return target.Missing(d.Describe())
 }
 
 func (d *Decision) searchAgain(maxPause time.Duration) {

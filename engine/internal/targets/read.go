@@ -28,6 +28,9 @@ const (
 type State struct {
 	db.ReadTargetsRow
 	Phase Phase
+	// HasEarlierRun is true if the target is Missing because its key leads to a run of an earlier period.
+	// IsScheduled is then true if the schedule of that run will start another one.
+	HasEarlierRun, IsScheduled bool
 }
 
 // address names a target. It has either a run or a key.
@@ -60,6 +63,9 @@ func (w *Wait) address() address {
 	}
 	return a
 }
+
+// HasOnlyGrace reports whether the wait fails if its target is Missing for longer than target.Grace.
+func (w *Wait) HasOnlyGrace() bool { return !w.HasLimit && !w.Other.IsScheduled }
 
 // MayShowTarget reports whether those who see the wait may also learn how its target stands.
 func (w *Wait) MayShowTarget() bool { return w.Found || w.Reach == nil }
@@ -120,7 +126,7 @@ func readWaits(ctx context.Context, q *db.Queries, jobs []uid.Job, withResults b
 	for i := range waits {
 		waits[i].Other = states[addresses[i]]
 	}
-	return waits, nil
+	return waits, ignoreEarlierPeriods(ctx, q, waits)
 }
 
 // readStates reads each of the targets once, however often it is listed.

@@ -157,6 +157,40 @@ func (q *Queries) FlowsFailedByCalls(ctx context.Context, arg FlowsFailedByCalls
 	return items, nil
 }
 
+const givenUpNodes = `-- name: GivenUpNodes :many
+SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz AS at
+  FROM unnest($1::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' OFFSET 0) a
+ GROUP BY 1, 2
+`
+
+type GivenUpNodesRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	At         pgtype.Timestamptz
+}
+
+// The nodes of some workflows that somebody has given up, and when last.
+func (q *Queries) GivenUpNodes(ctx context.Context, ids []uid.Workflow) ([]GivenUpNodesRow, error) {
+	rows, err := q.db.Query(ctx, givenUpNodes, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []GivenUpNodesRow
+	for rows.Next() {
+		var i GivenUpNodesRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node, &i.At); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lastFailures = `-- name: LastFailures :many
 
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
@@ -190,6 +224,30 @@ func (q *Queries) LastFailures(ctx context.Context, arg LastFailuresParams) ([]L
 			return nil, err
 		}
 		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const openWorkflowsAmong = `-- name: OpenWorkflowsAmong :many
+SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.state + 0 <> 2
+`
+
+func (q *Queries) OpenWorkflowsAmong(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, openWorkflowsAmong, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -293,6 +351,36 @@ func (q *Queries) RetryingErrors(ctx context.Context, arg RetryingErrorsParams) 
 			&i.Error,
 			&i.Since,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const undoneFlowsAmong = `-- name: UndoneFlowsAmong :many
+SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY($1::uuid[]) AND x.mark + 0 = 1
+`
+
+type UndoneFlowsAmongRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+// The flows of some workflows that have the mark "undone".
+func (q *Queries) UndoneFlowsAmong(ctx context.Context, ids []uid.Workflow) ([]UndoneFlowsAmongRow, error) {
+	rows, err := q.db.Query(ctx, undoneFlowsAmong, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []UndoneFlowsAmongRow
+	for rows.Next() {
+		var i UndoneFlowsAmongRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -562,6 +562,7 @@ type ScheduleFire struct {
 	Filled    int16
 	Run       *uid.Workflow
 	Reason    *string
+	RevivedAt pgtype.Timestamptz
 }
 
 type Seat struct {
@@ -683,6 +684,13 @@ type UniqueKey struct {
 	NextAt     pgtype.Timestamptz
 	Work       string
 	NextBody   []byte
+}
+
+type UnreadFailure struct {
+	At    pgtype.Timestamptz
+	Run   uid.Workflow
+	Node  int32
+	Route int32
 }
 
 type Workflow struct {

@@ -10,6 +10,7 @@ const (
 	DropRepeatedFailuresSQL = dropRepeatedFailures
 	SetUndosSQL             = setUndos
 	SetUndosAtFailureSQL    = setUndosAtFailure
+	AddUnreadFailureSQL     = addUnreadFailure
 	EndedFlowsSQL           = endedFlows
 	CallsOfEndedFlowsSQL    = callsOfEndedFlows
 	SetMarksSQL             = setMarks

@@ -53,6 +53,65 @@ func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFr
 	return items, nil
 }
 
+const continuationsOf = `-- name: ContinuationsOf :many
+SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_blocked::bool AS is_blocked
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node AND i.on_set & $3::int2 <> 0 LIMIT $4) e
+ CROSS JOIN LATERAL (
+       SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = 0 AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
+       UNION ALL
+       SELECT coalesce(f.name, (SELECT t.kind FROM routes t WHERE t.id = f.route)), false FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child
+       UNION ALL
+       SELECT coalesce(b.name, ''), b.state = 0 FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
+       LIMIT 1) n
+ ORDER BY 1, 2
+`
+
+type ContinuationsOfParams struct {
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Outcomes int16
+	MaxRows  int32
+}
+
+type ContinuationsOfRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Name       string
+	IsBlocked  bool
+}
+
+// The nodes that follow some nodes on one of some outcomes. A node without a name has that of its kind.
+func (q *Queries) ContinuationsOf(ctx context.Context, arg ContinuationsOfParams) ([]ContinuationsOfRow, error) {
+	rows, err := q.db.Query(ctx, continuationsOf,
+		arg.Ids,
+		arg.Nodes,
+		arg.Outcomes,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ContinuationsOfRow
+	for rows.Next() {
+		var i ContinuationsOfRow
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
+			&i.Name,
+			&i.IsBlocked,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const countCancelledMembers = `-- name: CountCancelledMembers :one
 SELECT count(*) FROM (
     SELECT FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS hi,
@@ -334,6 +393,36 @@ func (q *Queries) RunsToDelete(ctx context.Context, arg RunsToDeleteParams) (Run
 	return i, err
 }
 
+const runsWaitingFor = `-- name: RunsWaitingFor :many
+SELECT DISTINCT w.workflow_id FROM run_waits w WHERE w.open AND w.target = ANY($1::uuid[]) LIMIT $2
+`
+
+type RunsWaitingForParams struct {
+	Ids     []uid.Workflow
+	MaxRows int32
+}
+
+// The runs with an open wait for one of these runs, or for a node of one.
+func (q *Queries) RunsWaitingFor(ctx context.Context, arg RunsWaitingForParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsWaitingFor, arg.Ids, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const setStatementTimeout = `-- name: SetStatementTimeout :exec
 
 SELECT set_config('statement_timeout', $1::text, true)
@@ -343,4 +432,47 @@ SELECT set_config('statement_timeout', $1::text, true)
 func (q *Queries) SetStatementTimeout(ctx context.Context, millis string) error {
 	_, err := q.db.Exec(ctx, setStatementTimeout, millis)
 	return err
+}
+
+const unsuccessfulCalls = `-- name: UnsuccessfulCalls :many
+SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
+  FROM (SELECT generate_subscripts($1::int4[], 1) AS ord, unnest($2::uuid[]) AS id, unnest($1::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.child, i.body, i.place FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 1000) c
+ WHERE c.child IS NULL AND octet_length(c.body) <= 32768
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 OFFSET 0)
+    OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 OFFSET 0)
+ ORDER BY r.ord, c.place DESC
+`
+
+type UnsuccessfulCallsParams struct {
+	Nodes []int32
+	Ids   []uid.Workflow
+}
+
+type UnsuccessfulCallsRow struct {
+	Ord     int32
+	Body    []byte
+	HasNode bool
+}
+
+// The calls among the last 1,000 of some flows that may have ended without success, the latest first. ord counts from 1.
+// Of a call without a node only the body can tell. A large body has an answer, so that call has succeeded.
+func (q *Queries) UnsuccessfulCalls(ctx context.Context, arg UnsuccessfulCallsParams) ([]UnsuccessfulCallsRow, error) {
+	rows, err := q.db.Query(ctx, unsuccessfulCalls, arg.Nodes, arg.Ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []UnsuccessfulCallsRow
+	for rows.Next() {
+		var i UnsuccessfulCallsRow
+		if err := rows.Scan(&i.Ord, &i.Body, &i.HasNode); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }

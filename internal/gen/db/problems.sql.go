@@ -41,6 +41,27 @@ func (q *Queries) ActiveSchedules(ctx context.Context, maxRows int32) ([]ActiveS
 	return items, nil
 }
 
+const addUnreadFailure = `-- name: AddUnreadFailure :exec
+WITH removed AS (
+    DELETE FROM unread_failures u
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at LIMIT 100 FOR UPDATE SKIP LOCKED)
+)
+INSERT INTO unread_failures (run, node, route)
+SELECT j.workflow_id, j.node, j.route FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
+ON CONFLICT DO NOTHING
+`
+
+type AddUnreadFailureParams struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+// The flow must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
+func (q *Queries) AddUnreadFailure(ctx context.Context, arg AddUnreadFailureParams) error {
+	_, err := q.db.Exec(ctx, addUnreadFailure, arg.ID, arg.Node)
+	return err
+}
+
 const closers = `-- name: Closers :many
 SELECT a.at, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author FROM audit a
  WHERE a.workflow_id = '00000000-0000-0000-0000-000000000000' AND a.action = 'close resource' AND a.at >= $1 ORDER BY a.id DESC LIMIT $2
@@ -127,6 +148,22 @@ DELETE FROM problems WHERE ended_at < $1
 func (q *Queries) ForgetProblems(ctx context.Context, before pgtype.Timestamptz) error {
 	_, err := q.db.Exec(ctx, forgetProblems, before)
 	return err
+}
+
+const hasSubmittedSince = `-- name: HasSubmittedSince :one
+SELECT EXISTS (SELECT FROM audit_trail t WHERE t.author = $1 AND t.type = 'submission' AND t.at >= $2)
+`
+
+type HasSubmittedSinceParams struct {
+	Author string
+	Since  pgtype.Timestamptz
+}
+
+func (q *Queries) HasSubmittedSince(ctx context.Context, arg HasSubmittedSinceParams) (bool, error) {
+	row := q.db.QueryRow(ctx, hasSubmittedSince, arg.Author, arg.Since)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
 }
 
 const heldMails = `-- name: HeldMails :many
@@ -324,6 +361,78 @@ func (q *Queries) LockProblems(ctx context.Context) error {
 	return err
 }
 
+const longDueJobs = `-- name: LongDueJobs :many
+SELECT r.route::int4 AS route, d.workflow_id, d.node, d.run_at
+  FROM unnest($1::int4[]) AS r (route)
+ CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= now() LIMIT $2) d
+ WHERE d.run_at <= $3::timestamptz
+ ORDER BY d.run_at
+`
+
+type LongDueJobsParams struct {
+	Routes  []int32
+	MaxRows int32
+	Since   pgtype.Timestamptz
+}
+
+type LongDueJobsRow struct {
+	Route      int32
+	WorkflowID uid.Workflow
+	Node       int32
+	RunAt      pgtype.Timestamptz
+}
+
+// Among the first jobs of each of these routes, those that have been due since a time.
+func (q *Queries) LongDueJobs(ctx context.Context, arg LongDueJobsParams) ([]LongDueJobsRow, error) {
+	rows, err := q.db.Query(ctx, longDueJobs, arg.Routes, arg.MaxRows, arg.Since)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LongDueJobsRow
+	for rows.Next() {
+		var i LongDueJobsRow
+		if err := rows.Scan(
+			&i.Route,
+			&i.WorkflowID,
+			&i.Node,
+			&i.RunAt,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const queuesWithEnds = `-- name: QueuesWithEnds :many
+SELECT DISTINCT r.queue FROM stats_minutely m JOIN routes r ON r.id = m.route WHERE m.minute >= $1
+`
+
+// The queues in which an attempt has ended since a minute.
+func (q *Queries) QueuesWithEnds(ctx context.Context, since pgtype.Timestamptz) ([]string, error) {
+	rows, err := q.db.Query(ctx, queuesWithEnds, since)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []string
+	for rows.Next() {
+		var queue string
+		if err := rows.Scan(&queue); err != nil {
+			return nil, err
+		}
+		items = append(items, queue)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const streamEnds = `-- name: StreamEnds :many
 WITH RECURSIVE streams AS (
     (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1)
@@ -463,6 +572,41 @@ func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) 
 			&i.Error,
 			&i.Since,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const unreadFailures = `-- name: UnreadFailures :many
+SELECT u.at, u.run, u.route
+  FROM (SELECT i.at, i.run, i.node, i.route FROM unread_failures i WHERE i.at >= now() - interval '1 day' ORDER BY i.at DESC LIMIT $1) u
+ WHERE EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
+    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0)
+ ORDER BY u.at DESC
+`
+
+type UnreadFailuresRow struct {
+	At    pgtype.Timestamptz
+	Run   uid.Workflow
+	Route int32
+}
+
+// The newest ones of the last day, without those of deleted runs.
+func (q *Queries) UnreadFailures(ctx context.Context, maxRows int32) ([]UnreadFailuresRow, error) {
+	rows, err := q.db.Query(ctx, unreadFailures, maxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []UnreadFailuresRow
+	for rows.Next() {
+		var i UnreadFailuresRow
+		if err := rows.Scan(&i.At, &i.Run, &i.Route); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -12,6 +12,49 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const endlessRunWaits = `-- name: EndlessRunWaits :many
+SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
+  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT $1) w
+ CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
+ WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
+   AND (coalesce(j.flags, 0) & 268435456 = 0 OR EXISTS (
+        SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = 0 AND f.expires_at IS NULL
+           AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
+                OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
+                   AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
+        OFFSET 0))
+`
+
+type EndlessRunWaitsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Target     uid.Workflow
+}
+
+// Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
+// call (268435456), its flow waits for nothing else. target is the live run.
+// The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
+// their one wait counts too, once no such message can be on its way.
+func (q *Queries) EndlessRunWaits(ctx context.Context, maxRows int32) ([]EndlessRunWaitsRow, error) {
+	rows, err := q.db.Query(ctx, endlessRunWaits, maxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []EndlessRunWaitsRow
+	for rows.Next() {
+		var i EndlessRunWaitsRow
+		if err := rows.Scan(&i.WorkflowID, &i.Node, &i.Target); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const insertRunWaits = `-- name: InsertRunWaits :exec
 
 INSERT INTO run_waits (workflow_id, node, target, target_node, unique_key, path, reach)
@@ -155,8 +198,13 @@ func (q *Queries) OpenRunWaits(ctx context.Context, arg OpenRunWaitsParams) ([]O
 const readRunWaits = `-- name: ReadRunWaits :many
 SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
        w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
-       coalesce((SELECT j.state FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node), 2)::int2 AS state
+       coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
+       EXISTS (SELECT FROM operations o
+                WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
+                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'dismiss') AND a.at >= o.created_at OFFSET 0)
+               OFFSET 0)::bool AS is_being_repaired
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+  LEFT JOIN LATERAL (SELECT j.state, j.run_at FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) job ON true
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.open, i.found, i.target, i.target_node, i.unique_key, i.path, i.reach, i.due_at, i.sought_since
                        FROM run_waits i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) w
 `
@@ -167,23 +215,26 @@ type ReadRunWaitsParams struct {
 }
 
 type ReadRunWaitsRow struct {
-	WorkflowID  uid.Workflow
-	Node        int32
-	Life        int32
-	Open        bool
-	Found       bool
-	Target      uid.Workflow
-	TargetNode  int32
-	UniqueKey   string
-	Path        string
-	Reach       []byte
-	DueAt       pgtype.Timestamptz
-	SoughtSince pgtype.Timestamptz
-	Now         pgtype.Timestamptz
-	State       int16
+	WorkflowID      uid.Workflow
+	Node            int32
+	Life            int32
+	Open            bool
+	Found           bool
+	Target          uid.Workflow
+	TargetNode      int32
+	UniqueKey       string
+	Path            string
+	Reach           []byte
+	DueAt           pgtype.Timestamptz
+	SoughtSince     pgtype.Timestamptz
+	Now             pgtype.Timestamptz
+	State           int16
+	HasLimit        bool
+	IsBeingRepaired bool
 }
 
-// state is that of the wait's job, or 2 if it has ended.
+// state is that of the wait's job, or 2 if it has ended. is_being_repaired: an operation is under way, and the wait's run has been
+// retried since that began. An operation that waits for the jobs which it has tried first does not count, since these may need the wait.
 func (q *Queries) ReadRunWaits(ctx context.Context, arg ReadRunWaitsParams) ([]ReadRunWaitsRow, error) {
 	rows, err := q.db.Query(ctx, readRunWaits, arg.Ids, arg.Nodes)
 	if err != nil {
@@ -208,6 +259,8 @@ func (q *Queries) ReadRunWaits(ctx context.Context, arg ReadRunWaitsParams) ([]R
 			&i.SoughtSince,
 			&i.Now,
 			&i.State,
+			&i.HasLimit,
+			&i.IsBeingRepaired,
 		); err != nil {
 			return nil, err
 		}
@@ -451,6 +504,56 @@ func (q *Queries) SetErrorWithCodes(ctx context.Context, arg SetErrorWithCodesPa
 		arg.Node,
 	)
 	return err
+}
+
+const timesOfRunsAndTargets = `-- name: TimesOfRunsAndTargets :many
+SELECT r.ord::int4 AS ord, own.fire_at AS own_time, other.fire_at AS target_time, s.spec, s.created_at, (s.due_at IS NOT NULL)::bool AS has_next_time
+  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS target) r
+ CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT f.fire_at, f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
+  JOIN schedules s ON s.id = other.schedule
+`
+
+type TimesOfRunsAndTargetsParams struct {
+	Ids     []uid.Workflow
+	Targets []uid.Workflow
+}
+
+type TimesOfRunsAndTargetsRow struct {
+	Ord         int32
+	OwnTime     pgtype.Timestamptz
+	TargetTime  pgtype.Timestamptz
+	Spec        []byte
+	CreatedAt   pgtype.Timestamptz
+	HasNextTime bool
+}
+
+// Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
+func (q *Queries) TimesOfRunsAndTargets(ctx context.Context, arg TimesOfRunsAndTargetsParams) ([]TimesOfRunsAndTargetsRow, error) {
+	rows, err := q.db.Query(ctx, timesOfRunsAndTargets, arg.Ids, arg.Targets)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []TimesOfRunsAndTargetsRow
+	for rows.Next() {
+		var i TimesOfRunsAndTargetsRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.OwnTime,
+			&i.TargetTime,
+			&i.Spec,
+			&i.CreatedAt,
+			&i.HasNextTime,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const updateRunWaits = `-- name: UpdateRunWaits :exec

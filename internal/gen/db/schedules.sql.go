@@ -564,8 +564,8 @@ func (q *Queries) LatelyStarted(ctx context.Context, ids []int64) ([]LatelyStart
 }
 
 const latestFires = `-- name: LatestFires :many
-SELECT f.schedule, f.fire_at, f.since, f.decided_at, f.times, f.fate, f.filled, f.run, f.reason FROM unnest($1::int8[]) i(id)
- CROSS JOIN LATERAL (SELECT schedule, fire_at, since, decided_at, times, fate, filled, run, reason FROM schedule_fires x WHERE x.schedule = i.id ORDER BY x.fire_at DESC, x.times DESC LIMIT $2) f
+SELECT f.schedule, f.fire_at, f.since, f.decided_at, f.times, f.fate, f.filled, f.run, f.reason, f.revived_at FROM unnest($1::int8[]) i(id)
+ CROSS JOIN LATERAL (SELECT schedule, fire_at, since, decided_at, times, fate, filled, run, reason, revived_at FROM schedule_fires x WHERE x.schedule = i.id ORDER BY x.fire_at DESC, x.times DESC LIMIT $2) f
 `
 
 type LatestFiresParams struct {
@@ -593,6 +593,7 @@ func (q *Queries) LatestFires(ctx context.Context, arg LatestFiresParams) ([]Sch
 			&i.Filled,
 			&i.Run,
 			&i.Reason,
+			&i.RevivedAt,
 		); err != nil {
 			return nil, err
 		}
@@ -605,7 +606,7 @@ func (q *Queries) LatestFires(ctx context.Context, arg LatestFiresParams) ([]Sch
 }
 
 const listFires = `-- name: ListFires :many
-SELECT schedule, fire_at, since, decided_at, times, fate, filled, run, reason FROM schedule_fires
+SELECT schedule, fire_at, since, decided_at, times, fate, filled, run, reason, revived_at FROM schedule_fires
  WHERE schedule = $1 AND (fire_at, times) < ($2::timestamptz, $3::int4) AND fire_at >= $4
    AND (cardinality($5::int2[]) = 0 OR fate = ANY($5::int2[]))
  ORDER BY fire_at DESC, times DESC LIMIT $6
@@ -646,6 +647,7 @@ func (q *Queries) ListFires(ctx context.Context, arg ListFiresParams) ([]Schedul
 			&i.Filled,
 			&i.Run,
 			&i.Reason,
+			&i.RevivedAt,
 		); err != nil {
 			return nil, err
 		}
@@ -936,6 +938,15 @@ func (q *Queries) NextDue(ctx context.Context) (pgtype.Timestamptz, error) {
 	var due pgtype.Timestamptz
 	err := row.Scan(&due)
 	return due, err
+}
+
+const noteRevivedRun = `-- name: NoteRevivedRun :exec
+UPDATE schedule_fires SET revived_at = now() WHERE run = $1::uuid AND fate = 1
+`
+
+func (q *Queries) NoteRevivedRun(ctx context.Context, run uid.Workflow) error {
+	_, err := q.db.Exec(ctx, noteRevivedRun, run)
+	return err
 }
 
 const rejoinSchedule = `-- name: RejoinSchedule :exec

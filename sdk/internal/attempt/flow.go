@@ -39,6 +39,8 @@ type RoundResult struct {
 	// CarriesAnswer is true if the function has succeeded, and Round has only the answer of its last step. A failure that
 	// replaces the success has to store that too, or the step would run again.
 	CarriesAnswer bool
+	// HasUnreadFailure is true if the function has succeeded without reading a call that has failed.
+	HasUnreadFailure bool
 	// PlacesToResume is set if the function stays where it waits. It has the places that its next round will read.
 	PlacesToResume []int32
 	// Undos is how many undo functions the function has registered. It is nil if a cancel would not end the flow where it fails.

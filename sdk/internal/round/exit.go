@@ -23,6 +23,8 @@ type exit struct {
 	functionStays bool
 	// carriesAnswer is true if round has the answer of a step that was held back, and no other call.
 	carriesAnswer bool
+	// hasUnreadFailure is true if the function has succeeded without reading a call that has failed.
+	hasUnreadFailure bool
 }
 
 type exitKind int

@@ -91,14 +91,14 @@ func (r *Round) succeed(result []byte, againErr *AgainError) *exit {
 	if wait := r.awaitOpenNodes(mayNeverEnd); wait != nil {
 		return wait
 	}
-	r.warnOfIgnoredFailures()
+	hasUnreadFailure := r.warnOfIgnoredFailures()
 	if size := r.StoredBytes(result); size > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("the result has %d bytes, but at most %d are allowed", size, r.MaxBodyBytes()))
 	}
 	if againErr == nil {
 		r.pending.undosWritten = len(r.undos) // a flow that has succeeded owes nothing
 	}
-	end := r.attachPending(&exit{kind: exitReturned, result: result, carriesAnswer: r.heldAnswer.Load() != nil})
+	end := r.attachPending(&exit{kind: exitReturned, result: result, carriesAnswer: r.heldAnswer.Load() != nil, hasUnreadFailure: hasUnreadFailure})
 	if againErr != nil && end.kind == exitReturned {
 		end.round.Again = append([]byte{}, againErr.Args...) // never nil, because nil means that the flow does not continue
 		end.round.AgainWith = againErr.Options

@@ -122,11 +122,14 @@ func (r *Round) warnOfDroppedCall(end *exit) {
 	}
 }
 
-// warnOfIgnoredFailures is called when the flow succeeds. It names the children and messages that have failed without the function's knowledge.
-func (r *Round) warnOfIgnoredFailures() {
+// warnOfIgnoredFailures is called when the flow succeeds. It names the children and messages that have failed without the function's knowledge,
+// and reports whether there are any.
+func (r *Round) warnOfIgnoredFailures() (found bool) {
 	for _, c := range r.calls {
 		if c.reached && c.isUnsuccessful() && flow.IsWork(c.GetType()) && !c.answerRead && !c.isAccountedFor {
 			r.warnAt(c.madeAt, "the flow succeeds, but one of its calls has failed and was never read; call Get, and handle the error", "call", c.GetName())
+			found = true
 		}
 	}
+	return found
 }

@@ -148,7 +148,7 @@ func Run(ctx context.Context, rules Rules, fn func(*Round) ([]byte, error)) ([]b
 	if r.preview != nil {
 		r.previewExit(end)
 	}
-	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err, CarriesAnswer: end.carriesAnswer}
+	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err, CarriesAnswer: end.carriesAnswer, HasUnreadFailure: end.hasUnreadFailure}
 	if !r.abandoned { // an abandoned function may still be running, and changing these fields
 		a.RoundResult.CutOff = r.stepNotStored
 		if r.state.GetKeepsNotes() {

@@ -174,6 +174,7 @@ func (j *job) buildReport(output *attempt.Output, end attempt.End, round *heddle
 	r.Steps = j.UsedSteps()
 	r.Done = j.TriedToFinishInTx()
 	r.Round = round
+	r.HasUnreadFailure = round != nil && j.RoundResult.HasUnreadFailure
 	if j.RoundResult != nil && round == nil {
 		r.CutOff = j.RoundResult.CutOff
 		r.Undos = j.RoundResult.Undos

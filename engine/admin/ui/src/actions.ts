@@ -76,7 +76,7 @@ export function jobActions(t: Target): Action[] {
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
   else if (t.kind !== "heddle.ended" && (t.state === "scheduled" || t.state === "retryable")) list.push(runNow(t));
-  if (t.held) list.push(giveUp(t));
+  if (t.held || t.state === "failed") list.push(giveUp(t));
   list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
   return list;
@@ -88,6 +88,7 @@ export function loneFlowActions(t: Omit<Target, "node"> & { paused: boolean }): 
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
   if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
+  if (t.state === "failed") list.push(giveUp(job));
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
   list.push(...(ended(t.state) ? [remove(run, "flow")] : [t.paused ? resume(run) : pause(run), cancelFlow(run)]));
@@ -118,7 +119,7 @@ export function batchActions(t: Target & { open?: boolean; failed: number }): Ac
   const list: Action[] = [];
   if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(t, "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
-  if (t.held) list.push(giveUp(t));
+  if (t.held || t.state === "failed") list.push(giveUp(t));
   if (!ended(t.state)) list.push(cancel(t, "batch"));
   return list;
 }
@@ -134,6 +135,7 @@ export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; fai
     if (t.open) list.push(seal(root));
     list.push(cancel(root, "workflow"));
   } else {
+    if (t.state === "failed") list.push(giveUp(root));
     list.push(remove(root, "workflow"));
   }
   return list;
@@ -357,7 +359,7 @@ function isJSON(text: string): boolean {
 function giveUp(t: Target): Action {
   return asking("Give up", {
     title: `Give up on ${t.label}?`,
-    text: "It stays failed, and everything that waits for a decision about it is skipped.",
+    text: `It stays failed, and is no longer a problem on the overview.${t.held ? " Everything that waits for a decision about it is skipped." : ""}`,
     action: "Give up",
     danger: true,
     note: true,

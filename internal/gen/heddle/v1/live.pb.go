@@ -44,21 +44,33 @@ const (
 	ProblemType_PROBLEM_TYPE_MARKED ProblemType = 8
 	// Flows of a kind have mailboxes that are filling up.
 	ProblemType_PROBLEM_TYPE_MAILBOX ProblemType = 9
+	// Jobs of a queue are due, but the handlers that take its workers' slots, or the places of a limit, do not return.
+	ProblemType_PROBLEM_TYPE_STALLED ProblemType = 10
+	// Runs wait for each other in a circle, without a time limit.
+	ProblemType_PROBLEM_TYPE_CIRCLE ProblemType = 11
+	// Flows of a kind have succeeded within the last day, although a call had failed that they never read.
+	ProblemType_PROBLEM_TYPE_UNREAD_FAILURE ProblemType = 12
+	// A token that is in use, or the leader's certificate, expires soon or has just expired.
+	ProblemType_PROBLEM_TYPE_EXPIRY ProblemType = 13
 )
 
 // Enum value maps for ProblemType.
 var (
 	ProblemType_name = map[int32]string{
-		0: "PROBLEM_TYPE_UNSPECIFIED",
-		1: "PROBLEM_TYPE_FAILURES",
-		2: "PROBLEM_TYPE_CLOSED",
-		3: "PROBLEM_TYPE_NO_WORKER",
-		4: "PROBLEM_TYPE_SCHEDULE_FAILS",
-		5: "PROBLEM_TYPE_SCHEDULE_SKIPS",
-		6: "PROBLEM_TYPE_HELD_BACK",
-		7: "PROBLEM_TYPE_STUCK",
-		8: "PROBLEM_TYPE_MARKED",
-		9: "PROBLEM_TYPE_MAILBOX",
+		0:  "PROBLEM_TYPE_UNSPECIFIED",
+		1:  "PROBLEM_TYPE_FAILURES",
+		2:  "PROBLEM_TYPE_CLOSED",
+		3:  "PROBLEM_TYPE_NO_WORKER",
+		4:  "PROBLEM_TYPE_SCHEDULE_FAILS",
+		5:  "PROBLEM_TYPE_SCHEDULE_SKIPS",
+		6:  "PROBLEM_TYPE_HELD_BACK",
+		7:  "PROBLEM_TYPE_STUCK",
+		8:  "PROBLEM_TYPE_MARKED",
+		9:  "PROBLEM_TYPE_MAILBOX",
+		10: "PROBLEM_TYPE_STALLED",
+		11: "PROBLEM_TYPE_CIRCLE",
+		12: "PROBLEM_TYPE_UNREAD_FAILURE",
+		13: "PROBLEM_TYPE_EXPIRY",
 	}
 	ProblemType_value = map[string]int32{
 		"PROBLEM_TYPE_UNSPECIFIED":    0,
@@ -71,6 +83,10 @@ var (
 		"PROBLEM_TYPE_STUCK":          7,
 		"PROBLEM_TYPE_MARKED":         8,
 		"PROBLEM_TYPE_MAILBOX":        9,
+		"PROBLEM_TYPE_STALLED":        10,
+		"PROBLEM_TYPE_CIRCLE":         11,
+		"PROBLEM_TYPE_UNREAD_FAILURE": 12,
+		"PROBLEM_TYPE_EXPIRY":         13,
 	}
 )
 
@@ -884,7 +900,7 @@ func (x *Overview) GetMoreProblems() int32 {
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Type  ProblemType            `protobuf:"varint,1,opt,name=type,proto3,enum=heddle.v1.ProblemType" json:"type,omitempty"`
-	// The name of the kind, resource, queue or schedule.
+	// The name of the kind, resource, queue, schedule or token, or the id of a run.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	// What is wrong, in a few words.
 	Title string `protobuf:"bytes,3,opt,name=title,proto3" json:"title,omitempty"`
@@ -1648,7 +1664,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
 	"\x06counts\x18\x02 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\xa4\x02\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\x91\x03\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1659,7 +1675,12 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x16PROBLEM_TYPE_HELD_BACK\x10\x06\x12\x16\n" +
 	"\x12PROBLEM_TYPE_STUCK\x10\a\x12\x17\n" +
 	"\x13PROBLEM_TYPE_MARKED\x10\b\x12\x18\n" +
-	"\x14PROBLEM_TYPE_MAILBOX\x10\t2\xb5\x01\n" +
+	"\x14PROBLEM_TYPE_MAILBOX\x10\t\x12\x18\n" +
+	"\x14PROBLEM_TYPE_STALLED\x10\n" +
+	"\x12\x17\n" +
+	"\x13PROBLEM_TYPE_CIRCLE\x10\v\x12\x1f\n" +
+	"\x1bPROBLEM_TYPE_UNREAD_FAILURE\x10\f\x12\x17\n" +
+	"\x13PROBLEM_TYPE_EXPIRY\x10\r2\xb5\x01\n" +
 	"\vLiveService\x12R\n" +
 	"\x05Watch\x12\".heddle.v1.LiveServiceWatchRequest\x1a#.heddle.v1.LiveServiceWatchResponse0\x01\x12R\n" +
 	"\x04Look\x12!.heddle.v1.LiveServiceLookRequest\x1a\".heddle.v1.LiveServiceLookResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"

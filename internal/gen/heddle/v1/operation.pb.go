@@ -1470,9 +1470,11 @@ type Plan struct {
 	// How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any.
 	Repeats int64 `protobuf:"varint,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	// For the cancel of a whole run, and for delete.
-	StartedRuns   *StartedRuns `protobuf:"bytes,20,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StartedRuns *StartedRuns `protobuf:"bytes,20,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
+	// How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel.
+	CancelsTakenBack int64 `protobuf:"varint,6,opt,name=cancels_taken_back,json=cancelsTakenBack,proto3" json:"cancels_taken_back,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Plan) Reset() {
@@ -1545,6 +1547,13 @@ func (x *Plan) GetStartedRuns() *StartedRuns {
 		return x.StartedRuns
 	}
 	return nil
+}
+
+func (x *Plan) GetCancelsTakenBack() int64 {
+	if x != nil {
+		return x.CancelsTakenBack
+	}
+	return 0
 }
 
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
@@ -1669,14 +1678,15 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMarkB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xb3\x01\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xe1\x01\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05notes\x18\x04 \x03(\tR\x05notes\x12\x18\n" +
 	"\arepeats\x18\x05 \x01(\x03R\arepeats\x129\n" +
-	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns*\xc1\x01\n" +
+	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12,\n" +
+	"\x12cancels_taken_back\x18\x06 \x01(\x03R\x10cancelsTakenBack*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +

@@ -929,9 +929,12 @@ type AttemptReport struct {
 	// With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
 	// may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
 	// field in JSON, and ignores it in binary protobuf.
-	NextRead      *FlowRead `protobuf:"bytes,79,opt,name=next_read,json=nextRead,proto3" json:"next_read,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NextRead *FlowRead `protobuf:"bytes,79,opt,name=next_read,json=nextRead,proto3" json:"next_read,omitempty"`
+	// With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
+	// that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	HasUnreadFailure bool `protobuf:"varint,80,opt,name=has_unread_failure,json=hasUnreadFailure,proto3" json:"has_unread_failure,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AttemptReport) Reset() {
@@ -1116,6 +1119,13 @@ func (x *AttemptReport) GetNextRead() *FlowRead {
 		return x.NextRead
 	}
 	return nil
+}
+
+func (x *AttemptReport) GetHasUnreadFailure() bool {
+	if x != nil {
+		return x.HasUnreadFailure
+	}
+	return false
 }
 
 type ReportRequest struct {
@@ -3370,7 +3380,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xd3\x05\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\x81\x06\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3399,7 +3409,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\tno_result\x18M \x01(\tR\bnoResult\x12\x1d\n" +
 	"\n" +
 	"step_tries\x18N \x01(\x05R\tstepTries\x120\n" +
-	"\tnext_read\x18O \x01(\v2\x13.heddle.v1.FlowReadR\bnextReadB\b\n" +
+	"\tnext_read\x18O \x01(\v2\x13.heddle.v1.FlowReadR\bnextRead\x12,\n" +
+	"\x12has_unread_failure\x18P \x01(\bR\x10hasUnreadFailureB\b\n" +
 	"\x06_undos\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +

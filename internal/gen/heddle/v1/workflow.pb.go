@@ -3186,7 +3186,9 @@ func (x *RetryRequest) GetExcept() []int32 {
 type RetryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs that will run again.
-	Jobs          int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Jobs int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// What may come as a surprise, in sentences: that the retry takes back a cancel, or repeats no call of a flow.
+	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3226,6 +3228,13 @@ func (x *RetryResponse) GetJobs() int32 {
 		return x.Jobs
 	}
 	return 0
+}
+
+func (x *RetryResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type DismissRequest struct {
@@ -5055,9 +5064,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
 	"\x05fresh\x18\x06 \x01(\bR\x05fresh\x12\x1b\n" +
 	"\tfrom_call\x18\a \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06except\x18\b \x03(\x05R\x06except\"#\n" +
+	"\x06except\x18\b \x03(\x05R\x06except\"9\n" +
 	"\rRetryResponse\x12\x12\n" +
-	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\"\xba\x01\n" +
+	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"\xba\x01\n" +
 	"\x0eDismissRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +

@@ -128,7 +128,7 @@ function writeReports(request: ReportRequest): Uint8Array {
 
 function isPlainSuccess(report: AttemptReport): boolean {
   const hasFailureFields = report.error || report.errorCodes.length || report.after || report.throttled || report.cutOff;
-  const hasFlowFields = report.round || report.nextRead || report.stepTries || report.undos !== undefined;
+  const hasFlowFields = report.round || report.nextRead || report.stepTries || report.hasUnreadFailure || report.undos !== undefined;
   const hasOtherFields = report.then || report.done || report.resultJson || report.noResult || report.replaceLargeResult;
   return report.ending === Ending.SUCCEEDED && !hasFailureFields && !hasFlowFields && !hasOtherFields;
 }

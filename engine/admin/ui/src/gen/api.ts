@@ -1672,6 +1672,8 @@ export interface RetryRequest {
 export interface RetryResponse {
   /** Jobs that will run again. */
   jobs?: number;
+  /** What may come as a surprise, in sentences: that the retry takes back a cancel, or repeats no call of a flow. */
+  notes?: string[];
 }
 
 export interface DismissRequest {
@@ -2558,7 +2560,7 @@ export interface Awaited {
   anyCall?: boolean;
 }
 
-export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX";
+export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY";
 
 /** View says what someone looks at. Totals and health are always sent. */
 export interface View {
@@ -2677,7 +2679,7 @@ export interface Overview {
 /** Problem is one thing that is wrong. */
 export interface Problem {
   type?: ProblemType;
-  /** The name of the kind, resource, queue or schedule. */
+  /** The name of the kind, resource, queue, schedule or token, or the id of a run. */
   subject?: string;
   /** What is wrong, in a few words. */
   title?: string;
@@ -2947,6 +2949,11 @@ export interface AttemptReport {
    * field in JSON, and ignores it in binary protobuf.
    */
   nextRead?: FlowRead;
+  /**
+   * With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
+   * that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   */
+  hasUnreadFailure?: boolean;
 }
 
 export interface ReportRequest {
@@ -3944,6 +3951,8 @@ export interface Plan {
   repeats?: Int64;
   /** For the cancel of a whole run, and for delete. */
   startedRuns?: StartedRuns;
+  /** How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel. */
+  cancelsTakenBack?: Int64;
 }
 
 export interface ProgressServiceGetRequest {

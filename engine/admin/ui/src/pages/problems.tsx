@@ -59,7 +59,7 @@ const columns: Column<Problem>[] = [
 
 function Counted({ p }: { p: Problem }): JSX.Element | null {
   if (!p.count) return null;
-  const noun = p.type?.includes("SCHEDULE") ? "time" : p.type === "PROBLEM_TYPE_STUCK" || p.type === "PROBLEM_TYPE_MAILBOX" || p.mark || isFlow(p.failures?.kind) ? "flow" : "job";
+  const noun = p.type?.includes("SCHEDULE") ? "time" : p.type === "PROBLEM_TYPE_STUCK" || p.type === "PROBLEM_TYPE_MAILBOX" || p.type === "PROBLEM_TYPE_UNREAD_FAILURE" || p.mark || isFlow(p.failures?.kind) ? "flow" : "job";
   const retrying = Number(p.failures?.retrying ?? 0);
   return (
     <>

@@ -1,0 +1,45 @@
+package model
+
+import (
+	"context"
+	"fmt"
+)
+
+// RetryFindings are what a retry does that its caller may not expect. Both its plan and its answer have them.
+type RetryFindings struct {
+	// CancelsTakenBack counts the cancelled jobs and flows that go on after all.
+	CancelsTakenBack int64
+	// FlowsWithoutRepeats counts the failed flows of which no call is made again.
+	FlowsWithoutRepeats int64
+	// HandledCall names the last failed call that one of those flows has gone on after. It may be empty.
+	HandledCall string
+}
+
+type retryFindingsKey struct{}
+
+// WithRetryFindings returns a context under which the store fills in f when it carries out a retry.
+func WithRetryFindings(ctx context.Context, f *RetryFindings) context.Context {
+	return context.WithValue(ctx, retryFindingsKey{}, f)
+}
+
+// RetryFindingsOf returns the findings of a context, or nil if nobody has asked for them.
+func RetryFindingsOf(ctx context.Context) *RetryFindings {
+	f, _ := ctx.Value(retryFindingsKey{}).(*RetryFindings)
+	return f
+}
+
+// Notes returns the findings in sentences.
+func (f *RetryFindings) Notes() []string {
+	var notes []string
+	if f.CancelsTakenBack > 0 {
+		notes = append(notes, fmt.Sprintf("The retry takes back the cancel of %s, so that work is done after all.", countOf(f.CancelsTakenBack, "job")))
+	}
+	if f.FlowsWithoutRepeats == 0 {
+		return notes
+	}
+	advice := "To make a call anew, retry with --from and its name."
+	if f.HandledCall != "" {
+		advice = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q.", f.HandledCall)
+	}
+	return append(notes, fmt.Sprintf("The retry repeats no call of %s, so it only helps if the function has been corrected. %s", countOf(f.FlowsWithoutRepeats, "flow"), advice))
+}

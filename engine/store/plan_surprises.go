@@ -1,0 +1,193 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// This file finds where a repair does something else than its name suggests: a retry that repeats nothing or takes back a
+// cancel, a dismissal whose missing result somebody reads, and a cancel after which work still starts.
+
+// maxFollowersRead bounds the continuations of each node, and the waiting runs, that are read for a note.
+const maxFollowersRead = 20
+
+// addRetryFindings adds to findings what the retries among the decisions of the graphs do.
+func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWriter, findings *model.RetryFindings, graphs ...*graph) error {
+	marks, err := readMarks(ctx, tx, writer.flows.marks.revived)
+	if err != nil {
+		return err
+	}
+	forgets := writer.flowsThatForgetCalls()
+	var failedFlows jobList // those for which the rules reset no call
+	for _, g := range graphs {
+		hasResetCall := map[dag.ID]bool{}
+		for i := range g.decision.Changes {
+			if change := &g.decision.Changes[i]; change.Reset && change.Node.Call {
+				hasResetCall[change.Node.Batch] = true
+			}
+		}
+		for i := range g.decision.Changes {
+			change := &g.decision.Changes[i]
+			row := g.rows[change.Node.ID]
+			was := &row.before
+			job := uid.Job{Workflow: g.id, Node: int32(was.ID)}
+			onlyUndoes := !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
+			switch {
+			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || onlyUndoes:
+			case was.Outcome == dag.Cancelled:
+				// A flow cancels its open calls when it fails, and the rows of lists have a note of their own.
+				if !g.isInCall(was.ID) && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] == "" {
+					findings.CancelsTakenBack++
+				}
+			case was.Flow && was.Begun && !forgets[job] && !hasResetCall[was.ID] && row.flags&tables.FlagOverdue == 0:
+				failedFlows.add(g.id, was.ID)
+			}
+		}
+	}
+	return addFlowsWithoutRepeats(ctx, tx, failedFlows, findings)
+}
+
+// flowsThatForgetCalls returns the flows that the decisions let begin again, from the start or from a call.
+func (w *decisionWriter) flowsThatForgetCalls() map[uid.Job]bool {
+	forgets := map[uid.Job]bool{}
+	for i, id := range w.flows.forgottenCalls.Ids {
+		forgets[uid.Job{Workflow: id, Node: w.flows.forgottenCalls.Nodes[i]}] = true
+	}
+	return forgets
+}
+
+// isInCall reports whether a node is a call of a flow, or lies inside one.
+func (g *graph) isInCall(id dag.ID) bool {
+	for ; id > dag.Root; id = g.rows[id].before.Batch {
+		if g.rows[id].before.Call {
+			return true
+		}
+	}
+	return false
+}
+
+// addFlowsWithoutRepeats counts those of the flows that have no failed step or message to repeat either.
+func addFlowsWithoutRepeats(ctx context.Context, tx *pipelinedTx, flows jobList, findings *model.RetryFindings) error {
+	if len(flows.ids) == 0 {
+		return nil
+	}
+	rows, err := tx.queries().UnsuccessfulCalls(ctx, db.UnsuccessfulCallsParams{Ids: flows.ids, Nodes: flows.nodes})
+	if err != nil {
+		return err
+	}
+	repeats := make([]bool, len(flows.ids))
+	lastHandled := make([]string, len(flows.ids))
+	for _, row := range rows {
+		call, _ := tables.DecodeCall(row.Body, nil) // a damaged call counts as one that has succeeded
+		switch i := row.Ord - 1; {
+		case !row.HasNode && call.GetOutcome() != heddlev1.Outcome_OUTCOME_FAILED:
+		case !row.HasNode && !call.GetUsed():
+			repeats[i] = true
+		case lastHandled[i] == "":
+			lastHandled[i] = call.GetName()
+		}
+	}
+	for i := range repeats {
+		if !repeats[i] {
+			findings.FlowsWithoutRepeats++
+			findings.HandledCall = cmp.Or(findings.HandledCall, lastHandled[i])
+		}
+	}
+	return nil
+}
+
+// readReadersOfZero finds who can read the jobs that would be dismissed without a result.
+func (d *planDescriber) readReadersOfZero(ctx context.Context) error {
+	if d.givesResult {
+		return nil
+	}
+	readers := &d.tx.plan.ReadersOfZero
+	var parents jobList
+	for _, g := range d.graphs {
+		for _, event := range g.events {
+			if event.Kind != dag.Dismiss {
+				continue
+			}
+			parents.add(g.id, event.Node)
+			if batch := g.rows[event.Node].before.Batch; g.isInCall(event.Node) {
+				readers.Add("the flow that has called it")
+			} else if batch > dag.Root { // what follows a batch can read the results of its members
+				parents.add(g.id, batch)
+			}
+		}
+	}
+	if len(parents.ids) == 0 {
+		return nil
+	}
+	continuations, err := d.readContinuations(ctx, parents, dag.Succeeded)
+	if err != nil {
+		return err
+	}
+	for _, c := range continuations {
+		readers.Add(nameOfContinuation(c))
+	}
+	waiters, err := d.tx.queries().RunsWaitingFor(ctx, db.RunsWaitingForParams{Ids: parents.ids, MaxRows: maxFollowersRead})
+	if len(waiters) > 0 { // they are not named, since they may be out of the caller's reach
+		readers.Add("other runs that wait for it")
+	}
+	return err
+}
+
+// readStillStarting finds the continuations that would follow the ends which a cancel of a part of their run causes.
+func (d *planDescriber) readStillStarting(ctx context.Context) error {
+	parents := map[dag.Outcome]jobList{}
+	stopped := map[uid.Job]bool{}
+	for _, g := range d.graphs {
+		if len(g.events) == 0 || g.events[0].Kind != dag.Cancel || g.events[0].Node == dag.Root {
+			continue
+		}
+		for i := range g.decision.Changes {
+			node := &g.decision.Changes[i].Node
+			outcome := node.Outcome
+			if outcome == dag.None && (node.Cancelled || node.Stopping) {
+				outcome = dag.Cancelled
+			}
+			if outcome != dag.None {
+				stopped[uid.Job{Workflow: g.id, Node: int32(node.ID)}] = true
+				list := parents[outcome]
+				list.add(g.id, node.ID)
+				parents[outcome] = list
+			}
+		}
+	}
+	for _, outcome := range slices.Sorted(maps.Keys(parents)) {
+		continuations, err := d.readContinuations(ctx, parents[outcome], outcome)
+		if err != nil {
+			return err
+		}
+		for _, c := range continuations {
+			if c.IsBlocked && !stopped[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
+				d.tx.plan.StillStarting.Add(nameOfContinuation(c))
+			}
+		}
+	}
+	return nil
+}
+
+func (d *planDescriber) readContinuations(ctx context.Context, parents jobList, on dag.Outcome) ([]db.ContinuationsOfRow, error) {
+	return d.tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(on), MaxRows: maxFollowersRead})
+}
+
+func nameOfContinuation(c db.ContinuationsOfRow) string {
+	if c.Name == "" {
+		return fmt.Sprint("node ", c.Node)
+	}
+	return strconv.Quote(c.Name)
+}

@@ -1,0 +1,109 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// applyDecisions says which failures still need a person. It removes those that somebody has given up, and flags those
+// that are on hold and those whose flows have undone their work.
+func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
+	for _, step := range []func(context.Context, *db.Queries) error{fs.dropGivenUp, fs.flagHolds, fs.flagUndone} {
+		if err := step(ctx, q); err != nil {
+			return fmt.Errorf("what has become of failures: %w", err)
+		}
+	}
+	return nil
+}
+
+// runsOf returns the runs of the jobs that have failed for good and match.
+func (fs *failures) runsOf(matches func(*failure) bool) []uid.Workflow {
+	var ids []uid.Workflow
+	for i := range fs.all {
+		if f := &fs.all[i]; f.node.outcome == dag.Failed && matches(f) {
+			ids = append(ids, f.job.Workflow)
+		}
+	}
+	slices.SortFunc(ids, uid.Compare)
+	return slices.Compact(ids)
+}
+
+// outwardsFrom yields a failed job, and then the batches and flows around it but the root.
+func (fs *failures) outwardsFrom(f *failure) iter.Seq2[uid.Job, nestedNode] {
+	return func(yield func(uid.Job, nestedNode) bool) {
+		job := f.job
+		for node, inside := f.node, true; inside && yield(job, node); {
+			job.Node = node.container
+			node, inside = fs.around[job]
+		}
+	}
+}
+
+func (fs *failures) dropGivenUp(ctx context.Context, q *db.Queries) error {
+	ids := fs.runsOf(func(*failure) bool { return true })
+	if len(ids) == 0 {
+		return nil
+	}
+	rows, err := q.GivenUpNodes(ctx, ids)
+	givenUpAt := make(map[uid.Job]time.Time, len(rows))
+	for _, r := range rows {
+		givenUpAt[uid.Job{Workflow: r.WorkflowID, Node: r.Node}] = r.At.Time
+	}
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool {
+		last := givenUpAt[uid.Job{Workflow: f.job.Workflow}]
+		for job := range fs.outwardsFrom(&f) {
+			last = laterOf(last, givenUpAt[job])
+		}
+		return f.node.outcome == dag.Failed && last.After(f.last)
+	})
+	return err
+}
+
+func (fs *failures) flagHolds(ctx context.Context, q *db.Queries) error {
+	hasHold := func(f *failure) bool {
+		for _, node := range fs.outwardsFrom(f) {
+			if node.outcome == dag.Failed && node.flags&tables.FlagHold != 0 {
+				return true
+			}
+		}
+		return false
+	}
+	ids := fs.runsOf(hasHold)
+	if len(ids) == 0 {
+		return nil
+	}
+	open, err := q.OpenWorkflowsAmong(ctx, ids)
+	isOpen := make(map[uid.Workflow]bool, len(open))
+	for _, id := range open {
+		isOpen[id] = true
+	}
+	for i := range fs.all {
+		fs.all[i].isOnHold = isOpen[fs.all[i].job.Workflow] && hasHold(&fs.all[i])
+	}
+	return err
+}
+
+func (fs *failures) flagUndone(ctx context.Context, q *db.Queries) error {
+	ids := fs.runsOf(func(f *failure) bool { return f.node.flags&tables.FlagBegun != 0 })
+	if len(ids) == 0 {
+		return nil
+	}
+	rows, err := q.UndoneFlowsAmong(ctx, ids)
+	isUndone := make(map[uid.Job]bool, len(rows))
+	for _, r := range rows {
+		isUndone[uid.Job{Workflow: r.WorkflowID, Node: r.Node}] = true
+	}
+	for i := range fs.all {
+		f := &fs.all[i]
+		f.isUndone = f.node.outcome == dag.Failed && isUndone[f.job] && !f.isOnHold && !f.hasOpenMark
+	}
+	return err
+}

@@ -1,0 +1,44 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// recentSubmissions is how long after its last submission a token counts as in use. It outlasts a monthly job.
+const recentSubmissions = 32 * 24 * time.Hour
+
+// addExpiryProblems adds a problem for each token and certificate whose end will stop work.
+func (v *Views) addExpiryProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+	for _, e := range search.Expiries {
+		if e.OnlyIfSubmitting {
+			isInUse, err := v.readDB.HasSubmittedSince(ctx, db.HasSubmittedSinceParams{Author: e.Subject, Since: tables.TimeParam(found.At.Add(-recentSubmissions))})
+			if err != nil {
+				return err
+			}
+			if !isInUse {
+				continue
+			}
+		}
+		title := e.What + " expires soon"
+		if !found.At.Before(e.At) {
+			title = e.What + " has expired"
+		}
+		found.All = append(found.All, &heddlev1.Problem{
+			Type:    heddlev1.ProblemType_PROBLEM_TYPE_EXPIRY,
+			Subject: e.Subject,
+			Title:   title,
+			Cause:   fmt.Sprintf("it is valid until %s; %s", e.At.UTC().Format(time.RFC3339), e.WayOut),
+			First:   tables.ProtoTime(e.WarnFrom),
+			Ongoing: true,
+			Path:    "/?problems=all",
+		})
+	}
+	return nil
+}
