@@ -85,7 +85,7 @@ type delivery struct {
 func (l *Leader) deliverRows(ctx context.Context, reign model.Reign, cursor *store.QueueCursor, rows []*store.OutboxRow) (delayed bool, err error) {
 	messages, children := l.decodeDeliveries(rows)
 	if err := l.setOrigins(ctx, slices.Concat(messages, children)); err != nil {
-		return false, false, err
+		return false, err
 	}
 	if err := deliverApart(children, func(part []*delivery) error { return l.detach(ctx, reign, part) }); err != nil {
 		return false, err
