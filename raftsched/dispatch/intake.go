@@ -67,7 +67,8 @@ func (d *Dispatcher) finishLoad(load *Load, result *Loaded, m Mark) {
 			d.searchNow(s, read.missedFrom)
 		}
 		sweptWholeStream := load.Sweep && read.after == (Cursor{})
-		if sweptWholeStream && len(result.Rows) == 0 && s.isEmpty() && s.hasNoReads() {
+		savesSlowReads := d.sweepsAreSlow && d.now < s.keptUntil
+		if sweptWholeStream && len(result.Rows) == 0 && s.isEmpty() && s.hasNoReads() && !savesSlowReads {
 			d.dropStream(s) // if it gets rows again, a scan finds it
 			return
 		}

@@ -186,16 +186,14 @@ func TestLateHint(t *testing.T) {
 
 func TestHintsLeaveOldRowsToSlowSweeps(t *testing.T) {
 	r := newRig(t, Config{})
-	first := r.row(1, 5)
-	r.ready(first)
-	r.wait(1, 1)
-	r.take(1)
-	r.finished(first)
-	r.wait(1, 9)
-	r.now += 60 * second
-	r.serveAll()
-
 	r.d.SetSweepsAreSlow(true)
+	r.wait(1, 9)
+	gone := r.row(1, 0)
+	r.d.Hint([]LanePriority{gone.streamID()})
+	r.serveAll()
+	r.now += 2 * second
+	r.serveAll() // a sweep finds the stream empty
+
 	old, recent := r.row(1, 30*second), r.row(1, second)
 	r.store(old, recent)
 	r.d.Hint([]LanePriority{recent.streamID()})

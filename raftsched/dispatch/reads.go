@@ -15,7 +15,9 @@ const (
 	firstPageRows  = 128 // of a search; each further page has twice as many
 	maxSearchPages = 8   // after so many, a search pauses until the next sweep
 
-	hintLookBackMicros = 5_000_000 // see SetSweepsAreSlow
+	// These apply while sweeps are slow.
+	hintLookBackMicros     = 5_000_000
+	hintedStreamKeptMicros = 60_000_000
 
 	streamsPerScan        = 1_000
 	urgentScanEveryMicros = 20_000 // replaces Config.ScanEvery while scans are urgent
@@ -208,6 +210,9 @@ func (d *Dispatcher) searchNow(s *stream, pos Cursor) {
 func (d *Dispatcher) Hint(streams []LanePriority) {
 	for _, id := range streams {
 		d.hintStream(id)
+		if s := d.findStream(id); s != nil {
+			s.keptUntil = d.now + hintedStreamKeptMicros
+		}
 	}
 }
 

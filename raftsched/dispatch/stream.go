@@ -36,6 +36,9 @@ type stream struct {
 	searchFrom   Cursor
 	searchPages  int // how many pages the current search has read
 
+	// keptUntil is for how long after a hint the empty stream stays known while sweeps are slow. A new one is read from its start.
+	keptUntil int64
+
 	sweepDue     int64
 	inSweepQueue bool
 	inLoadQueue  bool
