@@ -39,10 +39,8 @@ type LargeValuesConfig struct {
 type LargeValues struct {
 	cfg   LargeValuesConfig
 	cache *valueCache
+	puts  *recentPuts
 }
-
-// rewriteAfter is how long a value that was put is not put again. The SDK may encode one value several times in a row.
-const rewriteAfter = time.Minute
 
 var validValueName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
@@ -58,7 +56,7 @@ func NewLargeValues(cfg LargeValuesConfig) (*LargeValues, error) {
 	}
 	cfg.ThresholdBytes = cmp.Or(cfg.ThresholdBytes, 128<<10)
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Minute)
-	return &LargeValues{cfg: cfg, cache: newValueCache(cmp.Or(cfg.CacheBytes, 64<<20))}, nil
+	return &LargeValues{cfg: cfg, cache: newValueCache(cmp.Or(cfg.CacheBytes, 64<<20)), puts: &recentPuts{byName: map[string]*put{}}}, nil
 }
 
 // Name returns "large-value".
@@ -70,15 +68,18 @@ func (l *LargeValues) Encode(ctx context.Context, value []byte) ([]byte, error) 
 		return nil, nil
 	}
 	name := nameOf(value)
-	if cached, ok := l.cache.get(name); ok && time.Since(cached.putAt) < rewriteAfter {
-		return []byte(name), nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
-	defer cancel()
-	if err := l.cfg.Store.Put(ctx, name, value); err != nil {
+	err := l.puts.once(ctx, name, func() error {
+		ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
+		defer cancel()
+		err := l.cfg.Store.Put(ctx, name, value)
+		if err == nil {
+			l.cache.add(name, value)
+		}
+		return err
+	})
+	if err != nil {
 		return nil, fmt.Errorf("put %s: %w", name, err)
 	}
-	l.cache.add(name, value, time.Now())
 	return []byte(name), nil
 }
 
@@ -89,7 +90,7 @@ func (l *LargeValues) Decode(ctx context.Context, encoded []byte) ([]byte, error
 		return nil, errors.New("its name is damaged")
 	}
 	if cached, ok := l.cache.get(name); ok {
-		return bytes.Clone(cached.value), nil
+		return bytes.Clone(cached), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.cfg.Timeout)
 	defer cancel()
@@ -100,7 +101,7 @@ func (l *LargeValues) Decode(ctx context.Context, encoded []byte) ([]byte, error
 	if nameOf(value) != name {
 		return nil, fmt.Errorf("get %s: the store has returned %d bytes that are not the value; restore it there", name, len(value))
 	}
-	l.cache.add(name, value, time.Time{})
+	l.cache.add(name, value)
 	return value, nil
 }
 

@@ -3,9 +3,11 @@ package sdkcodec
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -116,6 +118,9 @@ func TestLargeValues(t *testing.T) {
 			clear(value)
 		}
 		encode("first")
+		wantCalls("a repeat that the cache had forgotten", 3, 1)
+		<-time.After(rewriteAfter)
+		encode("first")
 		wantCalls("sending a value that was only read", 4, 1)
 
 		store.values[second] = []byte("sec")
@@ -124,5 +129,66 @@ func TestLargeValues(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+	})
+}
+
+// gatedStore ends each Put with the next error from a channel.
+type gatedStore struct {
+	Store
+	results chan error
+	puts    atomic.Int32
+}
+
+func (s *gatedStore) Put(ctx context.Context, _ string, _ []byte) error {
+	s.puts.Add(1)
+	select {
+	case err := <-s.results:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func TestCallersShareTheWriteOfAValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &gatedStore{results: make(chan error)}
+		large := must(NewLargeValues(LargeValuesConfig{Store: store, ThresholdBytes: 1, CacheBytes: -1}))
+		ended := make(chan error, 10)
+		encode := func(ctx context.Context, callers int, wantPuts int32) {
+			t.Helper()
+			for range callers {
+				go func() {
+					_, err := large.Encode(ctx, []byte("shared"))
+					ended <- err
+				}()
+			}
+			synctest.Wait()
+			if puts := store.puts.Load(); puts != wantPuts {
+				t.Fatalf("%d puts, want %d", puts, wantPuts)
+			}
+		}
+		wantEnds := func(callers int, want error) {
+			t.Helper()
+			for range callers {
+				if err := <-ended; !errors.Is(err, want) {
+					t.Errorf("a caller gets %v, want %v", err, want)
+				}
+			}
+		}
+		full := errors.New("the store is full")
+		encode(t.Context(), 3, 1)
+		store.results <- full
+		wantEnds(3, full)
+
+		// If the caller that writes gives up, another one takes over.
+		impatient, giveUp := context.WithCancel(t.Context())
+		encode(impatient, 1, 2)
+		encode(t.Context(), 3, 2)
+		giveUp()
+		wantEnds(1, context.Canceled)
+		store.results <- nil
+		wantEnds(3, nil)
+		encode(t.Context(), 1, 3)
+		wantEnds(1, nil)
 	})
 }

@@ -3,7 +3,6 @@ package sdkcodec
 import (
 	"bytes"
 	"sync"
-	"time"
 )
 
 // valueCache keeps large values in memory. It evicts at random: a flow reads its values in the same order
@@ -12,20 +11,15 @@ type valueCache struct {
 	maxBytes int
 
 	mu     sync.Mutex
-	values map[string]cachedValue
+	values map[string][]byte // the values are never changed
 	bytes  int
 }
 
-type cachedValue struct {
-	value []byte    // it is never changed
-	putAt time.Time // zero if this program has only read the value
-}
-
 func newValueCache(maxBytes int) *valueCache {
-	return &valueCache{maxBytes: maxBytes, values: map[string]cachedValue{}}
+	return &valueCache{maxBytes: maxBytes, values: map[string][]byte{}}
 }
 
-func (c *valueCache) get(name string) (cachedValue, bool) {
+func (c *valueCache) get(name string) ([]byte, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cached, ok := c.values[name]
@@ -33,7 +27,7 @@ func (c *valueCache) get(name string) (cachedValue, bool) {
 }
 
 // add keeps a copy of a value, if that fits.
-func (c *valueCache) add(name string, value []byte, putAt time.Time) {
+func (c *valueCache) add(name string, value []byte) {
 	if len(value) > c.maxBytes {
 		return
 	}
@@ -47,12 +41,12 @@ func (c *valueCache) add(name string, value []byte, putAt time.Time) {
 		}
 		c.remove(other)
 	}
-	c.values[name] = cachedValue{value: value, putAt: putAt}
+	c.values[name] = value
 	c.bytes += len(value)
 }
 
 // remove forgets a value, if it is there. The caller holds c.mu.
 func (c *valueCache) remove(name string) {
-	c.bytes -= len(c.values[name].value)
+	c.bytes -= len(c.values[name])
 	delete(c.values, name)
 }

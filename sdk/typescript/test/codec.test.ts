@@ -47,6 +47,23 @@ test("large values go to the store, and are checked when they come back", async 
   await assert.rejects(uncached.decode(reference), /other bytes/);
 });
 
+test("callers share the write of a large value, and it is not repeated for a minute", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  let puts = 0;
+  const put = async () => {
+    if (++puts === 1) throw new Error("the store is full");
+  };
+  const chain = new CodecChain([largeValues({ store: { put, get: async () => plain }, thresholdBytes: 5, cacheBytes: 0 })]);
+  const encodeAtOnce = async () => (await Promise.allSettled([chain.encode(plain), chain.encode(plain)])).map((result) => result.status);
+  assert.deepEqual([await encodeAtOnce(), puts], [["rejected", "rejected"], 1]);
+  assert.deepEqual([await encodeAtOnce(), puts], [["fulfilled", "fulfilled"], 2]);
+  now = 59_000;
+  assert.deepEqual([await encodeAtOnce(), puts], [["fulfilled", "fulfilled"], 2]);
+  now = 60_000;
+  assert.deepEqual([await encodeAtOnce(), puts], [["fulfilled", "fulfilled"], 3]);
+});
+
 test("the fields that hold payloads are the same as in Go", async () => {
   const goSource = readFileSync("../../internal/payload/fields.go", "utf8");
   for (const name of readdirSync("src/gen/heddle/v1").map((file) => file.replace("_pb.ts", ""))) {

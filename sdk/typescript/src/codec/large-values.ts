@@ -35,12 +35,13 @@ export function largeValues(options: LargeValuesOptions): Codec {
   checkNumber("thresholdBytes", thresholdBytes, 0, Infinity);
   checkNumber("cacheBytes", cacheBytes, 0, Infinity);
   const cache = new ValueCache(cacheBytes);
+  const puts = new RecentPuts();
   return {
     name: largeValuesName,
     async encode(value) {
       if (value.length <= thresholdBytes) return undefined;
       const name = nameOf(value);
-      await store.put(name, value, { signal: AbortSignal.timeout(timeoutMs) });
+      await puts.once(name, () => store.put(name, value, { signal: AbortSignal.timeout(timeoutMs) }));
       cache.keep(name, value);
       return Buffer.from(name);
     },
@@ -61,6 +62,35 @@ export function largeValues(options: LargeValuesOptions): Codec {
 
 function nameOf(value: Uint8Array): string {
   return createHash("sha256").update(value).digest("hex");
+}
+
+// How long a value that was put is not put again. Many jobs may share one value, and some stores take only one write a second for each name.
+const rewriteAfterMs = 60_000;
+
+// Lets each name be written by one caller at a time, and by none for a while once that has succeeded.
+class RecentPuts {
+  readonly #running = new Map<string, Promise<void>>();
+  // The times at which writes have succeeded, the oldest first.
+  readonly #endedAt = new Map<string, number>();
+
+  async once(name: string, write: () => Promise<unknown>): Promise<void> {
+    for (const [oldName, endedAt] of this.#endedAt) {
+      if (performance.now() - endedAt < rewriteAfterMs) break;
+      this.#endedAt.delete(oldName);
+    }
+    if (this.#endedAt.has(name)) return;
+    let running = this.#running.get(name);
+    if (!running) {
+      running = this.#write(name, write).finally(() => this.#running.delete(name));
+      this.#running.set(name, running);
+    }
+    await running;
+  }
+
+  async #write(name: string, write: () => Promise<unknown>): Promise<void> {
+    await write();
+    this.#endedAt.set(name, performance.now());
+  }
 }
 
 // Keeps the values that were used last. A Map iterates in the order of insertion, so the oldest comes first.
