@@ -16,17 +16,21 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// maxFilesRun is how many files one file may run, also through others. A file counts each time that an entry runs it.
+const maxFilesRun = 1000
+
 // LookAhead reads the files that the file's jobs will run, as they are today, so that their mistakes do not show
 // only days later. What is wrong with their lists is a warning, because those may change until then.
 func (f *File) LookAhead(ctx context.Context, now time.Time, tell func(line string)) error {
-	if err := f.lookAhead(ctx, now, tell, nil); err != nil {
+	var filesRead int
+	if err := f.lookAhead(ctx, now, tell, nil, &filesRead); err != nil {
 		return err
 	}
 	return f.checkLimitsAgree()
 }
 
-// lookAhead is LookAhead for a file that the files at the paths in outer lead to.
-func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line string), outer []string) error {
+// lookAhead is LookAhead for a file that the files at the paths in outer lead to. It counts the files in filesRead.
+func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line string), outer []string, filesRead *int) error {
 	self, err := filepath.Abs(f.Path)
 	if err != nil {
 		return err
@@ -39,13 +43,17 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 		if slices.Contains(outer, e.Run.File) {
 			return e.mistake("%s runs %s, which leads back to %[1]s; to repeat a file, use a schedule", e.Name, filepath.Base(e.Run.File))
 		}
+		*filesRead++
+		if *filesRead > maxFilesRun {
+			return e.mistake("%s: %s would run more than %d files in all; use fewer entries with run, or a list with each", e.Name, filepath.Base(outer[0]), maxFilesRun)
+		}
 		if err := e.readAhead(ctx, now, tell); err != nil {
 			return err
 		}
 		if e.Run.Ahead == nil {
 			continue
 		}
-		if err := e.Run.Ahead.lookAhead(ctx, now, tell, outer); err != nil {
+		if err := e.Run.Ahead.lookAhead(ctx, now, tell, outer, filesRead); err != nil {
 			return err
 		}
 	}
