@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/lead"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/schedule"
 	"github.com/heddle-io/heddle/engine/steps"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/views"
@@ -134,6 +135,17 @@ func (r viewReader) Find(ctx context.Context, key string) (run uid.Workflow, hol
 // Explain implements api.Reader.
 func (r viewReader) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
 	return lead.Find(ctx, r.leader, id.Workflow, func() (*heddlev1.JobServiceExplainResponse, error) { return r.Views.Explain(ctx, id) })
+}
+
+// pageReader implements live.Store. It lets the search for problems know which schedules are in a scope.
+type pageReader struct {
+	*views.Views
+	schedules *schedule.Keeper
+}
+
+func (r pageReader) Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error) {
+	search.SchedulesOutOfScope = r.schedules.OutOfScope
+	return r.Views.Problems(ctx, search)
 }
 
 // backlogReader implements api.Backlogs.

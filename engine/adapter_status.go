@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/model"
@@ -64,7 +65,24 @@ func (a statusAdapter) Health() *heddlev1.Health {
 }
 
 // Workers implements live.Node.
-func (a statusAdapter) Workers() int { return len(a.engine.node.Sessions()) }
+func (a statusAdapter) Workers(scope access.Scope) int { return len(a.sessionsIn(scope)) }
+
+// sessionsIn returns the open sessions that poll a queue in a scope, each without its other queues. Workers have no
+// tenant, so a scope with one has none.
+func (a statusAdapter) sessionsIn(scope access.Scope) []raftsched.SessionInfo {
+	all := a.engine.node.Sessions()
+	if scope.IsZero() {
+		return all
+	}
+	var serving []raftsched.SessionInfo
+	for _, info := range all {
+		info.Queues = slices.DeleteFunc(slices.Clone(info.Queues), func(queue string) bool { return !scope.HasQueue(queue) })
+		if len(info.Queues) > 0 && scope.Tenant() == "" {
+			serving = append(serving, info)
+		}
+	}
+	return serving
+}
 
 // ProblemSearch implements live.Node.
 func (a statusAdapter) ProblemSearch() model.ProblemSearch { return a.engine.problemSearch() }
@@ -101,7 +119,8 @@ const (
 // Sessions implements api.Sessions. It returns all sessions with their running jobs, or only one if onlyID is not
 // 0.
 func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1.Session, error) {
-	infos := a.engine.node.Sessions()
+	scope := access.From(ctx).Scope
+	infos := a.sessionsIn(scope)
 	maxJobs := maxJobsPerListedSession
 	if onlyID != 0 {
 		infos = slices.DeleteFunc(infos, func(i raftsched.SessionInfo) bool { return i.ID != onlyID })
@@ -128,7 +147,7 @@ func (a statusAdapter) Sessions(ctx context.Context, onlyID uint64) ([]*heddlev1
 		return nil, err
 	}
 	for _, id := range ids {
-		if j := jobs[id]; j != nil && j.GetFinishedAt() == nil {
+		if j := jobs[id]; j != nil && j.GetFinishedAt() == nil && scope.HasQueue(j.GetQueue()) {
 			j.State = heddlev1.State_STATE_RUNNING
 			j.Worker = sessionOf[id].GetWorker()
 			j.StartedAt = timestamppb.New(time.UnixMicro(leases[id].GrantedAt))

@@ -97,7 +97,10 @@ func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err e
 	if err != nil {
 		return d, err
 	}
-	d.store, err = store.Open(ctx, d.pg, store.Config{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes, WentBack: e.endReignAfterDataLoss, Leads: e.hasReign, Audit: e.audit, Logger: e.log})
+	d.store, err = store.Open(ctx, d.pg, store.Config{
+		MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes, WentBack: e.endReignAfterDataLoss, Leads: e.hasReign, Audit: e.audit, Logger: e.log,
+		HasTokens: e.cfg.Tokens != "",
+	})
 	if err != nil {
 		d.pg.Close()
 		return d, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/sso"
 	"github.com/heddle-io/heddle/internal/loopback"
 )
@@ -24,6 +25,9 @@ type OIDC struct {
 	// Roles gives groups the role viewer, operator or admin. A person gets the highest role
 	// of their groups. Somebody who is in none of them cannot log in.
 	Roles map[string]Role
+	// GroupScopes limits some of those groups to queues or a tenant, as a token can be. An admin cannot have a scope.
+	// A person gets the scopes of their groups with the highest role, and none if one of those has none.
+	GroupScopes map[string]access.Scope
 	// Scopes are asked for besides "openid". If empty, they are "profile" and "email".
 	Scopes []string
 	// NameClaim is the claim that names a person in the audit. If empty, it is "email".
@@ -53,6 +57,7 @@ func (o OIDC) withDefaults() sso.Config {
 	o.GroupsClaim = cmp.Or(o.GroupsClaim, "groups")
 	o.LoginTTL = cmp.Or(o.LoginTTL, defaultLoginTTL)
 	o.Roles = maps.Clone(o.Roles)
+	o.GroupScopes = maps.Clone(o.GroupScopes)
 	if len(o.Scopes) == 0 {
 		o.Scopes = []string{"profile", "email"}
 	}
@@ -88,6 +93,11 @@ func (c Config) validateOIDC(fault func(string, ...any)) {
 		}
 		if role := o.Roles[group]; role != RoleViewer && role != RoleOperator && role != RoleAdmin {
 			fault("OIDC.Roles: the group %q has the role %s, which is not for people; use viewer, operator or admin", group, role)
+		}
+	}
+	for _, group := range slices.Sorted(maps.Keys(o.GroupScopes)) {
+		if role := o.Roles[group]; role != RoleViewer && role != RoleOperator {
+			fault("OIDC.Roles: the group %q has a scope, but not the role viewer or operator; give it one of those, or no scope", group)
 		}
 	}
 	if len(o.LoginSecret) < minLoginSecretBytes {

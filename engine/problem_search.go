@@ -76,7 +76,7 @@ func (e *Engine) congestionBefore(due *heddlev1.Job) (congestion model.Congestio
 // tokenExpiries returns the tokens whose end is near, unless they are known to be out of use.
 func (e *Engine) tokenExpiries(now time.Time) (expiries []model.Expiry) {
 	for _, token := range e.gate.ExpiringTokens() {
-		expiry := model.Expiry{Subject: token.Name, What: "The token " + token.Name, At: token.Expires}
+		expiry := model.Expiry{Subject: token.Name, What: "The token " + token.Name, At: token.Expires, Queues: token.Scope.Queues()}
 		var matters bool
 		if token.HasSuccessor {
 			expiry.WarnFrom = token.Expires.Add(-replacedNotice)

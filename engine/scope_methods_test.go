@@ -173,6 +173,12 @@ func requestAbout(method string, run teamRun) string {
 		"WorkflowService/Wait":         `{"workflowId": "RUN", "timeout": "0.001s"}`,
 		"WorkflowService/WaitMany":     `{"runs": [{"workflowId": "BYTES"}], "timeout": "0.001s"}`,
 		"OperationService/Plan":        `{"commands": [{"cancel": {"workflowId": "RUN"}}]}`,
+		"OperationService/Count":       `{"selection": {"ids": ["RUN"]}}`,
+		"OperationService/Start":       `{"selection": {"filter": {"workflowId": "RUN"}}}`,
+		"JobService/Groups":            `{"by": "queue", "filter": {"id": "RUN"}}`,
+		"FlowService/Export":           `{"filter": {"workflowId": "RUN"}}`,
+		"LiveService/Look":             `{"view": {"workflowId": "RUN"}}`,
+		"LiveService/Watch":            `{"view": {"workflowId": "RUN"}}`,
 		"WorkflowService/FindIds":      `{"prefix": "RUN"}`,
 		"WorkerService/Poll":           `{"queues": [{"queue": "QUEUE"}]}`,
 		"FlowService/DropMessages":     `{"messages": {"id": "RUN"}}`,
@@ -200,10 +206,16 @@ func passesForForeignWork(method string, caller access.Caller) bool {
 	if slices.Contains([]string{"WorkerService/Poll", "WorkflowService/Results", "WorkflowService/ListResults", "ApprovalService/Link"}, method) {
 		return caller.Role == access.SubmittingWorker && caller.Scope.IsZero() // like any worker without a scope
 	}
-	if method == "WorkflowService/FindIds" || method == "QueueService/List" { // these leave it out
+	leavesItOut := []string{
+		"WorkflowService/FindIds", "QueueService/List", "WorkflowService/List", "ApprovalService/List", "FlowService/Standings",
+		"OperationService/List", "OperationService/Get", "OperationService/Stop",
+	}
+	if slices.Contains(leavesItOut, method) {
 		return true
 	}
-	namesNoWork := []string{"AccessService/", "WorkerService/", "ApprovalService/Open", "ApprovalService/Answer", "ClusterService/Status", "LimitService/List"}
+	// TestATeamGetsThroughADay names the schedules, kinds and workers of another team.
+	namesNoWork := []string{"AccessService/", "WorkerService/", "ApprovalService/Open", "ApprovalService/Answer", "ClusterService/Status", "LimitService/List",
+		"ScheduleService/", "KindService/", "SessionService/"}
 	return slices.ContainsFunc(namesNoWork, func(prefix string) bool { return strings.HasPrefix(method, prefix) })
 }
 

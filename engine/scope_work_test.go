@@ -105,10 +105,11 @@ func testRunsOfSeveralTeams(t *testing.T, url string) {
 	own, foreign := admin.startRun("shop", "acme"), admin.startRun("billing", "globex")
 	shop.gets(isDenied, "FlowService/RedirectMessages", `{"messages": {"id": %q, "signal": "s"}, "toId": %q}`, own.id, foreign.id)
 	for h, filter := range map[holder]string{shop: `"queue": "shop"`, acme: `"tenant": "acme"`} {
-		h.gets(isDenied, "JobService/List", `{}`)
 		h.gets(isDenied, "JobService/List", `{"filter": {"queue": "billing", "tenant": "globex"}}`)
 		listed := h.gets(own.id, "JobService/List", `{"filter": {%s}}`, filter)
-		listed += h.call("JobService/List", `{"workflowId": %q, "filter": {"id": %q}}`, own.id, foreign.id)
+		listed += h.gets(own.id, "JobService/List", `{}`)
+		listed += h.gets(own.id, "WorkflowService/List", `{"wholeFlows": true}`)
+		h.gets(isDenied, "JobService/List", `{"workflowId": %q, "filter": {"id": %q}}`, own.id, foreign.id)
 		listed += h.call("JobService/List", `{"workflowId": %q, "filter": {"unique": %q}}`, own.id, foreign.id)
 		listed += h.call("JobService/List", `{"filter": {%s, "unique": %q}}`, filter, foreign.id)
 		listed += h.call("JobService/List", `{"filter": {%s, "uses": "queue/billing"}}`, filter)

@@ -56,7 +56,7 @@ func (e *Engine) buildServices() (firstNode *raftsched.Node, err error) {
 func (e *Engine) startLiveViews() {
 	e.watchers = live.NewWatchers(e.log, e.isDispatching, e.views.Ended)
 	e.background.Go(func() { e.watchers.Run(e.backgroundCtx) })
-	e.pages = live.NewPages(e.backgroundCtx, e.views, statusAdapter{e})
+	e.pages = live.NewPages(e.backgroundCtx, pageReader{e.views, schedule.New(e.store, e.wireLimits(), e.pg)}, statusAdapter{e})
 	e.metrics.work.start()
 	e.metrics.flows.start()
 	e.background.Go(func() { e.tally.Run(e.backgroundCtx, e.store.AddMinutes, e.log) })

@@ -10,5 +10,8 @@ INSERT INTO kinds (kind, defaults, changed_at, changed_by) VALUES (@kind, @defau
     ON CONFLICT (kind) DO UPDATE SET defaults = excluded.defaults, changed_at = excluded.changed_at, changed_by = excluded.changed_by
  WHERE kinds.defaults <> excluded.defaults;
 
+-- name: LockKind :many
+SELECT defaults FROM kinds WHERE kind = @kind FOR UPDATE;
+
 -- name: DeleteKind :execrows
 DELETE FROM kinds WHERE kind = @kind;

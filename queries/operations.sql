@@ -13,11 +13,11 @@ SELECT now()::timestamptz AS at, pg_current_snapshot()::text AS seen;
 SELECT * FROM operations WHERE id = @id;
 
 -- name: ListOperations :many
--- Newest first.
-SELECT * FROM operations WHERE id < @before ORDER BY id DESC LIMIT @max_rows;
+-- Newest first. An empty author matches all.
+SELECT * FROM operations WHERE id < @before AND (@author::text = '' OR author = @author) ORDER BY id DESC LIMIT @max_rows;
 
 -- name: ListRunningOperations :many
-SELECT * FROM operations WHERE finished_at IS NULL AND id < @before ORDER BY id DESC LIMIT @max_rows;
+SELECT * FROM operations WHERE finished_at IS NULL AND id < @before AND (@author::text = '' OR author = @author) ORDER BY id DESC LIMIT @max_rows;
 
 -- name: OldestOperations :many
 -- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others.

@@ -290,8 +290,11 @@ WITH back AS (
 )
 SELECT back.id, back.name, back.created_at, back.paused_at, back.decided_to, back.spec FROM back;
 
--- name: IsRemovedSchedule :one
-SELECT EXISTS (SELECT FROM removed_schedules WHERE name = @name);
+-- name: WorkOfSchedules :many
+-- A removed schedule counts unless another one has its name.
+SELECT s.name, s.work FROM schedules s WHERE s.name = ANY(@names::text[])
+UNION ALL
+SELECT r.name, r.work FROM removed_schedules r WHERE r.name = ANY(@names::text[]) AND NOT EXISTS (SELECT FROM schedules s WHERE s.name = r.name);
 
 -- name: ForgetRemovedSchedules :exec
 WITH gone AS (DELETE FROM removed_schedules r WHERE r.name = ANY(@names::text[]) OR r.removed_at < @before::timestamptz RETURNING r.id),

@@ -35,7 +35,7 @@ const kindsFeature = "stored defaults of kinds"
 
 // PutKind stores the defaults of a kind in the engine, in place of those that were stored before. From then on they fill in what
 // a new job of the kind leaves unset, whoever submits it: a program in another language, SQL, a workflow file or the terminal.
-// Call it at each start of the program that declares the kind. It needs the role operator, without a scope.
+// Call it at each start of the program that declares the kind. It needs the role operator. With a scope, the kind must name one of its queues.
 //
 // A default Name is not stored. RunAt is refused, and so is UniqueByArgs: use UniqueByValues, whose keys other languages can make too.
 // Those keys ignore fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own Unique.

@@ -51,7 +51,7 @@ func (c *change) count(ctx context.Context, pl *plan) (*heddlev1.OperationServic
 		return pl.counted, nil
 	}
 	sum, err := c.countSelections(ctx, pl)
-	if isDenied(err) && !pl.many { // a token with a scope cannot count, so it has only the plans
+	if isDenied(err) && !pl.many { // an earlier release lets no token with a scope count, so there are only the plans
 		sum = &heddlev1.OperationServiceCountResponse{More: true}
 	} else if err != nil {
 		return nil, err

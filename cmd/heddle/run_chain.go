@@ -25,7 +25,7 @@ func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfi
 	}
 	workers, err := sessions(ctx, e)
 	if isDenied(err) {
-		return nil // Submitters and tokens with a scope do not see the workers.
+		return nil // Submitters and tokens with a tenant do not see the workers.
 	}
 	if err != nil {
 		return err

@@ -55,6 +55,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"trouble", s.GetHealth().GetTrouble()},
 		{"note", s.GetHealth().GetMoved()},
 		{"you", me.Msg.GetName() + ", " + strings.ToLower(strings.TrimPrefix(me.Msg.GetRole().String(), "ROLE_"))},
+		{"scope", me.Msg.GetScope()},
 		{"read-only", yes(me.Msg.GetReadOnly())},
 		{"workers", decimal(t.GetWorkers())},
 		{"mails", mails},

@@ -119,7 +119,7 @@ func (p *program) runsOfKeys(ctx context.Context, e *dial.Engine, keys []string)
 // isKindOfJobs reports whether the engine may have jobs of a kind. It answers at once for one that it has never seen.
 func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error) {
 	jobs, next, err := jobPages(ctx, e, &heddlev1.JobFilter{Kind: &kind}, false)(1, "")
-	if isDenied(err) { // a token with a scope cannot change jobs by their kind anyway
+	if isDenied(err) { // a submitter cannot change jobs by their kind anyway
 		return false, nil
 	}
 	return len(jobs) > 0 || next != "", err

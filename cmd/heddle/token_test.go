@@ -83,19 +83,21 @@ func TestCommandsWithRestrictedTokens(t *testing.T) {
 	for _, command := range []string{
 		"list queue:shop", "show " + id[:13], "show cart-7", "logs " + id, "queue pause shop",
 		"cancel --dry-run " + id, "cancel --force --yes " + id, "retry --yes " + id, "cancel --yes cart-7",
+		"status", "flows", "approval list", "worker list", "list", "list --by error", "list --by workflow", "list queue:sh*", "schedule list", "kind defaults",
+		"retry --yes kind:cart", "cancel --yes cart",
 	} {
 		as("operator", command)
 	}
-	wantSaid(t, url, "delete --yes cart-7 --token "+secrets["operator"], exitDone, "any other runs that have had that key stay")
+	wantSaid(t, url, "delete --yes cart-7 --token "+secrets["operator"], exitDone, "deleted")
 }
 
 func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
-	callers := []struct{ nameAndRights, adviceOnLimits, secret string }{
-		{nameAndRights: "web submitter", adviceOnLimits: `take "limits" out of the file`},
-		{nameAndRights: "acme operator --tenant acme", adviceOnLimits: `take "limits" out of the file`},
-		{nameAndRights: "shop operator --queues default", adviceOnLimits: "limit set bank --running 3"},
+	callers := []struct{ nameAndRights, adviceOnLimits, noteOnWorkers, secret string }{
+		{nameAndRights: "web submitter", adviceOnLimits: `take "limits" out of the file`, noteOnWorkers: "does not see the workers"},
+		{nameAndRights: "acme operator --tenant acme", adviceOnLimits: `take "limits" out of the file`, noteOnWorkers: "does not see the workers"},
+		{nameAndRights: "shop operator --queues default", adviceOnLimits: "limit set bank --running 3", noteOnWorkers: "no worker may read files"},
 	}
 	for i, caller := range callers {
 		args := append(strings.Fields("token create -q "+caller.nameAndRights), "--file", path)
@@ -110,7 +112,7 @@ func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
 		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "succeeded in")
 		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "joined the run")
 		o.want(o.heddle("yes\n", "run", nap, "--token", caller.secret), exitDone, "succeeded in")
-		o.want(o.heddle("", "run", chain, "--dry-run", "--token", caller.secret), exitDone, "does not see the workers")
+		o.want(o.heddle("", "run", chain, "--dry-run", "--token", caller.secret), exitDone, caller.noteOnWorkers)
 		o.want(o.heddle("", "run", chain, "--no-wait", "--token", caller.secret), exitDone, "is submitted")
 		refused := o.heddle("", "run", limited, "--no-wait", "--token", caller.secret)
 		o.want(refused, exitRefused, caller.adviceOnLimits)

@@ -99,7 +99,7 @@ oidc:
   clientID: ""
   # A Secret with the keys oidc-client-secret (empty for a public client) and oidc-login-secret. If empty, existingSecret has them.
   existingSecret: ""
-  roles: {} # of groups, as in {support: viewer, platform: admin}
+  roles: {} # of groups, as in {support: viewer, platform: admin, shop: "operator queues=shop,shop-*"}
   # If these are empty, the engine's defaults apply.
   scopes: []
   nameClaim: ""

@@ -9,6 +9,7 @@ import (
 // ExpiringToken is a token that has an end.
 type ExpiringToken struct {
 	Name    string
+	Scope   Scope
 	Expires time.Time
 	// LastUsed is when this gate has last been shown the token. It is zero if it never has.
 	LastUsed time.Time
@@ -30,7 +31,7 @@ func (g *Gate) ExpiringTokens() (expiring []ExpiringToken) {
 			continue
 		}
 		succeeds := func(other Token) bool { return other.Name == token.Name && !other.HasExpired(token.Expires) }
-		found := ExpiringToken{Name: token.Name, Expires: token.Expires, HasSuccessor: slices.ContainsFunc(list, succeeds)}
+		found := ExpiringToken{Name: token.Name, Scope: token.Scope, Expires: token.Expires, HasSuccessor: slices.ContainsFunc(list, succeeds)}
 		if at := tokens.lastUseOf(token).Load(); at != 0 {
 			found.LastUsed = time.Unix(at, 0)
 		}

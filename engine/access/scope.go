@@ -11,6 +11,9 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 )
 
+// maxQueuesBytes bounds the queues of a scope, with their commas. A scope has to fit into the header of a forwarded call.
+const maxQueuesBytes = 10_000
+
 // Scope limits a caller to the jobs of some queues, of one tenant, or of both. The zero value limits nothing.
 type Scope struct {
 	queues string // separated by commas; a slice would keep Caller from being comparable
@@ -25,10 +28,23 @@ func NewScope(queues []string, tenant string) (Scope, error) {
 			return Scope{}, fmt.Errorf("queues: %q is not the name of a queue, or its beginning with * at the end, such as shop-*", queue)
 		}
 	}
+	joined := strings.Join(queues, ",")
+	if len(joined) > maxQueuesBytes {
+		return Scope{}, fmt.Errorf("queues: the %d names take %d bytes, but the limit is %d; name their common beginning, such as shop-*", len(queues), len(joined), maxQueuesBytes)
+	}
 	if tenant != "" && (!isName(tenant) || strings.ContainsAny(tenant, "*,")) {
 		return Scope{}, fmt.Errorf("tenant: %q is not the name of one tenant, such as acme; give each tenant a token of its own", tenant)
 	}
-	return Scope{queues: strings.Join(queues, ","), tenant: tenant}, nil
+	return Scope{queues: joined, tenant: tenant}, nil
+}
+
+// ParseScope reads a scope as String writes it, such as "queues=shop,shop-* tenant=acme".
+func ParseScope(text string) (Scope, error) {
+	settings, err := parseSettings(strings.Fields(text), "queues", "tenant")
+	if err != nil {
+		return Scope{}, err
+	}
+	return scopeOfSettings(settings)
 }
 
 func isName(text string) bool {
@@ -133,12 +149,8 @@ func parseRightsWord(word string) (Role, Scope) {
 	if err != nil {
 		return Nobody, Scope{}
 	}
-	settings, err := parseSettings(strings.Split(text, " "), "queues", "tenant")
-	if err != nil {
-		return Nobody, Scope{}
-	}
-	scope, err := scopeOfSettings(settings)
-	if err != nil {
+	scope, err := ParseScope(text)
+	if err != nil || scope.IsZero() {
 		return Nobody, Scope{}
 	}
 	return role, scope

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,5 +78,17 @@ func TestFaultsOfScopeAndExpiry(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "heddle_plain") {
 			t.Errorf("%s: %v, want %q", rights, err, says)
 		}
+	}
+}
+
+// The longest scope fits into the 64 KiB of headers of a forwarded call, even if all of it has to be escaped.
+func TestScopesHaveALimit(t *testing.T) {
+	queues := slices.Repeat([]string{strings.Repeat("#", 99)}, 100)
+	scope, err := NewScope(queues, "")
+	if word := rightsWord(Caller{Role: Operator, Scope: scope}); err != nil || len(word) > 56<<10 {
+		t.Errorf("a header of %d bytes: %v", len(word), err)
+	}
+	if _, err := NewScope(append(queues, "shop"), ""); err == nil || !strings.Contains(err.Error(), "the limit is 10000") {
+		t.Errorf("one more queue: %v", err)
 	}
 }

@@ -82,6 +82,12 @@ func (t Token) checkScope() error {
 	return nil
 }
 
+// MayNameToken reports whether the name of a caller can be that of a token. It is false for the names that the engine
+// gives to people, to roles of Postgres, to its own process and to callers without a token.
+func MayNameToken(name string) bool {
+	return name != "" && name != Anonymous && name != ownProcess && !strings.HasSuffix(name, PersonSuffix) && !strings.HasPrefix(name, "postgres:")
+}
+
 func checkName(name string) error {
 	if name == "" || len(name) > maxName {
 		return fmt.Errorf("name %q: must have 1 to %d bytes", name, maxName)

@@ -51,6 +51,7 @@ func (s *accessService) WhoAmI(ctx context.Context, _ *connect.Request[heddlev1.
 		PayloadsHidden: s.gate.Masks(caller),
 		Dev:            s.dev,
 		Base:           mount.basePath,
+		Scope:          caller.Scope.String(),
 		SsoUrl:         ssoURL,
 		SsoOnly:        s.sso != nil && !s.gate.HasTokens(),
 	}), nil

@@ -156,7 +156,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewLiveServiceHandler(&liveService{deps.Live}, compressed))
 	mux.Handle(rpc.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, compressed))
 	mux.Handle(rpc.NewQueueServiceHandler(&queueService{deps.Reader, deps.Scheduler, deps.Commander}, compressed))
-	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules}, compressed))
+	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules, config.Limits, reach}, compressed))
 	mux.Handle(rpc.NewSessionServiceHandler(&sessionService{deps.Sessions, deps.Commander}, compressed))
 	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Views}, compressed))
 	if deps.Cluster != nil {

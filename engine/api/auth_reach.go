@@ -38,7 +38,7 @@ func restrictionOf(ctx context.Context) *model.Restriction {
 }
 
 // reachGuard keeps restricted callers to the runs in their reach. As an interceptor, it checks the methods that the
-// table limits byRun or byQueue. The handlers of those that are limited byHandler call it themselves.
+// table limits byRun, bySearch or byQueue. The handlers of those that are limited byHandler call it themselves.
 type reachGuard struct {
 	claims Claims
 	reader Reader
@@ -99,10 +99,9 @@ func (g reachGuard) checkRequest(ctx context.Context, method methodInfo, request
 				return err
 			}
 		}
+	case bySearch:
+		return g.checkSearch(ctx, method.permission, request)
 	case byRun:
-		if list, ok := request.(*heddlev1.JobServiceListRequest); ok && runOfJobList(list) == "" {
-			return caller.checkJobList(list)
-		}
 		runs, err := runsNamedBy(request)
 		if err != nil {
 			return err
@@ -211,6 +210,10 @@ func queuesNamedBy(request any) (queues []string) {
 		for _, queue := range m.GetQueues() {
 			queues = append(queues, queue.GetQueue())
 		}
+	case *heddlev1.StatsServiceHistoryRequest, *heddlev1.StatsServiceKindsRequest, *heddlev1.StatsServiceFailuresRequest:
+		if queue := m.(interface{ GetQueue() string }).GetQueue(); queue != "" { // without one, they are about all queues in the scope
+			queues = append(queues, queue)
+		}
 	case interface{ GetQueue() string }:
 		queues = append(queues, m.GetQueue())
 	}
@@ -220,9 +223,6 @@ func queuesNamedBy(request any) (queues []string) {
 // runsNamedBy returns the runs in the request of a method that is limited byRun.
 func runsNamedBy(request any) ([]uid.Workflow, error) {
 	switch m := request.(type) {
-	case *heddlev1.JobServiceListRequest:
-		job, err := wire.JobID("workflow_id", runOfJobList(m))
-		return []uid.Workflow{job.Workflow}, err
 	case *heddlev1.OperationServicePlanRequest:
 		return runsOfCommands(m.GetCommands())
 	case *heddlev1.FlowServiceRedirectMessagesRequest:
@@ -257,9 +257,4 @@ func runsOfCommands(commands []*heddlev1.PlannedCommand) (runs []uid.Workflow, e
 		runs = append(runs, named...)
 	}
 	return runs, nil
-}
-
-// runOfJobList returns the id to which a list is limited, or "". If it names several runs, no job matches.
-func runOfJobList(m *heddlev1.JobServiceListRequest) string {
-	return cmp.Or(m.GetWorkflowId(), m.GetFilter().GetWorkflowId(), m.GetFilter().GetId())
 }

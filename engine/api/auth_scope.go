@@ -106,18 +106,3 @@ func (c scopedCaller) mayClose(name string) bool {
 	queue, isQueue := strings.CutPrefix(name, resource.Queue)
 	return c.Scope.IsZero() || isQueue && c.Scope.HasQueue(queue)
 }
-
-// checkJobList refuses a search of all runs, unless its conditions match only jobs in the scope.
-func (c scopedCaller) checkJobList(m *heddlev1.JobServiceListRequest) error {
-	queue := cmp.Or(m.GetQueue(), m.GetFilter().GetQueue())
-	tenant := c.Scope.Tenant()
-	switch {
-	case !c.Role.Includes(access.Viewer):
-		return fmt.Errorf("%w: %s has the role %s, so it can only list the jobs of a run of its own; name that run", model.ErrDenied, c.Name, c.Role)
-	case tenant != "" && m.GetFilter().GetTenant() != tenant:
-		return c.deny("so it cannot list the jobs of all tenants; name its tenant or a run in the filter")
-	case queue == "" && !c.Scope.HasQueue(queue):
-		return c.deny("so it cannot list the jobs of all queues; name one of its queues or a run in the filter")
-	}
-	return c.checkQueue(queue)
-}

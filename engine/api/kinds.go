@@ -1,10 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -33,13 +36,22 @@ func (s *kindService) Put(ctx context.Context, req *connect.Request[heddlev1.Kin
 	if err := s.limits.KindDefaults(req.Msg.GetDefaults()); err != nil {
 		return nil, wire.Within("defaults", err)
 	}
+	if caller := scopedCallerOf(ctx, s.limits); !caller.Scope.HasQueue(queueOfDefaults(req.Msg.GetDefaults())) {
+		return nil, caller.deny("so it cannot store defaults for the queue %.200q; name one of its queues in the defaults", queueOfDefaults(req.Msg.GetDefaults()))
+	}
 	changed, err := s.kinds.Put(ctx, req.Msg.GetDefaults())
 	return respond(&heddlev1.KindServicePutResponse{Changed: changed}, err)
 }
 
-// List returns all stored defaults.
+func queueOfDefaults(defaults *heddlev1.KindDefaults) string {
+	return cmp.Or(defaults.GetQueue(), wire.DefaultQueue)
+}
+
+// List returns the stored defaults whose queues are in the caller's scope.
 func (s *kindService) List(ctx context.Context, _ *connect.Request[heddlev1.KindServiceListRequest]) (*connect.Response[heddlev1.KindServiceListResponse], error) {
 	all, err := s.kinds.List(ctx)
+	scope := access.From(ctx).Scope
+	all = slices.DeleteFunc(all, func(k *heddlev1.StoredKind) bool { return !scope.HasQueue(queueOfDefaults(k.GetDefaults())) })
 	return respond(&heddlev1.KindServiceListResponse{Kinds: all}, err)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -27,7 +28,7 @@ var _ heddlev1connect.LiveServiceHandler = (*liveService)(nil)
 
 // Look returns the current values of a view.
 func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.LiveServiceLookRequest]) (*connect.Response[heddlev1.LiveServiceLookResponse], error) {
-	view, err := checkView(req.Msg.GetView())
+	view, err := checkView(ctx, req.Msg.GetView())
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +41,7 @@ func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.Li
 
 // Watch streams the values of a view whenever they change.
 func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.LiveServiceWatchRequest], stream *connect.ServerStream[heddlev1.LiveServiceWatchResponse]) error {
-	view, err := checkView(req.Msg.GetView())
+	view, err := checkView(ctx, req.Msg.GetView())
 	if err != nil {
 		return err
 	}
@@ -51,9 +52,12 @@ func (s *liveService) Watch(ctx context.Context, req *connect.Request[heddlev1.L
 
 // checkView checks a view and fills in its defaults. A request without a view gets an empty one,
 // which stands for the totals and the health that every page shows.
-func checkView(v *heddlev1.View) (*heddlev1.View, error) {
+func checkView(ctx context.Context, v *heddlev1.View) (*heddlev1.View, error) {
 	if v == nil {
 		return &heddlev1.View{}, nil
+	}
+	if caller := (scopedCaller{Caller: access.From(ctx)}); v.GetOverview() && caller.Scope.Tenant() != "" {
+		return nil, caller.deny("so it cannot see the overview, which counts by queue; look at its jobs and workflows, or use a token without a tenant")
 	}
 	if v.GetWorkflowId() != "" {
 		if _, err := wire.WorkflowID("view.workflow_id", v.GetWorkflowId()); err != nil {

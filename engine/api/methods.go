@@ -26,7 +26,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceGetProcedure:          {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceFindProcedure:         {forViewersAndSubmitters, needsLeases, brief, liveRun, byHandler},
 	rpc.WorkflowServiceFindIdsProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byHandler},
-	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns, unscopedOnly},
+	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns, bySearch},
 	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceNodesProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceWatchProcedure:        {forViewersAndSubmitters, preferLeader, long, namedRun, byRun},
@@ -71,15 +71,15 @@ var methods = map[string]methodInfo{
 	rpc.AccessServiceLoginProcedure:  {forAnybody, anyNode, brief, noRun, sameForAll},
 	rpc.AccessServiceLogoutProcedure: {forAnybody, anyNode, brief, noRun, sameForAll},
 
-	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.ApprovalServiceListProcedure:   {forViewers, anyNode, brief, noRun, bySearch},
 	rpc.ApprovalServiceDecideProcedure: {forOperators, leaderOnly, brief, namedRun, byRun},
 	rpc.ApprovalServiceLinkProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byRun}, // a handler may link only its own workflow; see ownershipGuard
 	rpc.ApprovalServiceOpenProcedure:   {forAnybody, anyNode, brief, noRun, sameForAll},               // the method checks the link
 	rpc.ApprovalServiceAnswerProcedure: {forLinkHolders, leaderOnly, brief, noRun, sameForAll},
 
-	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun, unscopedOnly},
+	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun, bySearch},
 	rpc.BatchServiceGetProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
-	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun, unscopedOnly},
+	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun, byRun},
 
 	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, namedRun, unscopedOnly},
 
@@ -91,23 +91,23 @@ var methods = map[string]methodInfo{
 	rpc.FlowServiceGetProcedure:              {forViewers, needsLeases, brief, namedRun, byRun},
 	rpc.FlowServiceDropMessagesProcedure:     {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.FlowServiceRedirectMessagesProcedure: {forOperators, leaderOnly, brief, liveRun, byRun},
-	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun, unscopedOnly}, // refused if payloads are hidden; see authorizer
+	rpc.FlowServiceExportProcedure:           {forViewers, needsLeases, brief, liveRun, bySearch}, // refused if payloads are hidden; see authorizer
 	rpc.FlowServiceRunsProcedure:             {forViewersAndSubmitters, needsLeases, brief, allRuns, byRun},
 
-	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun, unscopedOnly},
+	rpc.FlowServiceStandingsProcedure: {forViewers, needsLeases, brief, noRun, byQueue},
 
 	rpc.JobServiceGetProcedure:       {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
-	rpc.JobServiceListProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
+	rpc.JobServiceListProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, bySearch},
 	rpc.JobServiceExplainProcedure:   {forViewersAndSubmitters, preferLeader, brief, namedRun, byRun},
-	rpc.JobServiceGroupsProcedure:    {forViewers, needsLeases, brief, namedRun, unscopedOnly},
+	rpc.JobServiceGroupsProcedure:    {forViewers, needsLeases, brief, namedRun, bySearch},
 	rpc.JobServiceKeysProcedure:      {forViewers, needsLeases, brief, namedRun, unscopedOnly},
 	rpc.JobServiceRelativesProcedure: {forViewers, needsLeases, brief, namedRun, byRun},
 	rpc.JobServiceRunNowProcedure:    {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.JobServiceRetryWithProcedure: {forOperators, leaderOnly, brief, liveRun, byRun},
 
-	rpc.KindServiceListProcedure:   {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.KindServicePutProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.KindServiceDeleteProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.KindServiceListProcedure:   {forViewers, anyNode, brief, noRun, byQueue},
+	rpc.KindServicePutProcedure:    {forOperators, leaderOnly, brief, noRun, byQueue},
+	rpc.KindServiceDeleteProcedure: {forOperators, leaderOnly, brief, noRun, byQueue},
 
 	rpc.LimitServiceListProcedure:      {forViewersAndHandlers, preferLeader, brief, noRun, byQueue}, // the job that runs a workflow file reads the limits
 	rpc.LimitServicePutProcedure:       {forOperators, leaderOnly, brief, noRun, unscopedOnly},
@@ -116,15 +116,15 @@ var methods = map[string]methodInfo{
 	rpc.LimitServiceOpenProcedure:      {forOperators, leaderOnly, brief, noRun, unscopedOnly},
 	rpc.LimitServiceResourcesProcedure: {forViewers, preferLeader, brief, noRun, unscopedOnly},
 
-	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun, unscopedOnly},
-	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun, unscopedOnly},
+	rpc.LiveServiceWatchProcedure: {forViewers, preferLeader, long, namedRun, bySearch},
+	rpc.LiveServiceLookProcedure:  {forViewers, preferLeader, brief, namedRun, bySearch},
 
-	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun, unscopedOnly},
+	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun, bySearch},
 	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun, byRun}, // it has the scope of the commands that it plans
-	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun, unscopedOnly},
-	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun, unscopedOnly},
-	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun, unscopedOnly},
-	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun, bySearch},
+	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun, byHandler},
+	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun, byHandler},
+	rpc.OperationServiceStopProcedure:  {forOperators, leaderOnly, brief, noRun, byHandler},
 
 	rpc.PeerServiceMeetProcedure:        {forPeers, anyNode, brief, noRun, unscopedOnly},
 	rpc.PeerServiceJoinProcedure:        {forPeers, anyNode, brief, noRun, unscopedOnly},
@@ -143,26 +143,26 @@ var methods = map[string]methodInfo{
 	rpc.QueueServicePauseProcedure:  {forOperators, leaderOnly, brief, noRun, byQueue},
 	rpc.QueueServiceResumeProcedure: {forOperators, leaderOnly, brief, noRun, byQueue},
 
-	rpc.ScheduleServicePutProcedure:      {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceApplyProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceTriggerProcedure:  {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServicePauseProcedure:    {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceResumeProcedure:   {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceDeleteProcedure:   {forOperators, leaderOnly, brief, noRun, unscopedOnly},
-	rpc.ScheduleServiceBackfillProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.ScheduleServicePutProcedure:      {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServiceApplyProcedure:    {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServiceGetProcedure:      {forViewers, anyNode, brief, noRun, byHandler},
+	rpc.ScheduleServiceListProcedure:     {forViewers, anyNode, brief, noRun, byHandler},
+	rpc.ScheduleServiceRunsProcedure:     {forViewers, anyNode, brief, noRun, byHandler},
+	rpc.ScheduleServicePreviewProcedure:  {forViewers, anyNode, brief, noRun, byHandler},
+	rpc.ScheduleServiceCalendarProcedure: {forViewers, anyNode, brief, noRun, byHandler},
+	rpc.ScheduleServiceTriggerProcedure:  {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServicePauseProcedure:    {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServiceResumeProcedure:   {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServiceDeleteProcedure:   {forOperators, leaderOnly, brief, noRun, byHandler},
+	rpc.ScheduleServiceBackfillProcedure: {forOperators, leaderOnly, brief, noRun, byHandler},
 
-	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun, unscopedOnly},
-	rpc.SessionServiceDrainProcedure: {forOperators, leaderOnly, brief, noRun, unscopedOnly},
+	rpc.SessionServiceListProcedure:  {forViewers, preferLeader, brief, noRun, byQueue},
+	rpc.SessionServiceDrainProcedure: {forOperators, leaderOnly, brief, noRun, byQueue},
 
-	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.StatsServiceHistoryProcedure:  {forViewers, anyNode, brief, noRun, byQueue},
+	rpc.StatsServiceKindsProcedure:    {forViewers, anyNode, brief, noRun, byQueue},
 	rpc.StatsServiceDatabaseProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
-	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun, unscopedOnly},
+	rpc.StatsServiceFailuresProcedure: {forViewers, anyNode, brief, noRun, byQueue},
 }
 
 // methodInfo is a row of the table of methods.
@@ -182,8 +182,10 @@ const (
 	unscopedOnly limitation = iota
 	// byRun means that the runs in the request must be in the caller's reach. reachGuard checks that.
 	byRun
-	// byQueue means that the queues in the request, if any, must be in the caller's scope. A queue has the jobs of all
-	// tenants, so a caller with a tenant is refused. ownershipGuard keeps workers to their own sessions.
+	// bySearch means that the views find only what is in the caller's scope. reachGuard refuses a search that names something else.
+	bySearch
+	// byQueue means that the queues in the request, if any, must be in the caller's scope, and that the response has no others. A queue
+	// has the jobs of all tenants, so a caller with a tenant is refused. ownershipGuard keeps workers to their own sessions.
 	byQueue
 	// byHandler means that the handler checks the request, with scopedCaller and reachGuard, or shortens its response.
 	byHandler

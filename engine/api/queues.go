@@ -7,7 +7,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -28,8 +27,6 @@ func (s *queueService) List(ctx context.Context, _ *connect.Request[heddlev1.Que
 	if err != nil {
 		return nil, err
 	}
-	scope := access.From(ctx).Scope
-	all = slices.DeleteFunc(all, func(q *heddlev1.Queue) bool { return !scope.HasQueue(q.GetName()) })
 	running := s.scheduler.Running()
 	for _, q := range all {
 		q.Running = int64(running[q.GetName()])

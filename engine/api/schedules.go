@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"connectrpc.com/connect"
 
@@ -33,7 +34,12 @@ type Schedules interface {
 }
 
 // scheduleService checks the calls of the ScheduleService, and passes them to Schedules.
-type scheduleService struct{ schedules Schedules }
+// Schedules keeps a caller with a scope to the stored schedules in that.
+type scheduleService struct {
+	schedules Schedules
+	limits    wire.Limits
+	reach     reachGuard
+}
 
 var _ heddlev1connect.ScheduleServiceHandler = (*scheduleService)(nil)
 
@@ -42,15 +48,23 @@ func (s *scheduleService) Put(ctx context.Context, req *connect.Request[heddlev1
 	if req.Msg.GetSchedule() == nil {
 		return nil, wire.Invalid("schedule", "is missing")
 	}
+	if err := scopedCallerOf(ctx, s.limits).confineSubmission(req.Msg.GetSchedule().GetWork()); err != nil {
+		return nil, err
+	}
 	changed, view, err := s.schedules.Put(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.ScheduleServicePutResponse{Changed: changed, Schedule: view}), nil
+	return respond(&heddlev1.ScheduleServicePutResponse{Changed: changed, Schedule: view}, s.hideForeignRuns(ctx, view.GetFires()))
 }
 
 // Apply creates, changes and deletes the schedules of an owner, so that they match those in the request.
 func (s *scheduleService) Apply(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceApplyRequest]) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
+	for _, schedule := range req.Msg.GetSchedules() {
+		if err := scopedCallerOf(ctx, s.limits).confineSubmission(schedule.GetWork()); err != nil {
+			return nil, fmt.Errorf("schedule %.200q: %w", schedule.GetName(), err)
+		}
+	}
 	return respond(s.schedules.Apply(ctx, req.Msg))
 }
 
@@ -63,7 +77,7 @@ func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.ScheduleServiceGetResponse{Schedule: view}), nil
+	return respond(&heddlev1.ScheduleServiceGetResponse{Schedule: view}, s.hideForeignRuns(ctx, view.GetFires()))
 }
 
 // List returns a page of schedules.
@@ -73,7 +87,15 @@ func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	return respond(s.schedules.List(ctx, req.Msg))
+	res, err := s.schedules.List(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	var fires []*heddlev1.Fire
+	for _, view := range res.GetSchedules() {
+		fires = append(fires, view.GetFires()...)
+	}
+	return respond(res, s.hideForeignRuns(ctx, fires))
 }
 
 // Runs returns a page of a schedule's past times, each with its fate and its run.
@@ -86,7 +108,29 @@ func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	return respond(s.schedules.Runs(ctx, req.Msg))
+	res, err := s.schedules.Runs(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return respond(res, s.hideForeignRuns(ctx, res.GetFires()))
+}
+
+// hideForeignRuns removes the runs that times have joined by a unique key, if they are out of the caller's reach.
+func (s *scheduleService) hideForeignRuns(ctx context.Context, fires []*heddlev1.Fire) error {
+	var joined []*heddlev1.Fire
+	var runs []uid.Workflow
+	for _, fire := range fires {
+		if run, err := wire.WorkflowID("workflow_id", fire.GetWorkflowId()); err == nil && fire.GetFate() == heddlev1.Fate_FATE_JOINED {
+			joined = append(joined, fire)
+			runs = append(runs, run)
+		}
+	}
+	refusals, err := s.reach.refusalsOfRuns(ctx, forViewers, runs)
+	for i := range refusals {
+		joined[i].WorkflowId = ""
+		joined[i].State = heddlev1.State_STATE_UNSPECIFIED
+	}
+	return err
 }
 
 // Preview returns the next times at which a schedule would start runs. It stores nothing.
@@ -117,6 +161,15 @@ func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[hedd
 	run, err := s.schedules.Trigger(ctx, req.Msg.GetName(), id)
 	if err != nil {
 		return nil, err
+	}
+	if run != id {
+		refusals, err := s.reach.refusalsOfRuns(ctx, forViewers, []uid.Workflow{run})
+		if len(refusals) > 0 {
+			err = restrictionOf(ctx).Deny(fmt.Sprintf("the run that holds the unique key of schedule %q", req.Msg.GetName()))
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	return connect.NewResponse(&heddlev1.ScheduleServiceTriggerResponse{WorkflowId: run.String(), Joined: run != id}), nil
 }

@@ -21,6 +21,8 @@ type Plan struct {
 	Nodes   int32         // the number of nodes, without the root
 	// By is set if a restricted caller submits it.
 	By *model.Restriction
+	// Owner is the name that will own the run. If empty, the run has no owner.
+	Owner string
 	// QueueFromKind is true for a lone job that leaves its queue to the stored defaults of its kind.
 	QueueFromKind bool
 

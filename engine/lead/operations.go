@@ -94,6 +94,11 @@ func (o operations) List(ctx context.Context, req *heddlev1.OperationServiceList
 
 // Stop implements api.Operations.
 func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
+	if access.From(ctx).IsRestricted() { // it may stop only the operations that it may see
+		if _, err := o.Get(ctx, id); err != nil {
+			return err
+		}
+	}
 	err := o.leader.store.StopOperation(ctx, id, access.From(ctx).Name)
 	if err == nil {
 		pace.Wake(o.leader.wakes.operations)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
@@ -64,8 +65,8 @@ type Store interface {
 // Node provides the data of the pages that is in this engine's memory.
 type Node interface {
 	Health() *heddlev1.Health
-	// Workers counts the open sessions.
-	Workers() int
+	// Workers counts the open sessions that poll a queue in a scope.
+	Workers(scope access.Scope) int
 	// ProblemSearch returns what the search for problems needs to know about workers, limits and tokens.
 	ProblemSearch() model.ProblemSearch
 	// Running counts leases by queue.
@@ -87,7 +88,7 @@ type Pages struct {
 	store Store
 	node  Node
 	ctx   context.Context // for the reads; it ends when the engine stops
-	wg    sync.WaitGroup
+	wg    *sync.WaitGroup
 
 	totals   *pace.Reading[*heddlev1.Totals]
 	day      *pace.Reading[lastDay]
@@ -98,6 +99,7 @@ type Pages struct {
 	due      *pace.Reading[*forecast.Due]
 
 	mu          sync.Mutex
+	byScope     map[access.Scope]*Pages
 	workflows   map[workflowKey]*sharedWorkflow
 	openSamples []*heddlev1.OpenSample // the numbers of open jobs, at most one sample a minute, oldest first
 }
@@ -106,7 +108,11 @@ var _ api.Live = (*Pages)(nil)
 
 // NewPages returns the pages of an engine. Their reads are cancelled when ctx ends.
 func NewPages(ctx context.Context, store Store, node Node) *Pages {
-	p := &Pages{store: store, node: node, ctx: ctx, workflows: make(map[workflowKey]*sharedWorkflow)}
+	return newPages(ctx, store, node, &sync.WaitGroup{})
+}
+
+func newPages(ctx context.Context, store Store, node Node, wg *sync.WaitGroup) *Pages {
+	p := &Pages{store: store, node: node, ctx: ctx, wg: wg, byScope: map[access.Scope]*Pages{}, workflows: make(map[workflowKey]*sharedWorkflow)}
 	p.totals = newReading(p, refreshInterval, p.readTotals)
 	p.due = newReading(p, resourcesInterval, func(ctx context.Context) (*forecast.Due, error) { return store.Due(ctx) })
 	p.day = newReading(p, dayInterval, p.readDay)
@@ -157,9 +163,9 @@ func (p *Pages) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	if err != nil {
 		return nil, err
 	}
-	totals.Workers = int32(p.node.Workers())
+	totals.Workers = int32(p.node.Workers(access.From(ctx).Scope))
 	all, _ := p.node.Succeeded()
-	totals.Succeeded = &heddlev1.Count{N: day.GetSucceeded() + all - day.settled}
+	totals.Succeeded = &heddlev1.Count{N: day.GetSucceeded() + all - day.settled, More: access.From(ctx).Scope.Tenant() != ""} // no statistics are by tenant
 	// Both sources can be too low. The statistics lack the ends that no worker has reported. The count of the
 	// history lacks jobs that were retried or deleted since, and stops at a limit.
 	totals.Failed.N = max(totals.Failed.N, day.GetFailed())
@@ -239,14 +245,15 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 // readSight returns the data that view asks for. If it names a workflow, that comes from a read which began at since
 // or later.
 func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
-	sight := &heddlev1.Sight{Health: p.node.Health()}
+	own := p.pagesFor(ctx)
+	sight := &heddlev1.Sight{Health: own.node.Health()}
 	var err error
-	sight.Totals, err = p.totals.Recent(ctx)
+	sight.Totals, err = own.totals.Recent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if view.GetOverview() {
-		sight.Overview, err = p.overview(ctx)
+		sight.Overview, err = own.overview(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -68,7 +69,7 @@ func (f *fakePage) WorkflowGraph(_ context.Context, id uid.Workflow, _ int) (*he
 }
 
 func (f *fakePage) Health() *heddlev1.Health { return &heddlev1.Health{Node: "n"} }
-func (f *fakePage) Workers() int             { return 2 }
+func (f *fakePage) Workers(access.Scope) int { return 2 }
 func (f *fakePage) Running() map[string]int  { return nil }
 func (f *fakePage) Leads() bool              { return f.leads }
 func (f *fakePage) Now() time.Time           { return time.Now() }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -13,6 +14,8 @@ type ProblemSearch struct {
 	Serves func(queue, kind string) (polled, handled bool)
 	// WithoutKey leaves out the jobs with this key. If empty, all jobs count.
 	WithoutKey string
+	// SchedulesOutOfScope returns those of the named schedules that the caller may not see. If nil, it may see all.
+	SchedulesOutOfScope func(ctx context.Context, names []string) (map[string]bool, error)
 	// Congestion says what running work keeps a due job from starting. If it is nil, no queue counts as stalled.
 	Congestion func(due *heddlev1.Job) Congestion
 	// StalledAfter is how long a queue must have stood still to be a problem.
@@ -37,6 +40,8 @@ type Expiry struct {
 	At, WarnFrom time.Time
 	// OnlyIfSubmitting is true for a token that this engine has not seen. It counts if runs were submitted under its name.
 	OnlyIfSubmitting bool
+	// Queues are those of a token's scope. A caller with a scope hears only of tokens whose queues are all its own.
+	Queues []string
 }
 
 // Problems are what is wrong at one moment.

@@ -68,6 +68,8 @@ type Submission struct {
 	Unique  *Unique // nil if the submission has no unique key
 	// By is set if a restricted caller submits it, and so comes to own the run.
 	By *Restriction
+	// Owner is the name that will own the run, or empty. The store sets it.
+	Owner string
 	// Origin is set if the engine itself makes the submission, because of other work.
 	Origin Origin
 }

@@ -105,6 +105,9 @@ func (k *Kinds) Put(ctx context.Context, reign model.Reign, defaults *heddlev1.K
 		return false, fmt.Errorf("put kind: %w", err)
 	}
 	return k.change(ctx, reign, "put kind", defaults.GetKind()+": "+kinds.Describe(defaults), func(q *db.Queries) (int64, error) {
+		if err := checkKindInScope(ctx, q, defaults.GetKind(), encoded); err != nil {
+			return 0, err
+		}
 		rows, err := q.PutKind(ctx, db.PutKindParams{Kind: defaults.GetKind(), Defaults: encoded, ChangedBy: access.From(ctx).Name})
 		if err != nil || rows == 0 {
 			return 0, err
@@ -119,7 +122,12 @@ func (k *Kinds) Put(ctx context.Context, reign model.Reign, defaults *heddlev1.K
 
 // Delete removes the defaults of a kind, and reports whether it had any. It leaves the copy as it is.
 func (k *Kinds) Delete(ctx context.Context, reign model.Reign, kind string) (deleted bool, err error) {
-	return k.change(ctx, reign, "delete kind", kind, func(q *db.Queries) (int64, error) { return q.DeleteKind(ctx, kind) })
+	return k.change(ctx, reign, "delete kind", kind, func(q *db.Queries) (int64, error) {
+		if err := checkKindInScope(ctx, q, kind, nil); err != nil {
+			return 0, err
+		}
+		return q.DeleteKind(ctx, kind)
+	})
 }
 
 // change calls write in a transaction of the leader. If write has changed a row, it adds an entry to the audit.

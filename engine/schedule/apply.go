@@ -44,6 +44,9 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 		if err != nil {
 			return nil, nil, wire.Within(field, err)
 		}
+		if err := k.checkScope(ctx, checked.name, checked.work); err != nil {
+			return nil, nil, err
+		}
 		if wanted[checked.name] != nil {
 			return nil, nil, wire.Invalid(field+".name", "%q is there twice", checked.name)
 		}
@@ -95,7 +98,12 @@ func (c *change) apply(ctx context.Context, owner string, names []string, wanted
 	var changed, changedAndRestored []db.Schedule
 	for _, r := range rows {
 		createdAt[r.Name] = r.CreatedAt.Time
+		denied := c.keeper.checkScope(ctx, r.Name, r.Work)
 		switch checked := wanted[r.Name]; {
+		case denied != nil && checked == nil:
+			// Another team has an owner of the same name.
+		case denied != nil:
+			return nil, denied
 		case checked == nil:
 			unlistedIDs = append(unlistedIDs, r.ID)
 			applied.Deleted = append(applied.Deleted, r.Name)

@@ -67,7 +67,11 @@ func (k *Keeper) Calendar(ctx context.Context, now time.Time, req *heddlev1.Sche
 		if err != nil {
 			return nil, fmt.Errorf("calendar: %w", err)
 		}
-		for _, r := range rows {
+		own, err := keepInScope(ctx, k, slices.Clone(rows), func(r db.ScheduleSpecsRow) string { return r.Name })
+		if err != nil {
+			return nil, fmt.Errorf("calendar: %w", err)
+		}
+		for _, r := range own {
 			l := lockedSchedule{created: r.CreatedAt.Time, spec: r.Spec}
 			if rules, err := l.parseRules(); err == nil {
 				out.Entries = append(out.Entries, entriesByHour(r.Name, rules, from, to)...)

@@ -63,7 +63,7 @@ func toLockedSchedule(r *db.Schedule) lockedSchedule {
 	}
 }
 
-// lock finds and locks one schedule.
+// lock finds and locks one schedule, which must be in the caller's scope.
 func (c *change) lock(ctx context.Context, name string) (*db.Schedule, error) {
 	rows, err := c.q.LockSchedule(ctx, name)
 	if err != nil {
@@ -72,7 +72,7 @@ func (c *change) lock(ctx context.Context, name string) (*db.Schedule, error) {
 	if len(rows) == 0 {
 		return nil, notFoundError(name)
 	}
-	return &rows[0], nil
+	return &rows[0], c.keeper.checkScope(ctx, name, rows[0].Work)
 }
 
 func notFoundError(name string) error { return fmt.Errorf("%w: schedule %q", model.ErrNotFound, name) }

@@ -70,6 +70,9 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 	if err != nil {
 		return false, nil, wire.Within("schedule", err)
 	}
+	if err := k.checkScope(ctx, checked.name, checked.work); err != nil {
+		return false, nil, err
+	}
 	done, err = k.runChange(ctx, reign, now, func(c *change) error {
 		restored, err := c.restore(ctx, "", []string{checked.name})
 		if err != nil {
@@ -78,6 +81,11 @@ func (k *Keeper) Put(ctx context.Context, reign model.Reign, now time.Time, req 
 		rows, err := c.q.LockSchedule(ctx, checked.name)
 		if err != nil {
 			return err
+		}
+		if len(rows) > 0 {
+			if err := k.checkScope(ctx, checked.name, rows[0].Work); err != nil {
+				return err
+			}
 		}
 		wantVersion := req.GetVersion()
 		if len(rows) == 0 || restored[checked.name] {

@@ -39,6 +39,9 @@ func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1
 		return nil, notFoundError(name)
 	}
 	r := rows[0]
+	if err := k.checkScope(ctx, name, r.Work); err != nil {
+		return nil, err
+	}
 	views, err := k.buildViews(ctx, now, nextTimesInView, []db.ListSchedulesRow{{
 		ID: r.ID, CreatedAt: r.CreatedAt, ChangedAt: r.ChangedAt, PausedAt: r.PausedAt, PausedBy: r.PausedBy, PauseNote: r.PauseNote,
 		Name: r.Name, Owner: r.Owner, Spec: r.Spec, Runs: r.Runs,
@@ -60,7 +63,7 @@ func (k *Keeper) Get(ctx context.Context, now time.Time, name string) (*heddlev1
 // List returns a page of schedules in the order of their names, without their work.
 func (k *Keeper) List(ctx context.Context, now time.Time, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error) {
 	size := int(req.GetPageSize())
-	rows, err := k.queries.ListSchedules(ctx, db.ListSchedulesParams{
+	rows, err := k.listInScope(ctx, db.ListSchedulesParams{
 		After: req.GetPageToken(), Owner: req.GetOwner(), Search: req.GetSearch(), MaxRows: int32(size + 1),
 	})
 	if err != nil {
@@ -223,6 +226,9 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 	}
 	if len(rows) == 0 {
 		return nil, notFoundError(req.GetName())
+	}
+	if err := k.checkScope(ctx, req.GetName(), rows[0].Work); err != nil {
+		return nil, err
 	}
 	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {

@@ -37,8 +37,12 @@ func (c *change) removeRestorably(ctx context.Context, ids []int64, names []stri
 
 // forgetRemoved deletes a removed schedule, so that it can no longer be restored.
 func (c *change) forgetRemoved(ctx context.Context, name string) error {
-	if isRemoved, err := c.q.IsRemovedSchedule(ctx, name); err != nil || !isRemoved {
+	removed, err := c.q.WorkOfSchedules(ctx, []string{name})
+	if err != nil || len(removed) == 0 {
 		return cmp.Or(err, notFoundError(name))
+	}
+	if err := c.keeper.checkScope(ctx, name, removed[0].Work); err != nil {
+		return err
 	}
 	if err := c.q.ForgetRemovedSchedules(ctx, db.ForgetRemovedSchedulesParams{Names: []string{name}, Before: timeOrMinusInfinity(time.Time{})}); err != nil {
 		return err

@@ -18,6 +18,8 @@ import (
 type Selector interface {
 	// Freeze returns a selection in the form in which it is stored. If empty is true, it can select no job.
 	Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, empty bool, err error)
+	// WithStoredScope returns a frozen selection with the scope of the caller in it.
+	WithStoredScope(ctx context.Context, frozen *heddlev1.Selection) *heddlev1.Selection
 	// CountSelected counts the jobs that an operation will look at. If more is true, it has stopped counting early.
 	CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error)
 }
@@ -35,7 +37,7 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 		return fail(err)
 	}
 	stored := proto.CloneOf(req)
-	stored.Selection = frozen
+	stored.Selection = selector.WithStoredScope(ctx, frozen)
 	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(stored)
 	if err != nil {
 		return fail(err)

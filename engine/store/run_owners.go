@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/internal/reach"
 	"github.com/heddle-io/heddle/engine/model"
@@ -17,13 +18,25 @@ func (s *Store) DecideClaims(ctx context.Context, claims []model.Claim) ([]model
 	return reach.Decide(ctx, s.queries, claims)
 }
 
-// ownersOf returns the rows of run_owners for those plans that come from restricted callers.
+// ownerOf returns who owns a run that author submits. by is nil unless the author is restricted. The other tokens get to own
+// their runs too, since one may become restricted later. Without tokens, nobody can, so no owner is stored.
+func (s *Store) ownerOf(by *model.Restriction, author string) string {
+	switch {
+	case by != nil:
+		return by.Caller
+	case s.config.HasTokens && access.MayNameToken(author):
+		return author
+	}
+	return ""
+}
+
+// ownersOf returns the rows of run_owners for those plans that have an owner.
 func ownersOf(lists ...[]*create.Plan) (rows db.AddOwnersParams) {
 	for _, plans := range lists {
 		for _, p := range plans {
-			if p.By != nil {
+			if p.Owner != "" {
 				rows.Ids = append(rows.Ids, p.ID)
-				rows.Owners = append(rows.Owners, p.By.Caller)
+				rows.Owners = append(rows.Owners, p.Owner)
 			}
 		}
 	}

@@ -45,6 +45,8 @@ type Config struct {
 	Leads func() bool
 	// Audit is told of the submissions from the inbox. It may be nil.
 	Audit *audit.Recorder
+	// HasTokens means that the engine has a token file. The store then keeps which token has submitted each run.
+	HasTokens bool
 	// Logger gets a line for each change in the state of the system. If nil, nothing is logged.
 	Logger *slog.Logger
 }

@@ -21,6 +21,11 @@ var errClosed = errors.New("the store is closed")
 // The submissions of concurrent callers share transactions: while one group commits, the next one gathers. If ctx ends
 // first, the submissions that are under way get its error, and may or may not be written.
 func (s *Store) Submit(ctx context.Context, subs []model.Submission) []model.Submitted {
+	if owner := s.ownerOf(nil, access.From(ctx).Name); owner != "" {
+		for i := range subs {
+			subs[i].Owner = owner
+		}
+	}
 	return s.submit(ctx, subs, nil)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
@@ -108,6 +109,7 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	if len(leases) > 0 {
 		return holder, effects, nil
 	}
+	sub.Owner = s.ownerOf(sub.By, access.From(ctx).Name)
 	c := command{
 		name: nameCancel, id: holder,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },

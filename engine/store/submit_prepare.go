@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -46,6 +47,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	p.RoutesEdition = edition
 	p.Unique = sub.Unique
 	p.By = sub.By
+	p.Owner = cmp.Or(sub.Owner, s.ownerOf(sub.By, sub.Author))
 	p.Author = sub.Author
 	return p, nil
 }

@@ -65,8 +65,12 @@ func addOwnersOfWaitingRun(ctx context.Context, q *db.Queries, sub *model.Submis
 			return err
 		}
 	}
-	if sub.By == nil {
+	owner := sub.Owner
+	if sub.By != nil {
+		owner = sub.By.Caller
+	}
+	if owner == "" {
 		return nil
 	}
-	return q.AddOwners(ctx, db.AddOwnersParams{Ids: []uid.Workflow{waiting}, Owners: []string{sub.By.Caller}})
+	return q.AddOwners(ctx, db.AddOwnersParams{Ids: []uid.Workflow{waiting}, Owners: []string{owner}})
 }

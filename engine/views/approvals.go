@@ -20,28 +20,25 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 	if err != nil {
 		return nil, err
 	}
-	at := paging.EndKey{At: time.Unix(0, 0)}
+	at := firstApproval
 	if req.GetPageToken() != "" {
 		at, err = paging.ReadEndToken(req.GetPageToken())
 		if err != nil {
 			return nil, err
 		}
 	}
-	rows, err := v.readDB.OpenApprovals(ctx, db.OpenApprovalsParams{
-		RunAt:   tables.TimeParam(at.At),
-		ID:      at.ID,
-		Node:    at.Node,
-		MaxRows: size + 1,
-	})
+	rows, next, err := v.findApprovals(ctx, at, int(size)+1)
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}
 	resp := &heddlev1.ApprovalServiceListResponse{}
+	if next != nil {
+		resp.NextPageToken = paging.EndToken(*next)
+	}
 	for i := range rows {
 		r := &rows[i]
 		if i == int(size) {
-			last := &rows[i-1]
-			resp.NextPageToken = paging.EndToken(paging.EndKey{At: last.RunAt.Time, Key: paging.Key{ID: last.WorkflowID, Node: last.Node}})
+			resp.NextPageToken = paging.EndToken(approvalKey(&rows[i-1]))
 			break
 		}
 		a := &heddlev1.Approval{WorkflowId: r.WorkflowID.String(), Node: r.Node, Name: r.Name, Workflow: r.Workflow}
@@ -62,6 +59,31 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 		resp.Approvals = append(resp.Approvals, a)
 	}
 	return resp, nil
+}
+
+// firstApproval is the position before all approvals.
+var firstApproval = paging.EndKey{At: time.Unix(0, 0)}
+
+func approvalKey(r *db.OpenApprovalsRow) paging.EndKey {
+	return paging.EndKey{At: r.RunAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
+}
+
+// approvalsBudget is how long a search passes over the approvals outside the caller's scope.
+const approvalsBudget = 3 * time.Second
+
+// findApprovals returns the next open approvals after a position, and where to continue unless it has read all.
+func (v *Views) findApprovals(ctx context.Context, after paging.EndKey, size int) ([]db.OpenApprovalsRow, *paging.EndKey, error) {
+	search := paging.Search[db.OpenApprovalsRow, paging.EndKey]{
+		Bound: func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
+			return paging.EndKey{}, false, nil // the index has only approvals, so the search needs no chunks
+		},
+		Between: func(ctx context.Context, from, _ paging.EndKey, limit int) ([]db.OpenApprovalsRow, error) {
+			return v.readDB.OpenApprovals(ctx, db.OpenApprovalsParams{RunAt: tables.TimeParam(from.At), ID: from.ID, Node: from.Node, MaxRows: int32(limit)})
+		},
+		Position: approvalKey,
+	}
+	search = searchInScope(ctx, v, search, func(r *db.OpenApprovalsRow) uid.Workflow { return r.WorkflowID })
+	return search.Scan(ctx, after, size, time.Now().Add(approvalsBudget))
 }
 
 // FindLink returns the approval that a link decides, and for whom the link was made. hash is the hash of the link's secret.

@@ -111,6 +111,7 @@ func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListR
 			})
 		}
 	}
+	search = searchInScope(ctx, v, search, func(b *db.Batch) uid.Workflow { return b.WorkflowID })
 	return search.Scan(ctx, at, size, time.Now().Add(paging.Budget))
 }
 

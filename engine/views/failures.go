@@ -217,6 +217,9 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 		if err != nil {
 			return nil, err
 		}
+		if !scopeOf(ctx).HasQueue(route.Queue) {
+			continue
+		}
 		key := causeKey{kind: route.Kind, error: tables.ErrorGroup(f.error)}
 		uses := resource.Unpack(f.key).Uses
 		c := byKey[key]

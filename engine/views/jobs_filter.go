@@ -168,6 +168,9 @@ func checkFilter(filter *heddlev1.JobFilter) error {
 			return err
 		}
 	}
+	if filter.GetStoredScope() != "" {
+		return tables.Invalid("filter.stored_scope is set, but only the engine may set it; leave it out")
+	}
 	if filter.GetBatch() < anyBatch {
 		return tables.Invalid("filter.batch is %d, which is not the number of a batch", filter.GetBatch())
 	}
@@ -295,7 +298,7 @@ func (f *jobFilter) narrowToBatch(ctx context.Context, v *Views) error {
 	return nil
 }
 
-// narrowToRoutes narrows the filter to the routes that match all of the conditions.
+// narrowToRoutes narrows the filter to the routes that match all of the conditions, and to the caller's scope.
 func (f *jobFilter) narrowToRoutes(ctx context.Context, v *Views, conditions ...routeNames) error {
 	for _, c := range conditions {
 		if c == (routeNames{}) {
@@ -306,20 +309,22 @@ func (f *jobFilter) narrowToRoutes(ctx context.Context, v *Views, conditions ...
 			return err
 		}
 		routes, err := v.readDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Queue: c.queue, Kind: c.kind})
+		if err == nil && len(routes) == 0 && strings.HasSuffix(c.queue, "*") {
+			routes, err = v.routesOfPattern(ctx, c)
+		}
 		if err != nil {
 			return fmt.Errorf("list jobs: %w", err)
 		}
-		if f.anyRoute {
-			f.anyRoute = false
-			f.routes = routes
-			continue
-		}
-		f.routes = slices.DeleteFunc(f.routes, func(r int32) bool { return !slices.Contains(routes, r) })
+		f.keepRoutes(routes)
 	}
-	if !f.anyRoute && len(f.routes) == 0 {
-		f.matchesNothing = true
-	}
-	return nil
+	return f.narrowToScope(ctx, v)
+}
+
+// keepRoutes narrows the filter to some routes.
+func (f *jobFilter) keepRoutes(routes []int32) {
+	f.routes = slices.DeleteFunc(routes, func(r int32) bool { return !f.allowsRoute(r) })
+	f.anyRoute = false
+	f.matchesNothing = f.matchesNothing || len(f.routes) == 0
 }
 
 // allowsRoute reports whether jobs of a route can match.

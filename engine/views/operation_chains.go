@@ -301,6 +301,10 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 	}
 	var newRuns []model.OperationJob
 	add := func(rows []jobRow) error {
+		rows, err := v.withoutSharedRuns(ctx, rows, func(*jobRow) {})
+		if err != nil {
+			return err
+		}
 		found, err := v.newRunsAmong(ctx, op, rows)
 		newRuns = append(newRuns, found...)
 		return err

@@ -84,6 +84,15 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
 	var loneFlows []uid.Workflow
 	add := func(rows []jobRow) error {
+		rows, err := v.withoutSharedRuns(ctx, rows, func(r *jobRow) {
+			counts.passedOver++
+			if check != nil {
+				check.plan.PassOver(jobIDOf(r), whySharedRunStays, whySharedRunStays)
+			}
+		})
+		if err != nil {
+			return err
+		}
 		_ = counts.runs.addRunsOf(rows) // it never fails
 		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
 			rest, err := withoutCleanup(ctx, v.readDB, rows, req.GetCancelledNode())
@@ -95,7 +104,6 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		}
 		if check != nil {
 			matching := len(rows)
-			var err error
 			rows, err = check.rowsThatWouldChange(ctx, rows)
 			if err != nil {
 				return err

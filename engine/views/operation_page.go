@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -25,6 +26,8 @@ type RunningOperation struct {
 	trialPassed bool
 	// failed counts the jobs that the operation could not change.
 	failed int64
+	// scope is that of the caller that has started the operation, if it selects by a filter.
+	scope access.Scope
 }
 
 // RunningOperations lists the oldest operations that have not ended.
@@ -36,7 +39,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 	ops := make([]*RunningOperation, len(rows))
 	for i := range rows {
 		r := &rows[i]
-		req, err := frozenRequest(r)
+		req, scope, err := frozenRequest(r)
 		if err != nil {
 			return nil, err
 		}
@@ -51,6 +54,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed
+		ops[i].scope = scope
 	}
 	return ops, nil
 }
@@ -61,7 +65,7 @@ const operationPageSize = 500
 // OperationPage returns the next jobs of an operation. A filter selects only the jobs that matched
 // it when the operation started. Jobs that the operation has changed no longer match.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	page, err := v.pageOfWholeFlows(ctx, op)
+	page, err := v.pageOfWholeFlows(op.inScope(ctx), op)
 	if err != nil {
 		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
 	}
@@ -108,6 +112,10 @@ func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *
 
 // fillPage adds rows to a page. It passes over those that a cancel spares, and those to which the action does not apply.
 func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.OperationPage, rows []jobRow) error {
+	rows, err := v.withoutSharedRuns(ctx, rows, func(*jobRow) { page.PassedOver++ })
+	if err != nil {
+		return err
+	}
 	rows = withoutInapplicable(op.Request.GetAction(), rows, func(*jobRow, string) { page.PassedOver++ })
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
 		rest, err := withoutCleanup(ctx, v.mainDB, rows, 0)

@@ -8,8 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/engine/internal/reach"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -75,23 +73,15 @@ func (v *Views) readTaggedWorkflows(ctx context.Context, tag string, before uid.
 		next = tagged[len(tagged)-1].ID
 	}
 	tagged = slices.DeleteFunc(tagged, func(w db.Workflow) bool { return !slices.Contains(tagsIn(w.Headers), tag) })
-	caller := access.From(ctx)
-	if err != nil || caller.Scope.IsZero() {
+	if err != nil || scopeOf(ctx).IsZero() {
 		return tagged, next, err
 	}
-	by := &model.Restriction{Caller: caller.Name, Queues: caller.Scope.Queues(), Tenant: caller.Scope.Tenant(), SeesScope: true}
-	claims := make([]model.Claim, len(tagged))
+	runs := make([]uid.Workflow, len(tagged))
 	for i := range tagged {
-		claims[i] = model.Claim{By: by, Run: tagged[i].ID, NeedsScope: true}
+		runs[i] = tagged[i].ID
 	}
-	answers, err := reach.Decide(ctx, v.readDB, claims)
-	var inScope []db.Workflow
-	for i, answer := range answers {
-		if answer == model.InReach {
-			inScope = append(inScope, tagged[i])
-		}
-	}
-	return inScope, next, err
+	isInScope, err := v.runsInScope(ctx, runs)
+	return slices.DeleteFunc(tagged, func(w db.Workflow) bool { return !isInScope[w.ID] }), next, err
 }
 
 // appliesToWorkflow reports whether a cancel or a delete can change a workflow.

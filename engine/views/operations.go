@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -23,10 +24,13 @@ func (v *Views) Operation(ctx context.Context, id uid.Workflow) (*heddlev1.Opera
 	if len(rows) == 0 {
 		return nil, fmt.Errorf("operation %s: %w", id, model.ErrNotFound)
 	}
+	if author := visibleAuthor(ctx); author != "" && author != rows[0].Author {
+		return nil, fmt.Errorf("%w: %s is limited to %s, and has not started operation %s; use the token that has, or one without a scope", model.ErrDenied, author, scopeOf(ctx), id)
+	}
 	return operationOf(&rows[0])
 }
 
-// Operations pages through operations, newest first.
+// Operations pages through operations, newest first. A caller with a scope gets only its own.
 func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceListRequest) (*heddlev1.OperationServiceListResponse, error) {
 	size, err := paging.Size(req.GetPageSize())
 	if err != nil {
@@ -38,9 +42,9 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 	}
 	var rows []db.Operation
 	if req.GetRunning() {
-		rows, err = v.readDB.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.ID, MaxRows: size + 1})
+		rows, err = v.readDB.ListRunningOperations(ctx, db.ListRunningOperationsParams{Before: at.ID, Author: visibleAuthor(ctx), MaxRows: size + 1})
 	} else {
-		rows, err = v.readDB.ListOperations(ctx, db.ListOperationsParams{Before: at.ID, MaxRows: size + 1})
+		rows, err = v.readDB.ListOperations(ctx, db.ListOperationsParams{Before: at.ID, Author: visibleAuthor(ctx), MaxRows: size + 1})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list operations: %w", err)
@@ -61,7 +65,7 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 }
 
 func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
-	req, err := frozenRequest(row)
+	req, _, err := frozenRequest(row)
 	if err != nil {
 		return nil, err
 	}
@@ -100,14 +104,18 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	}, nil
 }
 
-// frozenRequest decodes the stored request of an operation.
-func frozenRequest(row *db.Operation) (*heddlev1.OperationServiceStartRequest, error) {
+// frozenRequest decodes the stored request of an operation, and the scope to which its filter is limited.
+func frozenRequest(row *db.Operation) (*heddlev1.OperationServiceStartRequest, access.Scope, error) {
 	req := &heddlev1.OperationServiceStartRequest{}
 	if err := proto.Unmarshal(row.Request, req); err != nil {
-		return nil, fmt.Errorf("operation %s: request: %w", row.ID, err)
+		return nil, access.Scope{}, fmt.Errorf("operation %s: request: %w", row.ID, err)
 	}
 	if sel := req.GetSelection(); sel.GetFilter() != nil {
 		sel.Ids = nil // it can only have noJob, which is for older engines
 	}
-	return req, nil
+	scope, err := takeStoredScope(req)
+	if err != nil {
+		return nil, scope, fmt.Errorf("operation %s: scope: %w", row.ID, err)
+	}
+	return req, scope, nil
 }

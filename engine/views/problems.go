@@ -11,7 +11,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -39,7 +38,7 @@ var urgency = map[heddlev1.ProblemType]int{
 }
 
 // Problems returns the problems for the overview. The ongoing ones come first, by their urgency and then the newest.
-// Each of its reads is bounded.
+// Each of its reads is bounded. Each function in its list keeps to the caller's scope.
 func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
@@ -78,7 +77,11 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 
 // addFailureProblems adds a problem for each cause of failures. Stuck flows are a problem of their own.
 func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	failed, err := v.readFailures(ctx, &jobFilter{anyRoute: true, top: paging.LastKey})
+	own, err := v.filterOfScope(ctx)
+	if err != nil {
+		return err
+	}
+	failed, err := v.readFailures(ctx, own)
 	if err != nil {
 		return err
 	}
@@ -171,6 +174,7 @@ func (v *Views) addQueueProblems(ctx context.Context, search model.ProblemSearch
 	if err != nil {
 		return err
 	}
+	due = slices.DeleteFunc(due, func(r dispatch.Route) bool { return !scopeOf(ctx).HasQueue(r.Queue) })
 	if err := v.addNoWorkerProblems(ctx, search, due, found); err != nil {
 		return err
 	}

@@ -40,7 +40,14 @@ func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, fo
 			return err
 		}
 		mayEndOtherwise := func(node uid.Job) bool { return s.targetOf[node] != "" && !isEndless[node] }
-		if circle != nil && !slices.ContainsFunc(circle, mayEndOtherwise) {
+		if circle == nil || slices.ContainsFunc(circle, mayEndOtherwise) {
+			continue
+		}
+		visible, err := v.jobsOfRunsInScope(ctx, circle)
+		if err != nil {
+			return err
+		}
+		if len(visible) == len(circle) {
 			found.All = append(found.All, circleProblem(circle, s.describe(circle)))
 		}
 	}

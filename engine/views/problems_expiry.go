@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -16,7 +17,12 @@ const recentSubmissions = 32 * 24 * time.Hour
 
 // addExpiryProblems adds a problem for each token and certificate whose end will stop work.
 func (v *Views) addExpiryProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
+	scope := scopeOf(ctx)
+	isOutside := func(queue string) bool { return !scope.HasQueue(queue) }
 	for _, e := range search.Expiries {
+		if !scope.IsZero() && (len(e.Queues) == 0 || slices.ContainsFunc(e.Queues, isOutside)) {
+			continue
+		}
 		if e.OnlyIfSubmitting {
 			isInUse, err := v.readDB.HasSubmittedSince(ctx, db.HasSubmittedSinceParams{Author: e.Subject, Since: tables.TimeParam(found.At.Add(-recentSubmissions))})
 			if err != nil {

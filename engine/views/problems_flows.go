@@ -78,6 +78,9 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 		if err != nil {
 			return err
 		}
+		if !scopeOf(ctx).HasQueue(route.Queue) {
+			continue
+		}
 		mark := heddlev1.Mark(r.Mark)
 		title := fmt.Sprintf("%s has the mark %q", route.Kind, flow.MarkText(mark))
 		p := byTitle[title]
@@ -120,6 +123,9 @@ func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSea
 		route, err := v.writer.Route(ctx, r.Route)
 		if err != nil {
 			return err
+		}
+		if !scopeOf(ctx).HasQueue(route.Queue) {
+			continue
 		}
 		p := byKind[route.Kind]
 		if p == nil {

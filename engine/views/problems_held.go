@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,7 +40,12 @@ func (v *Views) addClosedAndHeldBackProblems(ctx context.Context, search model.P
 	if err != nil {
 		return err
 	}
-	if err := v.addClosedProblems(ctx, found); err != nil {
+	own, err := v.filterOfScope(ctx)
+	if err != nil {
+		return err
+	}
+	streams = slices.DeleteFunc(streams, func(s db.StreamEndsRow) bool { return !own.allowsRoute(s.Route) })
+	if err := v.addClosedProblems(ctx, streams, found); err != nil {
 		return err
 	}
 	var notDue streamSample
@@ -73,8 +79,25 @@ func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, maxJobs 
 }
 
 // addClosedProblems adds a problem for each closed resource, with who closed it or what the provider answered.
-func (v *Views) addClosedProblems(ctx context.Context, found *model.Problems) error {
+// A caller with a scope gets those for which its own streams are waiting.
+func (v *Views) addClosedProblems(ctx context.Context, streams []db.StreamEndsRow, found *model.Problems) error {
 	closings, err := v.Closings(ctx)
+	if err != nil {
+		return err
+	}
+	if !scopeOf(ctx).IsZero() {
+		isUsed := map[string]bool{}
+		for _, s := range streams {
+			names, err := v.resourcesOfStream(ctx, s)
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				isUsed[name] = true
+			}
+		}
+		closings = slices.DeleteFunc(closings, func(c model.Closing) bool { return !isUsed[c.Resource] })
+	}
 	for _, c := range closings {
 		found.All = append(found.All, &heddlev1.Problem{
 			Type:    heddlev1.ProblemType_PROBLEM_TYPE_CLOSED,
@@ -87,7 +110,14 @@ func (v *Views) addClosedProblems(ctx context.Context, found *model.Problems) er
 			Path:    "/limits?prefix=" + url.QueryEscape(c.Resource),
 		})
 	}
-	return err
+	return nil
+}
+
+// resourcesOfStream returns the names of all resources that the jobs of a stream use.
+func (v *Views) resourcesOfStream(ctx context.Context, s db.StreamEndsRow) ([]string, error) {
+	route, err := v.writer.Route(ctx, s.Route)
+	lane := resource.Unpack(s.Key)
+	return append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind), err
 }
 
 // Closings returns the resources that are closed, and why.
@@ -126,12 +156,11 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 	var sinceClosing streamSample
 	var closingOfPart []*model.Closing
 	for _, s := range streams {
-		route, err := v.writer.Route(ctx, s.Route)
+		names, err := v.resourcesOfStream(ctx, s)
 		if err != nil {
 			return err
 		}
-		lane := resource.Unpack(s.Key)
-		for _, name := range append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind) {
+		for _, name := range names {
 			if closing := byName[name]; closing != nil && closing.Cause == "" && len(closingOfPart) < maxStreamsCounted {
 				sinceClosing.add(s, closing.Since)
 				closingOfPart = append(closingOfPart, closing)

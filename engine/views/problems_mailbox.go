@@ -46,6 +46,9 @@ func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, f
 		if err != nil {
 			return err
 		}
+		if !scopeOf(ctx).HasQueue(route.Queue) {
+			continue
+		}
 		p := byKind[route.Kind]
 		if p == nil {
 			p = &heddlev1.Problem{

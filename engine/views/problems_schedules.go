@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -35,7 +36,7 @@ func (v *Views) ActiveSchedules(ctx context.Context, n int32) ([]string, error) 
 }
 
 // addScheduleProblems adds a problem for each schedule that fails or keeps skipping, unless it is paused.
-func (v *Views) addScheduleProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
+func (v *Views) addScheduleProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	all, err := v.readDB.ActiveSchedules(ctx, maxSchedulesRead)
 	if err != nil {
 		return err
@@ -43,6 +44,18 @@ func (v *Views) addScheduleProblems(ctx context.Context, _ model.ProblemSearch, 
 	problems, troubled, err := v.problemsOfSchedules(ctx, all, recentFires)
 	if err != nil {
 		return err
+	}
+	if search.SchedulesOutOfScope != nil {
+		names := make([]string, len(troubled))
+		for i, s := range troubled {
+			names[i] = s.Name
+		}
+		isOutside, err := search.SchedulesOutOfScope(ctx, names)
+		if err != nil {
+			return err
+		}
+		problems = slices.DeleteFunc(problems, func(p *heddlev1.Problem) bool { return isOutside[p.GetSubject()] })
+		troubled = slices.DeleteFunc(troubled, func(s db.ActiveSchedulesRow) bool { return isOutside[s.Name] })
 	}
 	n := min(len(troubled), maxSchedulesTraced)
 	traced, _, err := v.problemsOfSchedules(ctx, troubled[:n], tracedFires)

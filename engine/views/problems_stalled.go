@@ -52,6 +52,10 @@ func (v *Views) addStalledProblems(ctx context.Context, search model.ProblemSear
 			return err
 		}
 		if !isPassing {
+			congestion.Holders, err = v.jobsOfRunsInScope(ctx, congestion.Holders)
+			if err != nil {
+				return err
+			}
 			isListed[job.GetQueue()] = true
 			found.All = append(found.All, stalledProblem(job, congestion))
 		}

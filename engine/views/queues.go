@@ -24,7 +24,7 @@ const (
 	maxLeasesRead = 50_000
 )
 
-// Queues returns every queue to which a job was ever submitted, with its waiting jobs. The count of
+// Queues returns every queue in the caller's scope to which a job was ever submitted, with its waiting jobs. The count of
 // running jobs is left empty, since the scheduler has it.
 func (v *Views) Queues(ctx context.Context) ([]*heddlev1.Queue, error) {
 	return v.QueuesUpTo(ctx, maxWaitingPerQueue)
@@ -45,6 +45,8 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
+	scope := scopeOf(ctx)
+	names = slices.DeleteFunc(names, func(q db.ListQueuesRow) bool { return !scope.HasQueue(q.Name) })
 	queues := make([]*heddlev1.Queue, len(names))
 	byName := make(map[string]*heddlev1.Queue, len(names))
 	for i, q := range names {
@@ -55,6 +57,7 @@ func (v *Views) QueuesUpTo(ctx context.Context, upTo int64) ([]*heddlev1.Queue, 
 	if err != nil {
 		return nil, fmt.Errorf("list queues: %w", err)
 	}
+	routes = slices.DeleteFunc(routes, func(r dispatch.Route) bool { return !scope.HasQueue(r.Queue) })
 	ended, err := v.endedPerSecond(ctx, now)
 	if err != nil {
 		return nil, err

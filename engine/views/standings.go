@@ -80,6 +80,11 @@ func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindSt
 // countStandingsByKind counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.
 func (v *Views) countStandingsByKind(ctx context.Context, kind string) ([]*kindStandings, error) {
 	routes, err := v.readDB.FlowKindRoutes(ctx, kind)
+	if err != nil {
+		return nil, err
+	}
+	own, err := v.filterOfScope(ctx)
+	routes = slices.DeleteFunc(routes, func(r db.FlowKindRoutesRow) bool { return !own.allowsRoute(r.ID) })
 	if err != nil || len(routes) == 0 {
 		return nil, err
 	}

@@ -75,7 +75,11 @@ func (v *Views) LastMinutes(ctx context.Context, n int) ([]*heddlev1.Minute, err
 	if err != nil {
 		return nil, err
 	}
-	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-time.Duration(n-1)*time.Minute), n, time.Minute, &jobFilter{anyRoute: true})
+	f, err := v.filterOfScope(ctx)
+	if err != nil {
+		return nil, err
+	}
+	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-time.Duration(n-1)*time.Minute), n, time.Minute, f)
 	if err != nil {
 		return nil, fmt.Errorf("last minutes: %w", err)
 	}
@@ -88,7 +92,14 @@ func (v *Views) LastDay(ctx context.Context) (*heddlev1.Minute, error) {
 	if err != nil {
 		return nil, err
 	}
-	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-oneDay), 1, oneDay+time.Minute, &jobFilter{anyRoute: true})
+	if scopeOf(ctx).Tenant() != "" { // the statistics are not kept by tenant
+		return &heddlev1.Minute{}, nil
+	}
+	f, err := v.filterOfScope(ctx)
+	if err != nil {
+		return nil, err
+	}
+	points, err := v.sumStatistics(ctx, now.Truncate(time.Minute).Add(-oneDay), 1, oneDay+time.Minute, f)
 	if err != nil {
 		return nil, fmt.Errorf("last day: %w", err)
 	}

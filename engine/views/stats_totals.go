@@ -34,7 +34,11 @@ func (v *Views) Totals(ctx context.Context) (*heddlev1.Totals, error) {
 		return nil, err
 	}
 	defer done()
-	t, err := v.readTotals(ctx)
+	read := v.readTotals
+	if !scopeOf(ctx).IsZero() {
+		read = v.readTotalsOfScope
+	}
+	t, err := read(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("totals: %w", err)
 	}
@@ -94,15 +98,21 @@ func (v *Views) readTotals(ctx context.Context) (*heddlev1.Totals, error) {
 	t.Retryable.More = t.Retryable.More || tooManyStreams || tooManyNotDue
 	t.Blocked.More = t.Blocked.More || graphs.JobsRead >= maxGraphRowsRead || graphs.Workflows > maxCount
 	t.Batches.More = t.Batches.More || graphs.BatchesRead >= maxGraphRowsRead || graphs.Workflows > maxCount
+	return t, v.countQueues(ctx, t)
+}
+
+// countQueues adds the queues in the caller's scope to the totals.
+func (v *Views) countQueues(ctx context.Context, t *heddlev1.Totals) error {
 	queues, err := v.readDB.ListQueues(ctx)
-	if err != nil {
-		return nil, err
-	}
-	t.Queues = int32(len(queues))
+	scope := scopeOf(ctx)
 	for _, q := range queues {
+		if !scope.HasQueue(q.Name) {
+			continue
+		}
+		t.Queues++
 		if q.Paused {
 			t.PausedQueues++
 		}
 	}
-	return t, nil
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -38,8 +39,9 @@ func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
 	define("oidc-name-claim", "`claim` that names a person (default email)", text(&o.NameClaim))
 	define("oidc-groups-claim", "`claim` with a person's groups (default groups)", text(&o.GroupsClaim))
 	o.Roles = map[string]engine.Role{}
-	define("oidc-roles", "comma-separated `groups` with their roles, such as support=viewer,platform=admin", func(list string) error {
-		return addGroupRoles(o.Roles, list)
+	o.GroupScopes = map[string]access.Scope{}
+	define("oidc-roles", "comma-separated `groups` with their roles and scopes, such as 'support=viewer,shop=operator queues=shop-*'", func(list string) error {
+		return addGroupRoles(&o, list)
 	})
 	define("oidc-scopes", "comma-separated `scopes` to ask the provider for (default profile,email)", func(list string) error {
 		o.Scopes = strings.Fields(strings.ReplaceAll(list, ",", " "))
@@ -54,8 +56,11 @@ func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
 	})
 }
 
-// addGroupRoles reads a list of GROUP=ROLE. It is CSV, because the groups of a directory have commas in their names.
-func addGroupRoles(roles map[string]engine.Role, list string) error {
+// scopedGroupPattern splits GROUP=ROLE from the scope that follows it.
+var scopedGroupPattern = regexp.MustCompile(`^(.*=\s*(?:viewer|operator|admin))\s+((?:queues|tenant)=.*)$`)
+
+// addGroupRoles reads a list of GROUP=ROLE, each of which may be followed by a scope. It is CSV, because the groups of a directory have commas in their names.
+func addGroupRoles(o *engine.OIDC, list string) error {
 	const hint = `write GROUP=ROLE with viewer, operator or admin, in quotes if it has a comma, as in support=viewer,"cn=ops,dc=example=admin"`
 	reader := csv.NewReader(strings.NewReader(list))
 	reader.TrimLeadingSpace = true
@@ -68,16 +73,31 @@ func addGroupRoles(roles map[string]engine.Role, list string) error {
 		if pair == "" {
 			continue
 		}
+		var scope access.Scope
+		if match := scopedGroupPattern.FindStringSubmatch(pair); match != nil {
+			scope, err = access.ParseScope(match[2])
+			if err != nil {
+				return fmt.Errorf("%q has no valid scope, such as queues=shop-* tenant=acme: %w", pair, err)
+			}
+			pair = match[1]
+		}
 		equals := strings.LastIndexByte(pair, '=')
 		role, err := access.ParseRole(strings.TrimSpace(pair[equals+1:]))
 		if equals < 0 || err != nil {
 			return fmt.Errorf("%q is not a group with a role; %s", pair, hint)
 		}
 		group := strings.TrimSpace(pair[:equals])
-		if earlier, ok := roles[group]; ok && earlier != role {
+		earlier, isRepeat := o.Roles[group]
+		if isRepeat && earlier != role {
 			return fmt.Errorf("the group %q has the roles %s and %s; keep one", group, earlier, role)
 		}
-		roles[group] = role
+		if isRepeat && o.GroupScopes[group] != scope {
+			return fmt.Errorf("the group %q has the scopes %q and %q; keep one", group, o.GroupScopes[group], scope)
+		}
+		o.Roles[group] = role
+		if !scope.IsZero() {
+			o.GroupScopes[group] = scope
+		}
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func TestFilesThatRunTooManyAreRefused(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 10 {
-		text := "jobs:\n  last: {kind: k}\n"
+		text := "name: part\njobs:\n  last: {kind: k}\n"
 		for entry := 0; entry < 6 && i < 9; entry++ {
 			text += fmt.Sprintf("  e%d: {run: f%d.yaml}\n", entry, i+1)
 		}

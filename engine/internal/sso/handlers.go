@@ -127,6 +127,6 @@ func (s *Service) fail(w http.ResponseWriter, err error) {
 // logRefusal logs only a few refusals of each status in a minute, since anybody can cause them.
 func (s *Service) logRefusal(status int, reason error) {
 	if turn := s.refusals.Say(http.StatusText(status)); turn.Say {
-		s.log.Warn("login refused", "error", fmt.Sprintf("%.600s", reason), "left_out", turn.Left)
+		s.log.Warn("login refused", "error", fmt.Sprintf("%.1500s", reason), "left_out", turn.Left)
 	}
 }

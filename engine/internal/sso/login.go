@@ -38,7 +38,7 @@ func (s *Service) FindLogin(login string) (access.Caller, time.Time, error) {
 	case role == access.Nobody:
 		return access.Caller{}, expires, fmt.Errorf("the group %q no longer has a role", who.Group)
 	}
-	return access.Caller{Name: who.Name + access.PersonSuffix, Role: role}, expires, nil
+	return access.Caller{Name: who.Name + access.PersonSuffix, Role: role, Scope: s.config.scopeOf(who)}, expires, nil
 }
 
 // RedeemCode returns a login for the terminal for which a code was made.

@@ -68,17 +68,22 @@ func TestNoTokenCanHaveTheNameOfAPerson(t *testing.T) {
 
 func TestClaimsAsProvidersSendThem(t *testing.T) {
 	for _, c := range []struct{ groupsClaim, sent, want string }{
-		{"groups", `"groups": ["sales", "platform", 7, "support"]`, "{ada platform}"},
-		{"groups", `"groups": ["support", "platform"]`, "{ada platform}"},
-		{"groups", `"groups": {"support": {"1": "org"}}`, "{ada support}"},
-		{"realm_access.roles", `"realm_access": {"roles": ["support"]}`, "{ada support}"},
-		{"https://example.com/roles", `"https://example.com/roles": "support"`, "{ada support}"},
-		{"email", `"email": "support", "email_verified": "true"`, "{support support}"},
+		{"groups", `"groups": ["sales", "platform", 7, "support"]`, "{ada platform []}"},
+		{"groups", `"groups": ["support", "platform"]`, "{ada platform []}"},
+		{"groups", `"groups": {"support": {"1": "org"}}`, "{ada support []}"},
+		{"realm_access.roles", `"realm_access": {"roles": ["support"]}`, "{ada support []}"},
+		{"https://example.com/roles", `"https://example.com/roles": "support"`, "{ada support []}"},
+		{"email", `"email": "support", "email_verified": "true"`, "{support support []}"},
 		{"email", `"email": "support"`, "not verified"},
 		{"groups", `"groups": "support", "email_verified": false`, "not verified"},
 		{"groups", `"groups": "support", "email_verified": "false"`, "not verified"},
 		{"groups", `"groups": ["Support", ""]`, "no group of ada"},
 		{"groups", `"roles": "support"`, `no claim "groups"`},
+		{"groups", `"roles": "support", "iss": "x"`, `the claims that came are "email", "roles"`},
+		{"groups", `"groups": ["/support", "0760b6cf"]`, `"/support", "0760b6cf"`},
+		{"groups", `"groups": [` + strings.Repeat(`"x", `, 200) + `"y"]`, `"x", and 189 more`},
+		{"groups", `"_claim_names": {"groups": "src1"}`, "too many groups"},
+		{"groups", `"groups": "support", "email_verified": false`, "--oidc-name-claim preferred_username"},
 		{"groups", `"groups": "support", "email": 7`, "no name"},
 		{"groups", `"groups": "support", "email": "a\u202eda"`, "control character"},
 	} {
@@ -90,6 +95,31 @@ func TestClaimsAsProvidersSendThem(t *testing.T) {
 		config.GroupsClaim = c.groupsClaim
 		if got := fmt.Sprint(config.personOf([]claims{sent})); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", c.sent, got, c.want)
+		}
+	}
+}
+
+func TestGroupsWithScopes(t *testing.T) {
+	config := testConfig()
+	config.GroupScopes = map[string]access.Scope{}
+	config.Roles["developers"] = access.Operator
+	for group, scope := range map[string]string{"shop": "queues=shop,shop-*", "mail": "queues=mail", "acme": "queues=bills tenant=acme"} {
+		config.Roles[group] = access.Operator
+		config.GroupScopes[group] = must(access.ParseScope(scope))
+	}
+	service := must(New(config, pageURL, nil))
+	for groups, want := range map[string]string{
+		"shop":            "operator queues=shop,shop-*",
+		"support shop":    "operator queues=shop,shop-*",
+		"shop acme mail":  "operator queues=shop,shop-*,mail",
+		"acme shop":       "operator queues=bills tenant=acme",
+		"shop developers": "operator ",
+		"developers shop": "operator ",
+		"shop platform":   "admin ",
+	} {
+		caller, _, err := service.FindLogin(must(service.newLogin(config.withBestGroups("ada", strings.Fields(groups)))))
+		if got := fmt.Sprint(caller.Role, " ", caller.Scope); got != want || err != nil {
+			t.Errorf("the groups %s give %q and %v, want %q", groups, got, err, want)
 		}
 	}
 }

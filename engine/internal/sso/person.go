@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/heddle-io/heddle/engine/access"
 )
 
 // maxNameBytes is the length of the longest email address.
@@ -16,7 +18,15 @@ const maxNameBytes = 254
 type person struct {
 	Name  string `json:"sub"`
 	Group string `json:"group"` // the one with the highest role; all groups might not fit into a cookie
+	// MoreGroups have the same role as Group, and add their queues to its scope.
+	MoreGroups []string `json:"more,omitempty"`
 }
+
+// maxMoreGroupsBytes bounds person.MoreGroups, so that a login fits into a cookie.
+const maxMoreGroupsBytes = 1000
+
+// maxNamesShown bounds the groups and the claims that a refusal names.
+const maxNamesShown = 12
 
 // claims is what the provider says about a person, in an ID token or as user info.
 type claims map[string]any
@@ -54,23 +64,97 @@ func (c Config) personOf(sources []claims) (person, error) {
 	}
 	// Some providers send this claim as text, and some never send it. An address that decides the role needs it.
 	verified := fmt.Sprint(firstClaim(sources, "email_verified"))
-	if (c.NameClaim == "email" && verified == "false") || (c.GroupsClaim == "email" && verified != "true") {
+	if c.GroupsClaim == "email" && verified != "true" {
 		return person{}, fmt.Errorf("the provider has not verified the email address of %s; verify it there", name)
 	}
-	groups := firstClaim(sources, c.GroupsClaim)
-	if groups == nil {
-		return person{}, fmt.Errorf("the provider has sent no claim %q for %s; ask the people who run Heddle to add you to a group, or to check --oidc-groups-claim and --oidc-scopes", c.GroupsClaim, name)
+	if c.NameClaim == "email" && verified == "false" {
+		return person{}, fmt.Errorf("the provider has not verified the email address of %s; verify it there, or ask the people who run Heddle to set --oidc-name-claim preferred_username", name)
 	}
+	claim := firstClaim(sources, c.GroupsClaim)
+	if referred, _ := firstClaim(sources, "_claim_names").(map[string]any); claim == nil && referred[c.GroupsClaim] != nil {
+		return person{}, fmt.Errorf("%s is in too many groups for the provider to send them; ask the people who run Heddle to use app roles, with --oidc-groups-claim roles", name)
+	}
+	if claim == nil {
+		return person{}, fmt.Errorf("the provider has sent no claim %q for %s; ask the people who run Heddle to add you to a group, or to check --oidc-groups-claim and --oidc-scopes; the claims that came are %s",
+			c.GroupsClaim, name, firstNames(claimNames(sources)))
+	}
+	groups := groupNames(claim)
+	who := c.withBestGroups(name, groups)
+	if who.Group == "" {
+		return person{}, fmt.Errorf("no group of %s has a role here; ask the people who run Heddle for access, and to compare --oidc-roles with the groups that came in the claim %q: %s",
+			name, c.GroupsClaim, firstNames(groups))
+	}
+	return who, nil
+}
+
+// withBestGroups returns a person with those of the groups that give the highest role. Among them, one without a scope is enough.
+func (c Config) withBestGroups(name string, groups []string) person {
 	who := person{Name: name}
-	for _, group := range groupNames(groups) {
-		if !c.Roles[who.Group].Includes(c.Roles[group]) {
+	for _, group := range groups {
+		isHigher := !c.Roles[who.Group].Includes(c.Roles[group])
+		isWider := c.Roles[who.Group] == c.Roles[group] && !c.GroupScopes[who.Group].IsZero() && c.GroupScopes[group].IsZero()
+		if isHigher || isWider {
 			who.Group = group
 		}
 	}
-	if who.Group == "" {
-		return person{}, fmt.Errorf("no group of %s has a role here; ask the people who run Heddle for access", name)
+	room := maxMoreGroupsBytes
+	for _, group := range groups {
+		if c.addsQueues(who, group) && len(group) <= room {
+			who.MoreGroups = append(who.MoreGroups, group)
+			room -= len(group)
+		}
 	}
-	return who, nil
+	return who
+}
+
+// addsQueues reports whether another group widens the scope of a person's first one. A scope has only one tenant.
+func (c Config) addsQueues(who person, group string) bool {
+	first := c.GroupScopes[who.Group]
+	return group != who.Group && len(first.Queues()) > 0 && c.Roles[group] == c.Roles[who.Group] && c.GroupScopes[group].Tenant() == first.Tenant()
+}
+
+// scopeOf returns the scope that the groups of a person have now.
+func (c Config) scopeOf(who person) access.Scope {
+	scope := c.GroupScopes[who.Group]
+	for _, group := range who.MoreGroups {
+		if !c.addsQueues(who, group) {
+			continue
+		}
+		more := c.GroupScopes[group]
+		if len(more.Queues()) == 0 {
+			return more
+		}
+		if both, err := access.NewScope(append(scope.Queues(), more.Queues()...), scope.Tenant()); err == nil { // or else it would be too long
+			scope = both
+		}
+	}
+	return scope
+}
+
+// claimNames returns the names of all claims, sorted.
+func claimNames(sources []claims) (names []string) {
+	for _, source := range sources {
+		names = slices.AppendSeq(names, maps.Keys(source))
+	}
+	routine := []string{"at_hash", "aud", "auth_time", "azp", "exp", "iat", "iss", "jti", "nbf", "nonce", "sid"} // these never hold groups
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(routine, name) })
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// firstNames quotes the first few of some names, and says how many more there are.
+func firstNames(names []string) string {
+	if len(names) == 0 {
+		return "none"
+	}
+	var quoted []string
+	for _, name := range names[:min(len(names), maxNamesShown)] {
+		quoted = append(quoted, fmt.Sprintf("%.80q", name))
+	}
+	if more := len(names) - len(quoted); more > 0 {
+		quoted = append(quoted, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(quoted, ", ")
 }
 
 func isControl(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Bidi_Control) }

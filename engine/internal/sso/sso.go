@@ -27,6 +27,7 @@ type Config struct {
 	ClientID     string
 	ClientSecret string
 	Roles        map[string]access.Role
+	GroupScopes  map[string]access.Scope
 	Scopes       []string
 	NameClaim    string
 	GroupsClaim  string

@@ -67,6 +67,30 @@ func (q *Queries) ListKinds(ctx context.Context) ([]Kind, error) {
 	return items, nil
 }
 
+const lockKind = `-- name: LockKind :many
+SELECT defaults FROM kinds WHERE kind = $1 FOR UPDATE
+`
+
+func (q *Queries) LockKind(ctx context.Context, kind string) ([][]byte, error) {
+	rows, err := q.db.Query(ctx, lockKind, kind)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items [][]byte
+	for rows.Next() {
+		var defaults []byte
+		if err := rows.Scan(&defaults); err != nil {
+			return nil, err
+		}
+		items = append(items, defaults)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const putKind = `-- name: PutKind :execrows
 INSERT INTO kinds (kind, defaults, changed_at, changed_by) VALUES ($1, $2, clock_timestamp(), $3)
     ON CONFLICT (kind) DO UPDATE SET defaults = excluded.defaults, changed_at = excluded.changed_at, changed_by = excluded.changed_by

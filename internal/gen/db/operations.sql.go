@@ -322,17 +322,18 @@ func (q *Queries) GetOperation(ctx context.Context, id uid.Workflow) ([]Operatio
 }
 
 const listOperations = `-- name: ListOperations :many
-SELECT id, created_at, finished_at, total, done, changed, passed_over, failed, more, stop, request, author, stopped_by, error, cursor, seen, tried_ids, tried_nodes FROM operations WHERE id < $1 ORDER BY id DESC LIMIT $2
+SELECT id, created_at, finished_at, total, done, changed, passed_over, failed, more, stop, request, author, stopped_by, error, cursor, seen, tried_ids, tried_nodes FROM operations WHERE id < $1 AND ($2::text = '' OR author = $2) ORDER BY id DESC LIMIT $3
 `
 
 type ListOperationsParams struct {
 	Before  uid.Workflow
+	Author  string
 	MaxRows int32
 }
 
-// Newest first.
+// Newest first. An empty author matches all.
 func (q *Queries) ListOperations(ctx context.Context, arg ListOperationsParams) ([]Operation, error) {
-	rows, err := q.db.Query(ctx, listOperations, arg.Before, arg.MaxRows)
+	rows, err := q.db.Query(ctx, listOperations, arg.Before, arg.Author, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -371,16 +372,17 @@ func (q *Queries) ListOperations(ctx context.Context, arg ListOperationsParams) 
 }
 
 const listRunningOperations = `-- name: ListRunningOperations :many
-SELECT id, created_at, finished_at, total, done, changed, passed_over, failed, more, stop, request, author, stopped_by, error, cursor, seen, tried_ids, tried_nodes FROM operations WHERE finished_at IS NULL AND id < $1 ORDER BY id DESC LIMIT $2
+SELECT id, created_at, finished_at, total, done, changed, passed_over, failed, more, stop, request, author, stopped_by, error, cursor, seen, tried_ids, tried_nodes FROM operations WHERE finished_at IS NULL AND id < $1 AND ($2::text = '' OR author = $2) ORDER BY id DESC LIMIT $3
 `
 
 type ListRunningOperationsParams struct {
 	Before  uid.Workflow
+	Author  string
 	MaxRows int32
 }
 
 func (q *Queries) ListRunningOperations(ctx context.Context, arg ListRunningOperationsParams) ([]Operation, error) {
-	rows, err := q.db.Query(ctx, listRunningOperations, arg.Before, arg.MaxRows)
+	rows, err := q.db.Query(ctx, listRunningOperations, arg.Before, arg.Author, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

@@ -477,17 +477,6 @@ func (q *Queries) InsertSchedule(ctx context.Context, arg InsertScheduleParams) 
 	return items, nil
 }
 
-const isRemovedSchedule = `-- name: IsRemovedSchedule :one
-SELECT EXISTS (SELECT FROM removed_schedules WHERE name = $1)
-`
-
-func (q *Queries) IsRemovedSchedule(ctx context.Context, name string) (bool, error) {
-	row := q.db.QueryRow(ctx, isRemovedSchedule, name)
-	var exists bool
-	err := row.Scan(&exists)
-	return exists, err
-}
-
 const lastTimesThatRan = `-- name: LastTimesThatRan :many
 SELECT (t.ord)::int4 AS ord, f.fire_at
   FROM (SELECT unnest($1::int8[]) AS schedule, unnest($2::timestamptz[]) AS fire_at, generate_subscripts($1::int8[], 1) AS ord) t
@@ -1554,4 +1543,36 @@ type WakeScheduleParams struct {
 func (q *Queries) WakeSchedule(ctx context.Context, arg WakeScheduleParams) error {
 	_, err := q.db.Exec(ctx, wakeSchedule, arg.Now, arg.ID)
 	return err
+}
+
+const workOfSchedules = `-- name: WorkOfSchedules :many
+SELECT s.name, s.work FROM schedules s WHERE s.name = ANY($1::text[])
+UNION ALL
+SELECT r.name, r.work FROM removed_schedules r WHERE r.name = ANY($1::text[]) AND NOT EXISTS (SELECT FROM schedules s WHERE s.name = r.name)
+`
+
+type WorkOfSchedulesRow struct {
+	Name string
+	Work []byte
+}
+
+// A removed schedule counts unless another one has its name.
+func (q *Queries) WorkOfSchedules(ctx context.Context, names []string) ([]WorkOfSchedulesRow, error) {
+	rows, err := q.db.Query(ctx, workOfSchedules, names)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []WorkOfSchedulesRow
+	for rows.Next() {
+		var i WorkOfSchedulesRow
+		if err := rows.Scan(&i.Name, &i.Work); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -363,4 +364,56 @@ func TestRestartForReadingOnly(t *testing.T) {
 	defer stop(e)
 	p.sees("Live", "read-only", "card.charge")
 	p.until(found + `("Cancel").length === 0`)
+}
+
+// A team with a scope sees its own work, and the page says why it shows no more.
+func TestPageOfATeam(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "tokens")
+	var lines []byte
+	secrets := map[string]string{}
+	for name, text := range map[string]string{"ops": "", "shop": "queues=shop", "acme": "tenant=acme"} {
+		scope, err := access.ParseScope(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		secret, line, err := access.Token{Name: name, Role: access.Operator, Scope: scope}.Issue()
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines = append(lines, line+"\n"...)
+		secrets[name] = secret
+	}
+	if err := os.WriteFile(file, lines, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := newSite(t, func(c *engine.Config) { c.Tokens = file })
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Token: secrets["ops"]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	for _, queue := range []string{"shop", "billing"} {
+		if _, err := client.Submit(t.Context(), heddle.NewKind[int, int](queue+"-mail").Job(1, heddle.JobOptions{Queue: queue, Tenant: "acme"})); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	p := open(t, s.url, "/", wide)
+	p.logsIn(secrets["shop"])
+	p.sees("Queue shop has no worker", "queues=shop")
+	for path, want := range map[string]string{"/": "Longest waits", "/jobs": "shop-mail", "/queues": "shop", "/audit": "needs a token without a scope"} {
+		p.visit(path)
+		p.sees(want)
+		if text := ask[string](p, `document.body.innerText`); strings.Contains(text, "billing") {
+			t.Errorf("%s shows the work of another team: %s", path, text)
+		}
+	}
+	p.visit("/login")
+	p.logsIn(secrets["acme"])
+	p.sees("tenant=acme")
+	p.visit("/")
+	p.sees("Not allowed", "acme is limited to tenant=acme, so it cannot see the overview")
+	p.visit("/jobs")
+	p.sees("shop-mail", "billing-mail")
 }

@@ -220,8 +220,8 @@ func TestStoredDefaultsKeepToScopes(t *testing.T) {
 	holder := web.submit(gatedWorkflow(keyed))
 	web.submit(workflowOfJobs(keyed, bareDebit.Job("deferred")))
 
-	web.refuses(heddle.ErrDenied, web.c.PutKind(web.ctx, bareDebit))
 	ops.putDebitAndRental(heddle.JobOptions{Queue: "payments", Tenant: "house"})
+	web.refuses(heddle.ErrDenied, web.c.PutKind(web.ctx, bareDebit))
 	web.refuses(heddle.ErrDenied, web.c.DeleteKind(web.ctx, "debit"))
 	web.refuses(heddle.ErrDenied, onlyError(web.c.Submit(web.ctx, bareDebit.Job(""))))
 	web.refuses(heddle.ErrDenied, onlyError(web.c.Submit(web.ctx, workflowOfJobs(heddle.WorkflowOptions{}, bareRental.Job("")))))

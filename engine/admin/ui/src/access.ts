@@ -2,7 +2,7 @@
 // page only leaves out what would be refused.
 import { computed, effect, signal } from "@preact/signals";
 import type { AccessServiceWhoAmIResponse } from "./gen/api.ts";
-import { connection, startLive, stopLive } from "./live.ts";
+import { connection, forgetLive, startLive, stopLive } from "./live.ts";
 import { call, explain, onUnauthenticated } from "./rpc.ts";
 
 export const me = signal<AccessServiceWhoAmIResponse | undefined>(undefined);
@@ -35,6 +35,7 @@ export async function whoAmI(): Promise<void> {
 }
 
 function settle(who: AccessServiceWhoAmIResponse): void {
+  if (me.peek()?.scope !== who.scope) forgetLive();
   me.value = who;
   if (who.loginRequired) stopLive();
   else startLive();

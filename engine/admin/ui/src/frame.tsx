@@ -157,6 +157,7 @@ function Foot(): JSX.Element {
           <button type="button" class="quiet small" aria-label="Log out" title="Log out" onClick={() => void logout().catch((e) => toast(explain(e), "error"))}><Icon name="out" /></button>
         ) : null}
       </div>
+      {who?.scope ? <div class="muted clip" title={`You see only the work in this scope: ${who.scope}`}>{who.scope}</div> : null}
       {h?.node ? <div class="muted clip" title={`node ${h.node}, version ${h.version ?? ""}`}>{h.node} · {h.version || "unversioned"}</div> : null}
       <div class="themes" role="radiogroup" aria-label="Theme">
         {themes.map(([name, icon]) => (
@@ -211,6 +212,7 @@ function Liveness(): JSX.Element {
     polling: `Polling${old}`,
     connecting: "Connecting",
     reconnecting: ms === undefined ? "No connection" : `Reconnecting, ${age(ms)} old`,
+    refused: "Not allowed",
     paused: ms === undefined ? "Paused" : `Paused, ${age(ms)} old`,
     off: "Not connected",
   };
@@ -230,7 +232,9 @@ function Warnings(): JSX.Element | null {
   const h = health.value;
   void now.value; // counts the age
   const texts: string[] = [];
-  if (connection.value === "reconnecting" && heardAt.value !== 0 && Date.now() - heardAt.value > 3000) {
+  if (connection.value === "refused") {
+    texts.push(`No live data: ${connectionError.value}.`);
+  } else if (connection.value === "reconnecting" && heardAt.value !== 0 && Date.now() - heardAt.value > 3000) {
     texts.push(`No live data: ${connectionError.value || "no answer"}. The data on this page is ${age(Date.now() - heardAt.value)} old.`);
   } else {
     if (h && !h.leader) texts.push("The cluster has no leader: no new jobs start until a majority of the nodes has elected one. Running jobs continue.");
@@ -241,7 +245,7 @@ function Warnings(): JSX.Element | null {
   if (texts.length === 0) return null;
   return (
     <div class="warnings" role="status">
-      {texts.map((t, i) => <p key={i} class="row"><Icon name="warning" /><span class="grow">{t}</span>{i === 0 && (h?.trouble || !h?.leader) ? <a href={href("/cluster")}>Cluster</a> : null}</p>)}
+      {texts.map((t, i) => <p key={i} class="row"><Icon name="warning" /><span class="grow">{t}</span>{i === 0 && connection.value !== "refused" && (h?.trouble || !h?.leader) ? <a href={href("/cluster")}>Cluster</a> : null}</p>)}
     </div>
   );
 }

@@ -9,7 +9,7 @@ import type { CardCounts, Health, Overview, Sight, Totals, View, Workflow } from
 import { base, call, explain, isAbort, RpcError, stream } from "./rpc.ts";
 
 /** How the page hears of changes. */
-export type Connection = "connecting" | "live" | "polling" | "reconnecting" | "paused" | "off";
+export type Connection = "connecting" | "live" | "polling" | "reconnecting" | "refused" | "paused" | "off";
 
 export const connection = signal<Connection>("off");
 /** Date.now() of the last message; 0 before the first. */
@@ -44,6 +44,9 @@ export const paused = signal(false);
 /** Counts up when everything shown shall be read again ("r"). */
 export const refreshes = signal(0);
 
+/** How many milliseconds the page waits before it asks again for what it was refused. The token may have got more rights by then. */
+const REFUSED_PAUSE = 10_000;
+
 const wanted = signal<View>({});
 const enabled = signal(false);
 const visible = signal(true);
@@ -77,6 +80,13 @@ export function startLive(): void {
 
 export function stopLive(): void {
   enabled.value = false;
+}
+
+/** Forgets the numbers of another scope, and starts over. */
+export function forgetLive(): void {
+  stopLive();
+  totals.value = undefined;
+  overview.value = undefined;
 }
 
 /** Wires the stream to the tab. Call it once. */
@@ -115,6 +125,12 @@ async function follow(stop: AbortSignal): Promise<void> {
       const lost = wanted.peek().workflowId;
       if (lost && missing.peek() !== lost && e instanceof RpcError && (e.code === "not_found" || e.code === "invalid_argument")) {
         missing.value = lost;
+        continue;
+      }
+      if (e instanceof RpcError && e.code === "permission_denied") {
+        connectionError.value = explain(e);
+        connection.value = "refused";
+        await sleep(REFUSED_PAUSE, stop);
         continue;
       }
       mute += heardAt.peek() === before && !(e instanceof RpcError && e.code === "offline") ? 1 : 0;

@@ -738,8 +738,11 @@ type JobFilter struct {
 	OpenAt *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=open_at,json=openAt,proto3" json:"open_at,omitempty"`
 	// Only open flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Only the engine sets this, in a stored operation: the scope of the caller that
+	// has started it. An engine that does not know it refuses the filter.
+	StoredScope   string `protobuf:"bytes,70,opt,name=stored_scope,json=storedScope,proto3" json:"stored_scope,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobFilter) Reset() {
@@ -980,6 +983,13 @@ func (x *JobFilter) GetMailboxFilling() bool {
 		return x.MailboxFilling
 	}
 	return false
+}
+
+func (x *JobFilter) GetStoredScope() string {
+	if x != nil {
+		return x.StoredScope
+	}
+	return ""
 }
 
 type JobServiceGroupsRequest struct {
@@ -2062,7 +2072,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x06by_due\x18\t \x01(\bR\x05byDueB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\xff\t\n" +
+	"\f_workflow_id\"\xa2\n" +
+	"\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2100,7 +2111,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\aundoing\x18\x1b \x01(\bH\x11R\aundoing\x88\x01\x01\x12\x17\n" +
 	"\acut_off\x18\x1c \x01(\bR\x06cutOff\x123\n" +
 	"\aopen_at\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x06openAt\x12'\n" +
-	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFillingB\a\n" +
+	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFilling\x12!\n" +
+	"\fstored_scope\x18F \x01(\tR\vstoredScopeB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_idB\b\n" +

@@ -35,6 +35,11 @@ export interface AccessServiceWhoAmIResponse {
   ssoUrl?: string;
   /** The engine has single sign-on, and no token file. */
   ssoOnly?: boolean;
+  /**
+   * The queues and the tenant to which the caller is limited, such as
+   * "queues=shop,shop-*". Empty if it has no scope.
+   */
+  scope?: string;
 }
 
 export interface AccessServiceLoginRequest {
@@ -836,6 +841,11 @@ export interface JobFilter {
   openAt?: Timestamp;
   /** Only open flows whose mailbox is filling up. */
   mailboxFilling?: boolean;
+  /**
+   * Only the engine sets this, in a stored operation: the scope of the caller that
+   * has started it. An engine that does not know it refuses the filter.
+   */
+  storedScope?: string;
 }
 
 export interface JobServiceGroupsRequest {

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
+import { me } from "../access.ts";
 import { Chart, Sparkline } from "../components/chart.tsx";
 import { useHold } from "../components/hold.ts";
 import { Icon } from "../components/icon.tsx";
@@ -32,7 +33,9 @@ export function OverviewPage(): JSX.Element {
     return (
       <>
         <h1>Overview</h1>
-        <p class="loading" role="status">{connection.value === "paused" ? "Live data is paused." : "Loading…"}</p>
+        {connection.value === "refused"
+          ? <p class="muted">You are not allowed to see the overview.</p>
+          : <p class="loading" role="status">{connection.value === "paused" ? "Live data is paused." : "Loading…"}</p>}
       </>
     );
   }
@@ -94,7 +97,9 @@ const spans = [["", "10 minutes"], ["hour", "Hour"], ["day", "Day"], ["week", "W
 const lengths: Record<string, number> = { hour: 36e5, day: 864e5, week: 6048e5, month: 30 * 864e5 };
 
 function Throughput({ o }: { o: Overview }): JSX.Element {
-  const span = param("span");
+  // The leader counts the seconds only for all queues together.
+  const scoped = Boolean(me.value?.scope);
+  const span = param("span") || (scoped ? "hour" : "");
   const [from, to] = [Number(param("from")), Number(param("to"))];
   const chosen = from > 0 && to > from;
   return (
@@ -103,7 +108,7 @@ function Throughput({ o }: { o: Overview }): JSX.Element {
         <h2 id="throughput">Throughput</h2>
         <a href={href("/kinds")}>Which kind got slower</a>
         <span class="segments" role="group" aria-label="Time shown">
-          {spans.map(([value, label]) => (
+          {spans.slice(scoped ? 1 : 0).map(([value, label]) => (
             <a key={value} href={withQuery({ span: value, from: null, to: null })} aria-current={!chosen && value === span ? "true" : undefined}>{label}</a>
           ))}
         </span>
