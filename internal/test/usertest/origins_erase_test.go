@@ -1,9 +1,12 @@
 package usertest
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -113,7 +116,7 @@ func (e *eraser) erase(filter *heddlev1.JobFilter) {
 	}
 }
 
-// The runs of another team are not named, even if the caller's own run has started them.
+// The runs of another team are not named, even if the caller's own run has started them. Nor does a tag reach its workflows.
 func TestStartedRunsKeepToTheScope(t *testing.T) {
 	t.Parallel()
 	as, secrets := openForTokens(t, access.Token{Name: "ops", Role: access.Operator},
@@ -140,5 +143,31 @@ func TestStartedRunsKeepToTheScope(t *testing.T) {
 		if got := plan.GetStartedRuns().GetRuns(); len(got) != want {
 			t.Errorf("%s is told of %v, want %d runs", name, got, want)
 		}
+	}
+
+	taggedIn := func(queue string) *heddle.Run {
+		wf := heddle.NewWorkflow("welcome", heddle.WorkflowOptions{Tags: []string{"ada"}})
+		wf.Add(orderEffect.Job(customerOrder{}, heddle.JobOptions{Queue: queue, Delay: time.Hour}))
+		return ops.submit(wf)
+	}
+	own := taggedIn("team")
+	foreign := taggedIn("other")
+	asTeam := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			req.Header().Set("Authorization", "Bearer "+secrets["team"])
+			return next(ctx, req)
+		}
+	})
+	team := &eraser{place: ops, operations: heddlev1connect.NewOperationServiceClient(http.DefaultClient, ops.addr, connect.WithInterceptors(asTeam))}
+	byTag := &heddlev1.JobFilter{Tag: proto.String("ada")}
+	if counted := team.count(heddlev1.Action_ACTION_CANCEL, byTag).GetTaggedWorkflows(); counted != 1 {
+		t.Errorf("the team is told of %d tagged workflows, but has 1", counted)
+	}
+	team.erase(byTag)
+	if _, err := own.Get(ops.ctx); !errors.Is(err, heddle.ErrNotFound) {
+		t.Errorf("the team's own workflow is not gone: %v", err)
+	}
+	if status := must(foreign.Get(ops.ctx)); status.Outcome() != 0 {
+		t.Errorf("the workflow of the other team has ended: %v", status.Outcome())
 	}
 }
