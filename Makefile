@@ -115,14 +115,14 @@ verify: tools node-modules ## check the API against the releases, that generated
 	cd proto && $(BIN)/buf lint
 	sh tools/verify.sh $(BIN)
 
-SHORT = job0,job4,job10,flow0,flow4,flow10,graph4
-LONG = row100,row1500,replies100,replies1500,wide1000,agent200
+SHORT = job0,job4,flow0,flow4,graph4,messages
+LONG = row100,replies100,wide1000,agent200
 
 bench: ## Heddle beside River, DBOS and Temporal (its last part needs the command temporal)
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4,messages -seconds 2 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4 -seconds 2 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -seconds 1 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded-resident,dbos -w messages -seconds 2 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -away 2ms -seconds 1 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle,heddle-resident -w call100,call9000,call100-open,call9000-open -runs 3 -json
 	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
 
