@@ -38,10 +38,10 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-func (m *team) clientOf(token string) *heddle.Client {
-	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{m.url}, Token: token})
-	noError(m.t, err)
-	m.t.Cleanup(c.Close)
+func (h holder) clientOf(token string) *heddle.Client {
+	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{h.url}, Token: token})
+	noError(h.t, err)
+	h.t.Cleanup(c.Close)
 	return c
 }
 
@@ -52,7 +52,7 @@ func (m *team) sees(method, request string, texts ...string) {
 		text = strings.ReplaceAll(text, "TEAM", m.team)
 		await.Until(m.t, fmt.Sprintf("%s shows %s to %s", method, text, m.name), func() bool {
 			got := m.call(method, "%s", strings.ReplaceAll(request, "TEAM", m.team))
-			if strings.Contains(got, `"code"`) {
+			if strings.HasPrefix(got, `{"code"`) || strings.HasPrefix(got, `{"error"`) { // the second is from a stream
 				m.t.Fatalf("%s of %s: %s", method, request, got)
 			}
 			return strings.Contains(got, text)
@@ -137,9 +137,10 @@ func (m *team) state() string {
 		m.call("ScheduleService/Get", `{"name": "%s-nightly"}`, m.team) + m.call("OperationService/List", `{}`)
 }
 
-// seesNothingOf calls every method that the team may call, with requests that name nothing or ask for everything.
-func (m *team) seesNothingOf(other *team) {
-	scope, _ := access.ParseScope("queues=" + m.team)
+// seesNothingOf calls every method that a viewer with the holder's scope may call, with requests that name nothing or ask for everything.
+func (h holder) seesNothingOf(other *team) {
+	scope, err := access.ParseScope(fieldOf(h.call("AccessService/WhoAmI", `{}`), "scope"))
+	noError(h.t, err)
 	for path, admitted := range api.MethodsFor(access.Caller{Role: access.Viewer, Scope: scope}) {
 		method := strings.TrimPrefix(path, "/heddle.v1.")
 		requests := map[string][]string{
@@ -154,14 +155,35 @@ func (m *team) seesNothingOf(other *team) {
 			if !admitted {
 				continue
 			}
-			got := m.call(method, "%s", request)
+			got := h.call(method, "%s", request)
+			if code := fieldOf(got, "code"); code != "" && code != expectedRefusal(method, request, scope) {
+				h.t.Errorf("%s of %s by %s: %s", method, request, h.name, got)
+			}
 			for _, secret := range []string{other.team, other.failed, other.cart, other.question, other.operation} {
 				if strings.Contains(got, secret) {
-					m.t.Errorf("%s of %s shows %s the work of %s: %s", method, request, m.name, other.team, got)
+					h.t.Errorf("%s of %s shows %s the work of %s: %s", method, request, h.name, other.team, got)
 				}
 			}
 		}
 	}
+}
+
+// expectedRefusal returns the only code with which a request of seesNothingOf may fail, or "" if it has to succeed.
+func expectedRefusal(method, request string, scope access.Scope) string {
+	isList := strings.HasSuffix(method, "/List")
+	switch {
+	case method == "AccessService/Login":
+		return "unauthenticated"
+	case method == "ApprovalService/Open", method == "ApprovalService/Answer":
+		return "not_found"
+	case method == "ClusterService/Status":
+		return "permission_denied"
+	case request == `{}` && !isList: // the method needs to know what it is about
+		return "invalid_argument"
+	case scope.Tenant() != "" && strings.Contains(request, "overview"):
+		return "permission_denied"
+	}
+	return ""
 }
 
 // changesNothingOf names the things of another team in all requests that are not about a run. walkMethods tries the others.
@@ -210,14 +232,15 @@ func (m *team) operate(action, want string) {
 func TestATeamGetsThroughADay(t *testing.T) {
 	t.Parallel()
 	c := &teams{file: filepath.Join(t.TempDir(), "tokens")}
-	tokens := []string{"both operator queues=shop,rival", "legacy operator"}
+	tokens := []string{"both operator queues=shop,rival", "legacy operator", "acme viewer tenant=acme"}
 	for _, name := range []string{"shop", "rival"} {
 		for _, token := range []string{"operator operator", "worker worker", "web submitter expires=" + time.Now().UTC().Add(time.Hour).Format(time.RFC3339)} {
 			tokens = append(tokens, fmt.Sprintf("%[1]s-%[2]s queues=%[1]s,%[1]s-*", name, token))
 		}
 	}
 	c.writeTokens(t, tokens...)
-	config := testConfig(t, pgtest.DSN(t))
+	dsn := pgtest.DSN(t)
+	config := testConfig(t, dsn)
 	config.Tokens = c.file
 	url := "http://" + startEngine(t, config).Addr()
 	await.Until(t, "the engine takes the work of teams", func() bool {
@@ -230,6 +253,11 @@ func TestATeamGetsThroughADay(t *testing.T) {
 	shop.seesNothingOf(rival)
 	rival.seesNothingOf(shop)
 	shop.changesNothingOf(rival)
+	acme := holder{t, url, "acme"}
+	ofTenant := holder{t, url, "legacy"}.submits(isCreated, `"job": {"kind": "k", "queue": "common", "tenant": "acme"}`)
+	acme.gets(ofTenant, "JobService/List", `{}`)
+	acme.seesNothingOf(shop)
+	acme.seesNothingOf(rival)
 
 	shop.isDown.Store(false)
 	repair, err := shop.client.RetryJobs(t.Context(), heddle.JobFilter{Error: "down"})
@@ -241,6 +269,14 @@ func TestATeamGetsThroughADay(t *testing.T) {
 	if after := rival.state(); after != before {
 		t.Errorf("the other team had\n%s\nand now has\n%s", before, after)
 	}
+
+	shop.cannotCaptureSchedules()
+	shop.erasesOnlyOwnRecords(rival)
+	shop.learnsNoKeysOf(rival)
+	shop.learnsNoCauseOfClosings()
+	shop.operatesByIDsInScope(rival, dsn)
+	shop.cancelsTaggedWorkflowsInScope(rival)
+	shop.operatesByNoPattern()
 
 	// A run with jobs of both teams is neither's to change.
 	both := holder{t, url, "both"}
@@ -288,11 +324,15 @@ func (c *teams) testRoleChange(t *testing.T, url string) {
 		fieldOf(legacy.gets(isCreated, "WorkflowService/SubmitStream", `{"header": {}}`+"\n"+`{"last": true, "chunk": {"nodes": [{`+work+`}]}}`), "id"),
 		fieldOf(legacy.gets("started", "WorkflowService/Post", `{"signal": "s", "start": {"unique": "cart-7", `+work+`}}`), "workflowId"),
 	}
+	startedByFlow := legacy.runsFlowThatStartsRuns()
 	c.writeTokens(t, "legacy submitter", "shop-web submitter queues=shop", "shop-worker worker queues=shop,shop-*", "rival-worker worker queues=rival,rival-*")
 	await.Until(t, "the role has changed", func() bool { return strings.Contains(legacy.call("AccessService/WhoAmI", `{}`), "SUBMITTER") })
 	for _, run := range runs {
 		legacy.gets(`"state"`, "WorkflowService/Wait", `{"workflowId": %q, "timeout": "0.001s"}`, run)
 		other.gets(isDenied, "WorkflowService/Wait", `{"workflowId": %q, "timeout": "0.001s"}`, run)
+	}
+	for _, run := range startedByFlow {
+		legacy.gets("legacy does not own", "WorkflowService/Wait", `{"workflowId": %q, "timeout": "0.001s"}`, run)
 	}
 	legacy.gets(`"posted":true`, "WorkflowService/Post", `{"unique": "cart-7", "signal": "s"}`)
 }

@@ -40,7 +40,7 @@ func testNewJobsStayInScope(t *testing.T, url string) {
 		response := send("acme-web", `{"kind": "k"}`, "true")
 		id := fieldOf(response, "id") + fieldOf(response, "workflowId")
 		holder{t, url, "acme-web"}.gets(`"tenant":"acme"`, "JobService/Get", `{"id": %q}`, id)
-		holder{t, url, "web"}.gets("web has not submitted run", "JobService/Get", `{"id": %q}`, id)
+		holder{t, url, "web"}.gets("web does not own run", "JobService/Get", `{"id": %q}`, id)
 		holder{t, url, "admin"}.gets("acme-web", "AuditService/List", `{"types": ["submission"], "action": "submit", "workflowId": %q}`, id)
 	}
 }

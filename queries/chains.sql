@@ -132,7 +132,7 @@ SELECT j.workflow_id FROM (SELECT unnest(@ids::uuid[]) AS id) r
 
 -- name: FinishedOperationsWith :many
 -- Those whose request contains one of some words.
-SELECT o.id, o.request FROM operations o
+SELECT o.id, o.author, o.request FROM operations o
  WHERE o.finished_at IS NOT NULL AND EXISTS (SELECT FROM (SELECT unnest(@words::bytea[]) AS word) w WHERE position(w.word IN o.request) > 0)
  ORDER BY o.id FOR UPDATE;
 

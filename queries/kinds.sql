@@ -15,3 +15,9 @@ SELECT defaults FROM kinds WHERE kind = @kind FOR UPDATE;
 
 -- name: DeleteKind :execrows
 DELETE FROM kinds WHERE kind = @kind;
+
+-- name: WorkOfSchedulesWith :many
+-- The work of those that contain a text. A removed schedule counts, since it may be restored.
+SELECT s.work FROM schedules s WHERE position(@word::bytea IN s.work) > 0
+UNION ALL
+SELECT r.work FROM removed_schedules r WHERE position(@word::bytea IN r.work) > 0;

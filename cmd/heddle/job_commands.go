@@ -139,7 +139,7 @@ func (p *program) delete() *cobra.Command {
 				shared, err := keyHadOtherRuns(ctx, c.e, w)
 				switch {
 				case isDenied(err):
-					pl.warnings = append(pl.warnings, "any other runs that have had that key stay; finding them needs a token without a scope")
+					pl.warnings = append(pl.warnings, "any other runs that have had that key stay; this token may not list them")
 				case err != nil:
 					return err
 				case shared:

@@ -70,7 +70,7 @@ func (g reachGuard) checkSearch(ctx context.Context, required permission, reques
 	refusals, err := g.refusalsOfRuns(ctx, required, runs)
 	_, keepsToScope := request.(interface{ GetSelection() *heddlev1.Selection })
 	for _, i := range refusals.indexes() {
-		if !keepsToScope || !errors.Is(refusals[i], model.ErrNotFound) { // an operation passes over what has been deleted
+		if !keepsToScope || !errors.Is(refusals[i], model.ErrNotFound) { // an operation passes over what has been deleted, and checks the scope again
 			return refusals[i]
 		}
 	}

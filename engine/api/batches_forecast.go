@@ -29,7 +29,7 @@ type Backlogs interface {
 	// Due counts the due jobs of all workflows by the resources that they use. The result may be a
 	// moment old. Callers share it, and must not change it.
 	Due(ctx context.Context) (*forecast.Due, error)
-	// Closings returns the resources that are closed, and why.
+	// Closings returns the resources that are closed, and why, unless the caller is restricted.
 	Closings(ctx context.Context) ([]model.Closing, error)
 	// Describe returns the limits and the current use of the named resources. It may return ErrNotLeader.
 	Describe(ctx context.Context, names []string) ([]dispatch.Resource, error)

@@ -129,7 +129,7 @@ func (s *jobService) explainLimits(ctx context.Context, id uid.Job, job *heddlev
 		return err
 	}
 	seesOtherJobs := !access.From(ctx).IsRestricted()
-	causes := readClosingCauses(ctx, s.backlogs, seesOtherJobs && anyClosed(blocking))
+	causes := readClosingCauses(ctx, s.backlogs, anyClosed(blocking))
 	for _, limited := range blocking {
 		addReason(res, "limit", "%s", causes.explainResource(limited, time.Now()))
 		if !seesOtherJobs {

@@ -2,11 +2,13 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -116,10 +118,15 @@ func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev
 }
 
 // hideForeignRuns removes the runs that times have joined by a unique key, if they are out of the caller's reach.
+// A restricted caller does not learn either which run has made a time fail by holding its key.
 func (s *scheduleService) hideForeignRuns(ctx context.Context, fires []*heddlev1.Fire) error {
+	if restrictionOf(ctx) == nil {
+		return nil
+	}
 	var joined []*heddlev1.Fire
 	var runs []uid.Workflow
 	for _, fire := range fires {
+		fire.Reason = model.WithoutKeyHolder(fire.GetReason())
 		if run, err := wire.WorkflowID("workflow_id", fire.GetWorkflowId()); err == nil && fire.GetFate() == heddlev1.Fate_FATE_JOINED {
 			joined = append(joined, fire)
 			runs = append(runs, run)
@@ -158,14 +165,25 @@ func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
+	by := restrictionOf(ctx)
+	isForeign, err := s.reach.foreignIDs(ctx, by, &heddlev1.Submission{Id: id.String()})
+	if err != nil {
+		return nil, err
+	}
+	if isForeign[id] {
+		return nil, by.DenyRun(id)
+	}
 	run, err := s.schedules.Trigger(ctx, req.Msg.GetName(), id)
+	if by != nil && errors.Is(err, model.ErrKeyTaken) { // the error names the holder, which may be out of the caller's reach
+		return nil, fmt.Errorf("%w: another run holds the unique key of schedule %q; trigger it again when that run has ended", model.ErrKeyTaken, req.Msg.GetName())
+	}
 	if err != nil {
 		return nil, err
 	}
 	if run != id {
 		refusals, err := s.reach.refusalsOfRuns(ctx, forViewers, []uid.Workflow{run})
 		if len(refusals) > 0 {
-			err = restrictionOf(ctx).Deny(fmt.Sprintf("the run that holds the unique key of schedule %q", req.Msg.GetName()))
+			err = by.Deny(fmt.Sprintf("the run that holds the unique key of schedule %q", req.Msg.GetName()))
 		}
 		if err != nil {
 			return nil, err

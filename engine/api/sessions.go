@@ -15,7 +15,8 @@ import (
 type Sessions interface {
 	// Sessions returns the open sessions, sorted by id, each with some of its running jobs. If only
 	// is not 0, it returns just the session with that id, with all of its running jobs. A caller with a
-	// scope gets only the sessions that poll one of its queues, and nothing about their other queues.
+	// scope gets only the sessions that poll one of its queues, without their other queues and the jobs
+	// of those. The kinds, the slots and the number of running jobs are those of the whole worker.
 	Sessions(ctx context.Context, only uint64) ([]*heddlev1.Session, error)
 }
 

@@ -7,7 +7,7 @@ type Closing struct {
 	Resource     string
 	Since, Until time.Time
 	// Cause names the person who has closed the resource, or has the error with which it turned a job away. It is
-	// empty if that is no longer known.
+	// empty if that is no longer known, or if the caller is restricted.
 	Cause    string
 	ByPerson bool // a person has closed it, and not a job's report
 	// Refusal is the error of the last attempt that the resource has turned away, if that job is still waiting.

@@ -11,6 +11,7 @@ import (
 type Operation struct {
 	ID            uid.Workflow
 	Author        string
+	HasScope      bool // its author had a scope at the start
 	StopRequested bool // somebody has asked to stop it
 	Request       *heddlev1.OperationServiceStartRequest
 	// StartedAt is when the operation was started. It leaves alone the jobs that have only begun to match since.

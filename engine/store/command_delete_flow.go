@@ -45,7 +45,8 @@ func (s *Store) DeleteRuns(ctx context.Context, id uid.Workflow) (removed []uid.
 			return model.ErrNotFound
 		}
 		if len(keys) > 0 {
-			if err := eraseSearchWords(ctx, q, &heddlev1.JobFilter{Unique: &keys[0].Key}); err != nil {
+			caller := access.From(ctx)
+			if err := eraseSearchWords(ctx, q, &heddlev1.JobFilter{Unique: &keys[0].Key}, caller.Name, !caller.Scope.IsZero()); err != nil {
 				return err
 			}
 		}

@@ -216,7 +216,7 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 	case post.Start != nil && !keyIsHeld:
 		return model.ErrNotStarted
 	case post.Start != nil && row.Work() != post.Start.Unique.Work:
-		return fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, run, row.Work(), post.Key)
+		return model.KeyHeldBy(run, row.Work(), post.Key)
 	case post.Key != "" && !keyIsHeld:
 		return fmt.Errorf("%w: no run holds the unique key %q", model.ErrNotFound, post.Key)
 	case post.To.Node == 0 && isPlainGraph:

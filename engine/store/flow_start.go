@@ -31,6 +31,9 @@ func (s *Store) Start(ctx context.Context, reign model.Reign, posts []model.Post
 			keyIsStarted[posts[i].Key] = true
 			start := *posts[i].Start
 			start.Author = posts[i].By
+			if posts[i].OutboxRow == 0 { // an unrestricted worker runs the flows of all teams, and must not own what they start
+				start.Owner = s.ownerOf(start.By, start.Author)
+			}
 			submissions = append(submissions, start)
 			postIndexes = append(postIndexes, i)
 		}

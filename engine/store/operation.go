@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -18,8 +19,6 @@ import (
 type Selector interface {
 	// Freeze returns a selection in the form in which it is stored. If empty is true, it can select no job.
 	Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen *heddlev1.Selection, empty bool, err error)
-	// WithStoredScope returns a frozen selection with the scope of the caller in it.
-	WithStoredScope(ctx context.Context, frozen *heddlev1.Selection) *heddlev1.Selection
 	// CountSelected counts the jobs that an operation will look at. If more is true, it has stopped counting early.
 	CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error)
 }
@@ -37,8 +36,8 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 		return fail(err)
 	}
 	stored := proto.CloneOf(req)
-	stored.Selection = selector.WithStoredScope(ctx, frozen)
-	body, err := proto.MarshalOptions{Deterministic: true}.Marshal(stored)
+	stored.Selection = frozen
+	body, err := tables.EncodeOperationRequest(stored, access.From(ctx).Scope.String())
 	if err != nil {
 		return fail(err)
 	}

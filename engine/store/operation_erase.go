@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -41,12 +42,12 @@ func eraseWordsOfDelete(ctx context.Context, q *db.Queries, op *model.Operation)
 	if err != nil || len(records) == 0 || records[0].Failed > 0 {
 		return err
 	}
-	return eraseSearchWords(ctx, q, words)
+	return eraseSearchWords(ctx, q, words, op.Author, op.HasScope)
 }
 
 // eraseSearchWords erases the words of a filter in the records of all finished operations. It also erases the messages
-// that those operations have posted.
-func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFilter) error {
+// that those operations have posted. If the author of the delete has a scope, the records of other authors stay as they are.
+func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFilter, author string, hasScope bool) error {
 	var encoded [][]byte
 	for _, word := range personalWords(words) {
 		if word != nil {
@@ -61,14 +62,17 @@ func eraseSearchWords(ctx context.Context, q *db.Queries, words *heddlev1.JobFil
 		return err
 	}
 	for _, row := range rows {
-		req := &heddlev1.OperationServiceStartRequest{}
-		if err := proto.Unmarshal(row.Request, req); err != nil {
+		if hasScope && row.Author != author {
+			continue
+		}
+		req, scope, err := tables.DecodeOperationRequest(row.Request)
+		if err != nil {
 			return fmt.Errorf("operation %s: request: %w", row.ID, err)
 		}
 		if !eraseWordsInRequest(req, words) {
 			continue
 		}
-		body, err := proto.Marshal(req)
+		body, err := tables.EncodeOperationRequest(req, scope)
 		if err != nil {
 			return err
 		}
@@ -101,13 +105,13 @@ func (s *Store) ErasePostedValue(ctx context.Context, id uid.Workflow) error {
 	if err != nil || len(records) == 0 || !records[0].FinishedAt.Valid {
 		return err
 	}
-	req := &heddlev1.OperationServiceStartRequest{}
-	if err := proto.Unmarshal(records[0].Request, req); err != nil {
+	req, scope, err := tables.DecodeOperationRequest(records[0].Request)
+	if err != nil {
 		return fmt.Errorf("operation %s: request: %w", id, err)
 	}
 	req.ValueJson = erasedWord
 	req.Headers = nil
-	body, err := proto.Marshal(req)
+	body, err := tables.EncodeOperationRequest(req, scope)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 	p.RoutesEdition = edition
 	p.Unique = sub.Unique
 	p.By = sub.By
-	p.Owner = cmp.Or(sub.Owner, s.ownerOf(sub.By, sub.Author))
+	p.Owner = cmp.Or(sub.Owner, s.ownerOf(sub.By, "")) // not its author, which may only have run the flow that starts it
 	p.Author = sub.Author
 	return p, nil
 }

@@ -149,7 +149,7 @@ func resolveConflict(plan *create.Plan, holder *db.KeyHoldersRow) (joined uid.Wo
 	case holder.WorkflowID == plan.Unique.SubmittingRun: // the plan is its successor
 		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	case holder.Work != plan.Unique.Work, plan.Unique.Conflict == heddlev1.OnConflict_ON_CONFLICT_REFUSE:
-		plan.Result = model.Submitted{ID: plan.ID, Err: fmt.Errorf("%w: %s (%s) holds the unique key %q", model.ErrKeyTaken, holder.WorkflowID, holder.Work, plan.Unique.Key)}
+		plan.Result = model.Submitted{ID: plan.ID, Err: model.KeyHeldBy(holder.WorkflowID, holder.Work, plan.Unique.Key)}
 	case plan.Unique.Body != nil, holder.Leaving: // the plan may have to replace the holder, or wait for its end
 		plan.Result = model.Submitted{ID: plan.ID, Err: &KeyTakenError{Holder: holder.WorkflowID}}
 	default:

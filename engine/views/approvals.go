@@ -27,7 +27,7 @@ func (v *Views) Approvals(ctx context.Context, req *heddlev1.ApprovalServiceList
 			return nil, err
 		}
 	}
-	rows, next, err := v.findApprovals(ctx, at, int(size)+1)
+	rows, next, err := v.findApprovals(ctx, at, int(size)+1, approvalsBudget)
 	if err != nil {
 		return nil, fmt.Errorf("list approvals: %w", err)
 	}
@@ -72,7 +72,7 @@ func approvalKey(r *db.OpenApprovalsRow) paging.EndKey {
 const approvalsBudget = 3 * time.Second
 
 // findApprovals returns the next open approvals after a position, and where to continue unless it has read all.
-func (v *Views) findApprovals(ctx context.Context, after paging.EndKey, size int) ([]db.OpenApprovalsRow, *paging.EndKey, error) {
+func (v *Views) findApprovals(ctx context.Context, after paging.EndKey, size int, budget time.Duration) ([]db.OpenApprovalsRow, *paging.EndKey, error) {
 	search := paging.Search[db.OpenApprovalsRow, paging.EndKey]{
 		Bound: func(context.Context, paging.EndKey, int32) (paging.EndKey, bool, error) {
 			return paging.EndKey{}, false, nil // the index has only approvals, so the search needs no chunks
@@ -83,7 +83,7 @@ func (v *Views) findApprovals(ctx context.Context, after paging.EndKey, size int
 		Position: approvalKey,
 	}
 	search = searchInScope(ctx, v, search, func(r *db.OpenApprovalsRow) uid.Workflow { return r.WorkflowID })
-	return search.Scan(ctx, after, size, time.Now().Add(approvalsBudget))
+	return search.Scan(ctx, after, size, time.Now().Add(budget))
 }
 
 // FindLink returns the approval that a link decides, and for whom the link was made. hash is the hash of the link's secret.

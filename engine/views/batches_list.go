@@ -44,7 +44,7 @@ func (v *Views) Batches(ctx context.Context, req *heddlev1.BatchServiceListReque
 			at = top
 		}
 	}
-	found, next, err := v.findBatches(ctx, req, at, floor, int(size))
+	found, next, err := v.findBatches(ctx, req, at, floor, int(size), paging.Budget)
 	if err != nil {
 		return nil, fmt.Errorf("list batches: %w", err)
 	}
@@ -66,7 +66,7 @@ func batchKey(b *db.Batch) paging.Key { return paging.Key{ID: b.WorkflowID, Node
 
 // findBatches finds the next batches between at and floor. If only running batches are asked
 // for, it scans only the running workflows.
-func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListRequest, at, floor paging.Key, size int) ([]db.Batch, *paging.Key, error) {
+func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListRequest, at, floor paging.Key, size int, budget time.Duration) ([]db.Batch, *paging.Key, error) {
 	states := tables.NewStateSet(req.GetStates())
 	search := paging.Search[db.Batch, paging.Key]{
 		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
@@ -112,7 +112,7 @@ func (v *Views) findBatches(ctx context.Context, req *heddlev1.BatchServiceListR
 		}
 	}
 	search = searchInScope(ctx, v, search, func(b *db.Batch) uid.Workflow { return b.WorkflowID })
-	return search.Scan(ctx, at, size, time.Now().Add(paging.Budget))
+	return search.Scan(ctx, at, size, time.Now().Add(budget))
 }
 
 // batchesFromRows converts the rows of a list, and adds their workflows' names, their paths and the counts of their open members.

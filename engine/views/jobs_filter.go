@@ -29,6 +29,8 @@ type jobFilter struct {
 	// Unless anyRoute is set, a job must have one of routes.
 	anyRoute bool
 	routes   []int32
+	// queuePattern is the condition on the queue, if its * stands for any text.
+	queuePattern string
 
 	workflow  *uid.Workflow // nil if jobs of any workflow match
 	node      int32         // the node of the one job that is asked for, or 0
@@ -311,6 +313,7 @@ func (f *jobFilter) narrowToRoutes(ctx context.Context, v *Views, conditions ...
 		routes, err := v.readDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Queue: c.queue, Kind: c.kind})
 		if err == nil && len(routes) == 0 && strings.HasSuffix(c.queue, "*") {
 			routes, err = v.routesOfPattern(ctx, c)
+			f.queuePattern = c.queue
 		}
 		if err != nil {
 			return fmt.Errorf("list jobs: %w", err)

@@ -69,7 +69,7 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 	}
 	var searchedBackTo time.Time
 	for _, part := range f.splitByIndex() {
-		stoppedAt, err := v.forEachWithinBudget(ctx, part, add)
+		stoppedAt, err := v.forEachWithinBudget(ctx, part, paging.Budget, add)
 		if err != nil {
 			return nil, fmt.Errorf("groups of jobs: %w", err)
 		}
@@ -108,8 +108,8 @@ func (f *jobFilter) splitByIndex() []*jobFilter {
 
 // forEachWithinBudget passes the jobs that match a filter to add, until the budget is spent. It returns
 // how far back it has searched, or zero if it has read all.
-func (v *Views) forEachWithinBudget(ctx context.Context, f *jobFilter, add func(*jobRow) error) (searchedBackTo time.Time, err error) {
-	f.deadline = time.Now().Add(paging.Budget)
+func (v *Views) forEachWithinBudget(ctx context.Context, f *jobFilter, budget time.Duration, add func(*jobRow) error) (searchedBackTo time.Time, err error) {
+	f.deadline = time.Now().Add(budget)
 	token := ""
 	for read := groupingPageSize; ; read += groupingPageSize {
 		found, err := v.findJobs(ctx, f, token, groupingPageSize)

@@ -313,7 +313,7 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 		err := v.forEachSelectedByID(ctx, op.Request.GetAction(), sel.GetIds(), add)
 		return newRuns, err
 	}
-	recent, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: sel.GetFilter()})
+	recent, err := v.newOperationFilter(ctx, sel.GetFilter())
 	if err != nil {
 		return nil, err
 	}

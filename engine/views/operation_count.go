@@ -78,6 +78,9 @@ func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, froze
 
 // countSelected counts the jobs of a selection. If check is nil, every job to which the action applies counts as changed.
 func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServiceCountRequest, sel *heddlev1.Selection, check *dryRun) (operationCounts, error) {
+	if err := v.checkNoQueuePattern(ctx, sel.GetFilter()); err != nil {
+		return operationCounts{}, err
+	}
 	action := req.GetAction()
 	until := time.Now().Add(countBudget)
 	counts := operationCounts{runs: runSet{}}
@@ -167,7 +170,7 @@ func (v *Views) forEachSelectedByID(ctx context.Context, action heddlev1.Action,
 // forEachMatching passes the jobs that match a filter to add, page by page. If it stops early,
 // at the time until or after maxOperationCount jobs, more is true.
 func (v *Views) forEachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]jobRow) error) (more bool, err error) {
-	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
+	f, err := v.newOperationFilter(ctx, filter)
 	if err != nil {
 		return false, err
 	}

@@ -133,7 +133,7 @@ func TestOperationOnNewConditions(t *testing.T) {
 		if len(op.GetSelection().GetIds()) != 0 {
 			t.Errorf("the operation names %v", op.GetSelection().GetIds())
 		}
-		if n := queryInt(t, s, `SELECT count(*) FROM operations WHERE id = $1 AND position(convert_to($2, 'UTF8') IN request) > 0`, op.GetId(), noJob); n != 1 {
+		if n := queryInt(t, s, `SELECT count(*) FROM operations WHERE id = $1 AND position(convert_to($2, 'UTF8') IN request) > 0`, op.GetId(), tables.NoJob); n != 1 {
 			t.Error("an engine that does not know the condition would take every job")
 		}
 		workOff(t, s, reign)

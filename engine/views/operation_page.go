@@ -26,7 +26,7 @@ type RunningOperation struct {
 	trialPassed bool
 	// failed counts the jobs that the operation could not change.
 	failed int64
-	// scope is that of the caller that has started the operation, if it selects by a filter.
+	// scope is that of the caller that has started the operation.
 	scope access.Scope
 }
 
@@ -46,6 +46,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 		ops[i] = &RunningOperation{Operation: model.Operation{
 			ID:            r.ID,
 			Author:        r.Author,
+			HasScope:      !scope.IsZero(),
 			StopRequested: r.Stop,
 			Request:       req,
 			StartedAt:     r.CreatedAt.Time,
@@ -92,7 +93,7 @@ func (v *Views) pageOfSelection(ctx context.Context, op *RunningOperation) (*mod
 
 // pageOfFilter returns those jobs from a token on that matched a filter when an operation started.
 func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *heddlev1.JobFilter, token string) (*model.OperationPage, error) {
-	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
+	f, err := v.newOperationFilter(ctx, filter)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -96,9 +97,31 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	}
 	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
 	if needsNewerEngine(action, f) {
-		frozen.Ids = []string{noJob}
+		frozen.Ids = []string{tables.NoJob}
 	}
 	return frozen, len(f.States) == 0, nil
+}
+
+// checkNoQueuePattern refuses the filter of an operation if a list would take its queue for a pattern, and find jobs by it.
+// The * may also belong to the name of a queue that has no jobs, and whose operation must not reach other queues.
+func (v *Views) checkNoQueuePattern(ctx context.Context, filter *heddlev1.JobFilter) error {
+	if !strings.HasSuffix(filter.GetQueue(), "*") && !strings.HasSuffix(filter.GetUses(), "*") {
+		return nil
+	}
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
+	if err != nil || f.queuePattern == "" || f.matchesNothing {
+		return err
+	}
+	return tables.Invalid("filter.queue is %q, but no queue has that name, and only lists take patterns; name one queue, or leave it out", f.queuePattern)
+}
+
+// newOperationFilter is newJobFilter for an operation, which takes the name of a queue as it is.
+func (v *Views) newOperationFilter(ctx context.Context, filter *heddlev1.JobFilter) (*jobFilter, error) {
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: filter})
+	if err == nil && f.queuePattern != "" {
+		f.matchesNothing = true
+	}
+	return f, err
 }
 
 // needsNewerEngine reports whether an older engine would misread an operation after a downgrade.
@@ -114,10 +137,6 @@ func selectsFlows(f *heddlev1.JobFilter) bool {
 	return strings.HasPrefix(f.GetKind(), flow.Prefix) || f.At != nil || f.WaitingFor != nil || f.Undoing != nil ||
 		f.StandingFrom != nil || f.StandingTo != nil || f.GetMailboxFilling() || f.Unique != nil || strings.Contains(f.GetId(), "/")
 }
-
-// noJob is an id that no job has. It is stored beside the filter of an operation that older
-// engines would misread. They look at the ids first, and so find nothing to do.
-const noJob = "00000000-0000-0000-0000-000000000000/1"
 
 // hasConditions reports whether a filter has any condition.
 func hasConditions(f *heddlev1.JobFilter) bool {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -104,16 +102,19 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	}, nil
 }
 
-// frozenRequest decodes the stored request of an operation, and the scope to which its filter is limited.
+// frozenRequest decodes the stored request of an operation, and the scope to which it is limited.
 func frozenRequest(row *db.Operation) (*heddlev1.OperationServiceStartRequest, access.Scope, error) {
-	req := &heddlev1.OperationServiceStartRequest{}
-	if err := proto.Unmarshal(row.Request, req); err != nil {
+	req, scopeText, err := tables.DecodeOperationRequest(row.Request)
+	if err != nil {
 		return nil, access.Scope{}, fmt.Errorf("operation %s: request: %w", row.ID, err)
 	}
 	if sel := req.GetSelection(); sel.GetFilter() != nil {
-		sel.Ids = nil // it can only have noJob, which is for older engines
+		sel.Ids = nil // it can only have tables.NoJob, which is for older engines
 	}
-	scope, err := takeStoredScope(req)
+	if scopeText == "" {
+		return req, access.Scope{}, nil
+	}
+	scope, err := access.ParseScope(scopeText)
 	if err != nil {
 		return nil, scope, fmt.Errorf("operation %s: scope: %w", row.ID, err)
 	}

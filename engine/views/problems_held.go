@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -120,7 +121,8 @@ func (v *Views) resourcesOfStream(ctx context.Context, s db.StreamEndsRow) ([]st
 	return append(lane.Names(), resource.Queue+route.Queue, resource.Kind+route.Kind), err
 }
 
-// Closings returns the resources that are closed, and why.
+// Closings returns the resources that are closed, and why. A restricted caller does not learn why, since the cause comes
+// from the audit, or from the error of a job that may be anybody's.
 func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	rows, err := v.readDB.LatestClosings(ctx, maxClosingsRead)
 	if err != nil || len(rows) == 0 {
@@ -131,6 +133,9 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	for i, r := range rows {
 		all[i] = model.Closing{Resource: r.Resource, Since: r.Since.Time, Until: r.Until.Time}
 		byName[r.Resource] = &all[i]
+	}
+	if access.From(ctx).IsRestricted() {
+		return all, nil
 	}
 	closers, err := v.readDB.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: maxClosingsRead})
 	if err != nil {

@@ -94,6 +94,9 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 	}
 	for _, s := range all {
 		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {
+			if !scopeOf(ctx).IsZero() {
+				p.Cause = model.WithoutKeyHolder(p.GetCause())
+			}
 			problems = append(problems, p)
 			troubled = append(troubled, s)
 		}

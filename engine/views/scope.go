@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/reach"
 	"github.com/heddle-io/heddle/engine/model"
@@ -183,30 +181,6 @@ func (v *Views) withoutSharedRuns(ctx context.Context, rows []jobRow, passOver f
 
 // whySharedRunStays is the reason that a dry run gives for what withoutSharedRuns leaves out.
 const whySharedRunStays = "its run has jobs outside your scope; ask somebody with a wider one"
-
-// WithStoredScope returns a frozen selection with the scope of the caller in it, for the leader that carries out the operation.
-// An earlier release refuses such a filter, or finds no job. The API has checked the runs of a selection by ids.
-func (v *Views) WithStoredScope(ctx context.Context, frozen *heddlev1.Selection) *heddlev1.Selection {
-	scope := scopeOf(ctx)
-	if scope.IsZero() || frozen.GetFilter() == nil {
-		return frozen
-	}
-	stored := proto.CloneOf(frozen)
-	stored.Filter.StoredScope = scope.String()
-	stored.Ids = []string{noJob}
-	return stored
-}
-
-// takeStoredScope removes from a stored request what WithStoredScope has added, and returns that scope.
-func takeStoredScope(req *heddlev1.OperationServiceStartRequest) (access.Scope, error) {
-	filter := req.GetSelection().GetFilter()
-	text := filter.GetStoredScope()
-	if text == "" {
-		return access.Scope{}, nil
-	}
-	filter.StoredScope = ""
-	return access.ParseScope(text)
-}
 
 // inScope returns a context in which the views keep to the scope of the caller that has started the operation.
 func (op *RunningOperation) inScope(ctx context.Context) context.Context {

@@ -19,7 +19,7 @@ type workflowSearch = paging.Search[db.Workflow, paging.Key]
 
 // findWorkflows finds the next workflows that match a request. It runs the searches through the
 // fitting indexes in one snapshot, and merges their results.
-func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at paging.Key, size int) ([]db.Workflow, *paging.Key, error) {
+func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at paging.Key, size int, budget time.Duration) ([]db.Workflow, *paging.Key, error) {
 	filter := tables.NewStateSet(req.GetStates())
 	merged := paging.Merger[db.Workflow, paging.Key]{Position: workflowKey, Compare: paging.Key.Compare}
 	var floor paging.Key
@@ -32,7 +32,7 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 		}
 	}
 	err := v.inSnapshot(ctx, func(q *db.Queries) error {
-		until := time.Now().Add(paging.Budget)
+		until := time.Now().Add(budget)
 		searches := searchesOfWorkflows(q, req, filter)
 		if req.GetWholeFlows() {
 			var err error

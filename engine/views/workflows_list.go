@@ -40,7 +40,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	if err := errors.Join(tables.CheckTime("from", req.GetFrom()), tables.CheckTime("to", req.GetTo())); err != nil {
 		return nil, err
 	}
-	found, next, err := v.findWorkflows(ctx, req, at, int(size))
+	found, next, err := v.findWorkflows(ctx, req, at, int(size), paging.Budget)
 	if err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
 	}

@@ -241,13 +241,14 @@ func (q *Queries) FailedNodes(ctx context.Context, arg FailedNodesParams) ([]Fai
 }
 
 const finishedOperationsWith = `-- name: FinishedOperationsWith :many
-SELECT o.id, o.request FROM operations o
+SELECT o.id, o.author, o.request FROM operations o
  WHERE o.finished_at IS NOT NULL AND EXISTS (SELECT FROM (SELECT unnest($1::bytea[]) AS word) w WHERE position(w.word IN o.request) > 0)
  ORDER BY o.id FOR UPDATE
 `
 
 type FinishedOperationsWithRow struct {
 	ID      uid.Workflow
+	Author  string
 	Request []byte
 }
 
@@ -261,7 +262,7 @@ func (q *Queries) FinishedOperationsWith(ctx context.Context, words [][]byte) ([
 	var items []FinishedOperationsWithRow
 	for rows.Next() {
 		var i FinishedOperationsWithRow
-		if err := rows.Scan(&i.ID, &i.Request); err != nil {
+		if err := rows.Scan(&i.ID, &i.Author, &i.Request); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

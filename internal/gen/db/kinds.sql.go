@@ -110,3 +110,30 @@ func (q *Queries) PutKind(ctx context.Context, arg PutKindParams) (int64, error)
 	}
 	return result.RowsAffected(), nil
 }
+
+const workOfSchedulesWith = `-- name: WorkOfSchedulesWith :many
+SELECT s.work FROM schedules s WHERE position($1::bytea IN s.work) > 0
+UNION ALL
+SELECT r.work FROM removed_schedules r WHERE position($1::bytea IN r.work) > 0
+`
+
+// The work of those that contain a text. A removed schedule counts, since it may be restored.
+func (q *Queries) WorkOfSchedulesWith(ctx context.Context, word []byte) ([][]byte, error) {
+	rows, err := q.db.Query(ctx, workOfSchedulesWith, word)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items [][]byte
+	for rows.Next() {
+		var work []byte
+		if err := rows.Scan(&work); err != nil {
+			return nil, err
+		}
+		items = append(items, work)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
