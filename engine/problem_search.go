@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -21,8 +22,10 @@ const (
 	replacedNotice = 12 * time.Hour
 	// A token without a successor stays a problem for expiredNotice after its end, since its holders may have given up.
 	expiredNotice = 24 * time.Hour
-	// A token with a successor counts as in use for replacedIdle after its last call.
-	replacedIdle = 10 * time.Minute
+	// Any token counts as in use for tokenIdle after its last call.
+	tokenIdle = 10 * time.Minute
+	// deployTime is how long after the first use of its successor a token may be used without that being a sign of a forgotten holder.
+	deployTime = time.Hour
 )
 
 // problemSearch returns what the search for problems needs to know from this engine's memory.
@@ -76,29 +79,48 @@ func (e *Engine) congestionBefore(due *heddlev1.Job) (congestion model.Congestio
 // tokenExpiries returns the tokens whose end is near, unless they are known to be out of use.
 func (e *Engine) tokenExpiries(now time.Time) (expiries []model.Expiry) {
 	for _, token := range e.gate.ExpiringTokens() {
-		expiry := model.Expiry{Subject: token.Name, What: "The token " + token.Name, At: token.Expires, Queues: token.Scope.Queues()}
-		var matters bool
-		if token.HasSuccessor {
-			expiry.WarnFrom = token.Expires.Add(-replacedNotice)
-			expiry.WayOut = "it has been rotated, but somebody still uses the old one; give them the new token"
-			matters = now.Sub(token.LastUsed) < replacedIdle
-		} else {
-			expiry.WarnFrom = token.Expires.Add(-expiryNotice)
-			expiry.WayOut = `make a new one with "heddle token rotate", or delete it if nobody needs it`
-			expiry.OnlyIfSubmitting = token.LastUsed.IsZero()
-			matters = now.Sub(token.Expires) < expiredNotice || now.Sub(token.LastUsed) < replacedIdle
-		}
-		if matters && now.After(expiry.WarnFrom) {
+		if expiry, matters := expiryOfToken(token, now); matters {
 			expiries = append(expiries, expiry)
 		}
 	}
 	return expiries
 }
 
-// certificateExpiries returns the certificate of a node if its end is near. One with a short life is renewed late, so it
-// counts only in the last fifth of that.
+// expiryOfToken returns the end of a token, and whether that is a problem now.
+func expiryOfToken(token access.ExpiringToken, now time.Time) (expiry model.Expiry, matters bool) {
+	expiry = model.Expiry{
+		Subject: token.Name, What: "The token " + token.Name, At: token.Expires, Queues: token.Scope.Queues(),
+		WarnFrom: startOfNotice(token.AddedAfter, token.Expires), WayOut: `make a new one with "heddle token rotate", or delete it if nobody needs it`,
+	}
+	isValid := now.Before(token.Expires)
+	isShortLived := token.Expires.Sub(token.AddedAfter) < expiryNotice
+	switch {
+	case token.HasSuccessor:
+		if !isShortLived {
+			expiry.WarnFrom = token.Expires.Add(-replacedNotice)
+		}
+		expiry.WayOut = "it has been rotated, but somebody seems to have only the old one; give them the new token, and delete the old line"
+		hasOutlastedDeploy := token.LastUsed.After(token.SuccessorFirstUsed.Add(deployTime)) // also if the successor is unused
+		matters = isValid && hasOutlastedDeploy && (!isShortLived || token.LastUsed.After(expiry.WarnFrom))
+	case isShortLived: // it was made to end soon, so only a use near its end counts
+		matters = isValid && token.LastUsed.After(expiry.WarnFrom)
+	default:
+		expiry.OnlyIfSubmitting = token.LastUsed.IsZero()
+		matters = now.Sub(token.Expires) < expiredNotice
+	}
+	isInUse := now.Sub(token.LastUsed) < tokenIdle && token.LastUsed.After(expiry.WarnFrom)
+	return expiry, (matters || isInUse) && now.After(expiry.WarnFrom)
+}
+
+// startOfNotice returns when the end of a token or certificate becomes a problem. One with a short life is renewed late, so it
+// counts only in the last fifth of that. validFrom is zero if it is not known.
+func startOfNotice(validFrom, validUntil time.Time) time.Time {
+	return validUntil.Add(-min(expiryNotice, validUntil.Sub(validFrom)/5))
+}
+
+// certificateExpiries returns the certificate of a node if its end is near.
 func certificateExpiries(node string, validFrom, validUntil, now time.Time) []model.Expiry {
-	warnFrom := validUntil.Add(-min(expiryNotice, validUntil.Sub(validFrom)/5))
+	warnFrom := startOfNotice(validFrom, validUntil)
 	if now.Before(warnFrom) {
 		return nil
 	}

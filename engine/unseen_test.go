@@ -400,6 +400,63 @@ func TestWhichTokensAreAProblem(t *testing.T) {
 	}
 }
 
+func TestWhenTheUseOfATokenIsAProblem(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Now()
+	ago := func(d time.Duration) time.Time { return now.Add(-d) }
+	rotated := func(lastUse, firstUseOfSuccessor time.Time) access.ExpiringToken {
+		return access.ExpiringToken{Expires: now.Add(6 * time.Hour), LastUsed: lastUse, HasSuccessor: true, SuccessorFirstUsed: firstUseOfSuccessor}
+	}
+	for name, c := range map[string]struct {
+		token access.ExpiringToken
+		want  bool
+	}{
+		"a short one in use":                 {access.ExpiringToken{AddedAfter: ago(time.Minute), Expires: now.Add(time.Hour), LastUsed: now}, false},
+		"a short one that has done its work": {access.ExpiringToken{AddedAfter: ago(55 * time.Minute), Expires: now.Add(5 * time.Minute), LastUsed: ago(50 * time.Minute)}, false},
+		"a short one in use near its end":    {access.ExpiringToken{AddedAfter: ago(5 * day), Expires: now.Add(time.Hour), LastUsed: ago(time.Hour)}, true},
+		"a short one that is over":           {access.ExpiringToken{AddedAfter: ago(5 * day), Expires: ago(time.Hour), LastUsed: ago(2 * time.Hour)}, false},
+		"a long one":                         {access.ExpiringToken{AddedAfter: ago(84 * day), Expires: now.Add(6 * day), LastUsed: ago(day)}, true},
+		"a rotation with its deploy":         {rotated(ago(17*time.Hour), ago(17*time.Hour+20*time.Minute)), false},
+		"a nightly script was forgotten":     {rotated(ago(9*time.Hour), ago(17*time.Hour)), true},
+		"nobody has got the new one":         {rotated(ago(23*time.Hour), time.Time{}), true},
+		"nobody uses either":                 {rotated(time.Time{}, time.Time{}), false},
+	} {
+		if _, got := expiryOfToken(c.token, now); got != c.want {
+			t.Errorf("%s: it is a problem: %v", name, got)
+		}
+	}
+}
+
+// An engine knows the life of a token that was added while it ran, and logs the use of a rotated one.
+func TestTokensThatAreAddedLater(t *testing.T) {
+	t.Parallel()
+	inAnHour := time.Now().Add(time.Hour)
+	oldSecret, old, oldErr := access.Token{Name: "web", Role: RoleOperator, Expires: inAnHour}.Issue()
+	_, successor, successorErr := access.Token{Name: "web", Role: RoleOperator}.Issue()
+	shortSecret, short, shortErr := access.Token{Name: "ci", Role: RoleOperator, Expires: inAnHour}.Issue()
+	file := filepath.Join(t.TempDir(), "tokens")
+	writeErr := os.WriteFile(file, []byte(old), 0o600)
+	var log strings.Builder
+	tokens, err := access.OpenTokens(file, slog.New(slog.NewTextHandler(&log, nil)))
+	if err := errors.Join(oldErr, successorErr, shortErr, writeErr, err, os.WriteFile(file, []byte(old+"\n"+successor+"\n"+short), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	e := &Engine{gate: access.NewGate(access.Config{Tokens: tokens})}
+	await.Until(t, "the short token to be known", func() bool {
+		_, _, err := e.gate.Login(shortSecret, "", false)
+		return err == nil
+	})
+	if _, _, err := e.gate.Login(oldSecret, "", false); err != nil {
+		t.Fatal(err)
+	}
+	if got := e.tokenExpiries(time.Now()); len(got) != 1 || got[0].Subject != "web" {
+		t.Errorf("the expiries are %v, want that of web", got)
+	}
+	if strings.Count(log.String(), "has been rotated is still in use") != 1 {
+		t.Errorf("the log is %q", log.String())
+	}
+}
+
 func TestCertificateNearItsEndIsAProblem(t *testing.T) {
 	const day = 24 * time.Hour
 	now := time.Now()

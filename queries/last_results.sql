@@ -19,3 +19,11 @@ SELECT j.workflow_id, j.node, coalesce(p.body, j.result)::bytea AS result
                       ORDER BY f.node LIMIT 2) j
   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE j.flags & 128 <> 0 AND i.workflow_id = j.workflow_id AND i.node = j.node AND i.slot = 1 LIMIT 1) p ON true
  ORDER BY j.node;
+
+-- name: CountOvertakenRuns :one
+-- Those of some runs whose schedule has a last result from another run, which was started or retried after them.
+SELECT count(*) FROM schedule_fires own
+ WHERE own.run = ANY(@ids::uuid[]) AND own.fate = 1 AND EXISTS (
+       SELECT FROM (SELECT heddle_last_success(l.schedule, l.kind, l.name) AS run FROM last_results l WHERE l.schedule = own.schedule OFFSET 0) s
+         JOIN schedule_fires later ON later.run = s.run AND later.fate = 1
+        WHERE later.run <> own.run AND (greatest(later.decided_at, later.revived_at), later.fire_at) > (own.decided_at, own.fire_at));

@@ -5,7 +5,8 @@
 ALTER TABLE schedule_fires ADD COLUMN revived_at timestamptz;
 
 -- The run of a schedule that has succeeded, and in which such a job was the last to end with a result. The flag 128 marks a
--- result in the table payloads. It compares the 100 such runs that were started or retried last, so its work is bounded.
+-- result in the table payloads. It sorts all started times that retention has left of the schedule, and reads their runs until it
+-- has compared the 100 such runs that were started or retried last.
 CREATE OR REPLACE FUNCTION heddle_last_success(of_schedule int8, of_kind text, of_name text) RETURNS uuid LANGUAGE plpgsql STABLE AS $$
 DECLARE
     kind_routes int4[] := ARRAY(SELECT r.id FROM routes r WHERE r.kind = of_kind COLLATE "C");

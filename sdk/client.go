@@ -78,6 +78,7 @@ type Client struct {
 	transports        rpc.RoundTripper // nil if the user has set HTTPClient
 	outage            rpc.OutageLog
 	noWorkerWarnings  logthrottle.Log // limits the warnings about jobs that no worker takes
+	setWarnings       logthrottle.Log // limits the warnings about sets that unique keys ignore
 	uniqueKeysChecked atomic.Bool     // all engines are known to support unique keys
 }
 

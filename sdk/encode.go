@@ -83,6 +83,7 @@ func newSubmission(ctx context.Context, c *Client, w Work, codecs payload.Chain)
 		if err := errors.Join(w.opts.check(), w.checkLone(), w.addUniqueKey(s, codecs)); err != nil {
 			return nil, invalid(withLocation(fmt.Sprintf("job of kind %q", w.kind), err))
 		}
+		w.warnIfKeyIgnoresSet(c)
 		spec := w.spec(w.opts.proto())
 		if w.isFlow {
 			s.Work = &heddlev1.Submission_Flow{Flow: spec}

@@ -106,6 +106,7 @@ func (c *Client) SubmitAfter(ctx context.Context, job Job, id string) (*Run, err
 	if err := errors.Join(job.checkLone(), job.addUniqueKey(&keyed, codecsFor(ctx, c))); err != nil {
 		return nil, invalid(withLocation(fmt.Sprintf("job of kind %q", job.kind), err))
 	}
+	job.warnIfKeyIgnoresSet(c)
 	o := job.Options()
 	w := NewWorkflow(strings.ReplaceAll(job.kind, "/", "-"), WorkflowOptions{
 		Tags: o.Tags, Unique: keyed.GetUnique(), UniqueFor: o.UniqueFor, OnConflict: o.OnConflict, FreeOnFailure: o.FreeOnFailure,

@@ -52,10 +52,10 @@ type Job struct {
 	err  error       // a mistake that was found when the job was made; Submit returns it
 	// hasOwnName is true if opts.Name comes from the job's own options, and not from the defaults of its kind.
 	hasOwnName bool
-	// hasSet is true if opts.UniqueByValues is set and the arguments have a set, whose members that key would ignore.
-	hasSet bool
-	wait   *heddlev1.WaitSpec // not nil if the node is a wait, which no worker runs
-	isFlow bool
+	// setPath names a set in the arguments, whose members a key by values ignores. It is empty if there is none.
+	setPath string
+	wait    *heddlev1.WaitSpec // not nil if the node is a wait, which no worker runs
+	isFlow  bool
 	// post is set while PostOrStart passes the job through the client's middleware. It takes the place of the submission.
 	post func(ctx context.Context) (*Run, error)
 }
@@ -88,9 +88,7 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 	if j.err != nil {
 		j.err = fmt.Errorf("arguments of kind %q: %w", k.name, j.err)
 	}
-	if j.opts.UniqueByValues && j.err == nil {
-		j.hasSet = jsonvalue.HasSet(args, j.args)
-	}
+	j.setPath = jsonvalue.FindSet(args, j.args)
 	if d := k.defaults; d != nil && !d.uniqueOptions().canBeDefaults() {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -20,7 +22,13 @@ type AnyKind interface {
 	Name() string
 	// declaration returns the name as engines store it, and the defaults.
 	declaration() (kind string, defaults *JobOptions)
+	// argsType returns the type of the arguments.
+	argsType() reflect.Type
 }
+
+func (Kind[A, R]) argsType() reflect.Type { return reflect.TypeFor[A]() }
+
+func (FlowKind[A, R]) argsType() reflect.Type { return reflect.TypeFor[A]() }
 
 func (k Kind[A, R]) declaration() (string, *JobOptions) {
 	return k.name, cmp.Or(k.defaults, &noOptions)
@@ -46,6 +54,9 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 	name, o := kind.declaration()
 	if err := errors.Join(checkText("kind", name), o.check(), o.checkStorable()); err != nil {
 		return invalid(withLocation(fmt.Sprintf("defaults of kind %q", kind.Name()), err))
+	}
+	if o.UniqueByValues {
+		warnOfSet(c, name, jsonvalue.FindSetInType(kind.argsType()))
 	}
 	defaults := &heddlev1.KindDefaults{
 		Kind: name, Queue: o.Queue, Priority: int32(o.Priority), Key: o.Key, Tenant: o.Tenant, Uses: o.Uses, Options: o.proto(),

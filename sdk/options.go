@@ -89,7 +89,7 @@ type JobOptions struct {
 	// UniqueByValues is like UniqueByArgs, but makes the key that other languages get with uniqueByArgs. A field that is
 	// empty, 0 or false counts as left out, also in a map, and the zone of a time does not count. So {"apples": 0} joins
 	// {"pears": 0}; if those are different jobs, set Unique instead. If UniqueByArgs is set too, UniqueByValues applies.
-	// Arguments with a set, such as a map[string]struct{} with members, get the key of UniqueByArgs.
+	// The members of a set, such as a map[string]struct{}, are empty fields too, so the client logs a warning about one.
 	UniqueByValues bool
 }
 

@@ -145,6 +145,8 @@ type submission struct {
 	// Senders skip it then. The submitter's mutex guards it.
 	claimed bool
 	wasSent bool // a try may have reached the engine; only its sender uses this
+	// jobWithSet is the job, if that has a set in its arguments and no unique key of its own. A stored default may give it one.
+	jobWithSet *Job
 
 	done chan struct{}
 	err  error // valid once done is closed
@@ -153,6 +155,10 @@ type submission struct {
 }
 
 func (s *submission) run(c *Client) *Run {
+	hasMetHolderOfKey := s.submitted != "" && s.submitted != "created"
+	if s.jobWithSet != nil && hasMetHolderOfKey {
+		warnOfSet(c, s.jobWithSet.Kind(), s.jobWithSet.setPath)
+	}
 	return &Run{c: c, id: s.id, submitted: cmp.Or(s.submitted, "created"), openSince: s.openSince}
 }
 
@@ -184,7 +190,11 @@ func (c *Client) buildOrStream(ctx context.Context, w Work) (*submission, error)
 	noteOrigin(ctx, msg)
 	wf, isWorkflow := w.(*Workflow)
 	if !isWorkflow {
-		return pendingSubmission(msg), nil
+		s := pendingSubmission(msg)
+		if job, isJob := w.(Job); isJob && job.setPath != "" && msg.GetUnique() == "" {
+			s.jobWithSet = new(job)
+		}
+		return s, nil
 	}
 	// The engine cannot keep a stream until another run has ended, so such a workflow has to be one message.
 	if mayBeDeferred(msg) {

@@ -1,6 +1,11 @@
 package heddle
 
-import "github.com/heddle-io/heddle/internal/argskey"
+import (
+	"log/slog"
+
+	"github.com/heddle-io/heddle/internal/argskey"
+	"github.com/heddle-io/heddle/internal/logthrottle"
+)
 
 // UniqueKey returns the unique key of the job, for [Client.Find], [Signal.PostTo] and [JobFilter]: the one
 // that UniqueByArgs or UniqueByValues makes, or else JobOptions.Unique, which may be empty.
@@ -12,9 +17,9 @@ func (j Job) UniqueKey() string {
 	switch {
 	case j.opts == nil:
 		return ""
-	case j.opts.UniqueByValues && !j.hasSet:
+	case j.opts.UniqueByValues:
 		return argskey.OfValues(j.Kind(), j.args)
-	case j.opts.UniqueByValues, j.opts.UniqueByArgs:
+	case j.opts.UniqueByArgs:
 		return argskey.AsWritten(j.Kind(), j.args)
 	}
 	return j.opts.Unique
@@ -29,4 +34,30 @@ func (o *JobOptions) keyFromArgsOption() string {
 		return "UniqueByArgs"
 	}
 	return ""
+}
+
+// setWarnings limits the warnings of warnOfSet that belong to no client.
+var setWarnings logthrottle.Log
+
+// warnOfSet says that the keys by values of a kind ignore the members of the set at setPath, unless that is empty. c may be nil.
+// Those keys have to stay as they are: engines and other SDKs make them too, and with another key a job would run twice.
+func warnOfSet(c *Client, kind, setPath string) {
+	if setPath == "" {
+		return
+	}
+	log, throttle := slog.Default(), &setWarnings
+	if c != nil {
+		log, throttle = c.cfg.Logger, &c.setWarnings
+	}
+	if throttle.News(kind) {
+		log.Warn("UniqueByValues ignores the members of a set, so of jobs that differ only in those, one runs and the others are dropped; "+
+			"make the field a sorted slice or a map to true, or give each job its Unique", "kind", kind, "field", setPath)
+	}
+}
+
+// warnIfKeyIgnoresSet calls warnOfSet if the job's own options give it a key by values.
+func (j *Job) warnIfKeyIgnoresSet(c *Client) {
+	if j.opts.UniqueByValues {
+		warnOfSet(c, j.Kind(), j.setPath)
+	}
 }

@@ -11,10 +11,14 @@ type ExpiringToken struct {
 	Name    string
 	Scope   Scope
 	Expires time.Time
+	// AddedAfter is when this gate has last found the file without the token. It is zero if the token was there at its start.
+	AddedAfter time.Time
 	// LastUsed is when this gate has last been shown the token. It is zero if it never has.
 	LastUsed time.Time
-	// HasSuccessor is true if a token of the same name is valid for longer.
-	HasSuccessor bool
+	// HasSuccessor is true if a token of the same name is valid for longer. SuccessorFirstUsed is when this gate has first been
+	// shown that one, or zero.
+	HasSuccessor       bool
+	SuccessorFirstUsed time.Time
 }
 
 // ExpiringTokens returns the tokens of the file that have an end, also if that has passed.
@@ -30,21 +34,59 @@ func (g *Gate) ExpiringTokens() (expiring []ExpiringToken) {
 		if token.Expires.IsZero() {
 			continue
 		}
-		succeeds := func(other Token) bool { return other.Name == token.Name && !other.HasExpired(token.Expires) }
-		found := ExpiringToken{Name: token.Name, Scope: token.Scope, Expires: token.Expires, HasSuccessor: slices.ContainsFunc(list, succeeds)}
-		if at := tokens.lastUseOf(token).Load(); at != 0 {
-			found.LastUsed = time.Unix(at, 0)
+		history := tokens.historyOf(token)
+		found := ExpiringToken{Name: token.Name, Scope: token.Scope, Expires: token.Expires, AddedAfter: history.addedAfter, LastUsed: timeOfUse(&history.lastUse)}
+		successor := successorOf(token, list)
+		if successor != nil {
+			found.HasSuccessor = true
+			found.SuccessorFirstUsed = timeOfUse(&tokens.historyOf(successor).firstUse)
 		}
 		expiring = append(expiring, found)
 	}
 	return expiring
 }
 
-// lastUseOf returns where the last use of a token is noted. That outlasts a change of the file.
-func (t *Tokens) lastUseOf(token *Token) *atomic.Int64 {
-	stored, isKnown := t.lastUsed.Load(token.hash)
-	if !isKnown {
-		stored, _ = t.lastUsed.LoadOrStore(token.hash, new(atomic.Int64))
+// tokenHistory is what a gate has seen of a token. It outlasts a change of the file.
+type tokenHistory struct {
+	addedAfter time.Time
+	// firstUse and lastUse are Unix times, or 0.
+	firstUse, lastUse atomic.Int64
+}
+
+// historyOf returns the history of a token that was read from the file.
+func (t *Tokens) historyOf(token *Token) *tokenHistory {
+	stored, _ := t.histories.Load(token.hash)
+	return stored.(*tokenHistory)
+}
+
+// noteUse adds a call to the history of a token. Only the leader's histories lead to problems, so each engine also says in
+// its log, once an hour, if it is shown a token that has been rotated.
+func (t *Tokens) noteUse(token *Token, list []Token) {
+	const hour = 60 * 60
+	history := t.historyOf(token)
+	now := time.Now().Unix()
+	if history.lastUse.Load() == now { // so most calls write nothing that other cores have to fetch
+		return
 	}
-	return stored.(*atomic.Int64)
+	history.firstUse.CompareAndSwap(0, now)
+	before := history.lastUse.Swap(now)
+	if before/hour != now/hour && successorOf(token, list) != nil {
+		t.log.Warn("a token that has been rotated is still in use; give its holder the new one", "name", token.Name, "expires", token.Expires)
+	}
+}
+
+// successorOf returns a token of the same name that is valid for longer, or nil.
+func successorOf(token *Token, list []Token) *Token {
+	i := slices.IndexFunc(list, func(other Token) bool { return other.Name == token.Name && !other.HasExpired(token.Expires) })
+	if token.Expires.IsZero() || i < 0 {
+		return nil
+	}
+	return &list[i]
+}
+
+func timeOfUse(use *atomic.Int64) time.Time {
+	if at := use.Load(); at != 0 {
+		return time.Unix(at, 0)
+	}
+	return time.Time{}
 }

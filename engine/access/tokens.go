@@ -18,8 +18,8 @@ type Tokens struct {
 	path string
 	log  *slog.Logger
 	list atomic.Pointer[[]Token]
-	// lastUsed maps the hash of each token that expires to an *atomic.Int64, which has the Unix time of its last call.
-	lastUsed sync.Map
+	// histories maps the hash of each token to its *tokenHistory.
+	histories sync.Map
 
 	mu      sync.Mutex // held by who looks at the file
 	checked time.Time
@@ -39,13 +39,14 @@ func OpenTokens(path string, log *slog.Logger) (*Tokens, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	t := &Tokens{path: path, log: log, checked: time.Now()}
-	if err := t.read(); err != nil {
+	if err := t.read(time.Time{}); err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-func (t *Tokens) read() error {
+// read reads the file if it has changed. lastLook is when that was last checked, and zero at the start.
+func (t *Tokens) read(lastLook time.Time) error {
 	info, err := os.Stat(t.path)
 	if err != nil {
 		return fmt.Errorf("tokens: %w", err)
@@ -63,6 +64,9 @@ func (t *Tokens) read() error {
 	if err != nil {
 		return fmt.Errorf("tokens: %s: %w", t.path, err)
 	}
+	for i := range list {
+		t.histories.LoadOrStore(list[i].hash, &tokenHistory{addedAfter: lastLook})
+	}
 	t.list.Store(&list)
 	return nil
 }
@@ -78,9 +82,10 @@ func (t *Tokens) renew() {
 	if now.Sub(t.checked) < reloadEvery {
 		return
 	}
+	lastLook := t.checked
 	t.checked = now
 	before := t.list.Load()
-	if err := t.read(); err != nil {
+	if err := t.read(lastLook); err != nil {
 		t.log.Error("cannot read the token file, keeping the tokens read before", "error", err)
 		return
 	}
@@ -102,8 +107,8 @@ func (t *Tokens) find(secret string) (Caller, error) {
 			found = &list[i]
 		}
 	}
-	if found != nil && !found.Expires.IsZero() {
-		t.lastUseOf(found).Store(time.Now().Unix())
+	if found != nil {
+		t.noteUse(found, list)
 	}
 	switch {
 	case found == nil:

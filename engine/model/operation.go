@@ -38,6 +38,8 @@ type OperationPage struct {
 type OperationJob struct {
 	ID   uid.Job
 	Lone bool // the job is not part of a graph
+	// IsRunWait is true if the job is a wait for another run.
+	IsRunWait bool
 }
 
 // OperationWorkflow is a workflow that an operation takes as a whole.

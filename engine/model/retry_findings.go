@@ -13,6 +13,8 @@ type RetryFindings struct {
 	FlowsWithoutRepeats int64
 	// HandledCall names the last failed call that one of those flows has gone on after. It may be empty.
 	HandledCall string
+	// OvertakenRuns counts the runs that may take the last result of their schedule back from a later run. A dismissal can do that too.
+	OvertakenRuns int64
 }
 
 type retryFindingsKey struct{}
@@ -33,6 +35,11 @@ func (f *RetryFindings) Notes() []string {
 	var notes []string
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry takes back the cancel of %s, so that work is done after all.", countOf(f.CancelsTakenBack, "job")))
+	}
+	if f.OvertakenRuns > 0 {
+		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded since. The success that ends last becomes the last result, "+
+			"so a result from stored steps or from --result can set the schedule back, and its next run then repeats work. "+
+			"To avoid that, retry with --fresh, dismiss without a result, or give the run up.", countOf(f.OvertakenRuns, "run")))
 	}
 	if f.FlowsWithoutRepeats == 0 {
 		return notes

@@ -122,6 +122,7 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	}
 	for _, read := range []func(context.Context) error{
 		d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps, d.readReadersOfZero, d.readStillStarting,
+		d.readOvertakenByResult,
 	} {
 		if err := read(ctx); err != nil {
 			return err

@@ -18,7 +18,7 @@ import (
 )
 
 // This file finds where a repair does something else than its name suggests: a retry that repeats nothing or takes back a
-// cancel, a dismissal whose missing result somebody reads, and a cancel after which work still starts.
+// cancel, a repair that sets a last result back, a dismissal whose missing result somebody reads, and a cancel after which work still starts.
 
 // maxFollowersRead bounds the continuations of each node, and the waiting runs, that are read for a note.
 const maxFollowersRead = 20
@@ -56,7 +56,37 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			}
 		}
 	}
+	if err := addOvertakenRuns(ctx, tx, findings, graphs, (*graph).runsAgain); err != nil {
+		return err
+	}
 	return addFlowsWithoutRepeats(ctx, tx, failedFlows, findings)
+}
+
+// runsAgain reports whether the decision lets the run, or a part of it that had ended, go on.
+func (g *graph) runsAgain() bool {
+	return g.revivesRun() || slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool { return c.Reset && c.Node.State != dag.Ended })
+}
+
+// addOvertakenRuns counts those of the graphs that may get a new result, although a later run has the last result of their schedule.
+func addOvertakenRuns(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, mayGetResult func(*graph) bool) error {
+	var ids []uid.Workflow
+	for _, g := range graphs {
+		if mayGetResult(g) {
+			ids = append(ids, g.id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	overtaken, err := tx.queries().CountOvertakenRuns(ctx, ids)
+	findings.OvertakenRuns += overtaken
+	return err
+}
+
+// readOvertakenByResult finds out whether the result of a dismissal may replace that of a later run. addRetryFindings counts
+// the runs that go on.
+func (d *planDescriber) readOvertakenByResult(ctx context.Context) error {
+	return addOvertakenRuns(ctx, d.tx, &d.tx.plan.Retry, d.graphs, func(g *graph) bool { return d.givesResult && !g.runsAgain() })
 }
 
 // flowsThatForgetCalls returns the flows that the decisions let begin again, from the start or from a call.

@@ -66,7 +66,11 @@ const operationPageSize = 500
 // OperationPage returns the next jobs of an operation. A filter selects only the jobs that matched
 // it when the operation started. Jobs that the operation has changed no longer match.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	page, err := v.pageOfWholeFlows(op.inScope(ctx), op)
+	readPage := v.pageOfWholeFlows
+	if op.Request.GetTryFirst() > 0 {
+		readPage = v.pageWithWaitsLast
+	}
+	page, err := readPage(op.inScope(ctx), op)
 	if err != nil {
 		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
 	}
@@ -133,7 +137,7 @@ func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.
 }
 
 func operationJob(r *jobRow) model.OperationJob {
-	return model.OperationJob{ID: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lone: r.Batch < 0}
+	return model.OperationJob{ID: uid.Job{Workflow: r.WorkflowID, Node: r.Node}, Lone: r.Batch < 0, IsRunWait: r.Route == model.RouteEnded}
 }
 
 // pageOfIDs returns the next page of a selection by ids. Its cursor is an index into the ids.

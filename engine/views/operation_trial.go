@@ -3,8 +3,10 @@ package views
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -12,9 +14,45 @@ import (
 // A retry of many jobs may begin with a trial: it retries a few jobs, and goes on only if they
 // succeed. RunningOperations leaves the operation out while one of those jobs has not ended.
 
+// A wait for another run would fail in a trial, since its target has not been retried yet. So an operation that meets one there
+// puts all such waits off, and goes through its selection a second time for them. These prefixes of its cursor say how far it is.
+const (
+	waitsPutOffPrefix = "before waits:"
+	atWaitsPrefix     = "waits:"
+)
+
+// pageWithWaitsLast returns the next page of an operation that has a trial.
+func (v *Views) pageWithWaitsLast(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
+	cursor, isAtWaits := strings.CutPrefix(op.Cursor, atWaitsPrefix)
+	cursor, hasPutOffWaits := strings.CutPrefix(cursor, waitsPutOffPrefix)
+	pass := *op
+	pass.Cursor = cursor
+	pass.trialPassed = !op.Trying()
+	page, err := v.pageOfWholeFlows(ctx, &pass)
+	if err != nil {
+		return nil, err
+	}
+	op.filter = pass.filter
+	isWait := func(job model.OperationJob) bool { return job.IsRunWait }
+	switch {
+	case isAtWaits:
+		page.Jobs = slices.DeleteFunc(page.Jobs, func(job model.OperationJob) bool { return !job.IsRunWait })
+		page.PassedOver = 0 // the first pass has counted them
+		page.Cursor = atWaitsPrefix + page.Cursor
+	case hasPutOffWaits || op.Trying() && slices.ContainsFunc(page.Jobs, isWait):
+		page.Jobs = slices.DeleteFunc(page.Jobs, isWait)
+		page.Cursor = waitsPutOffPrefix + page.Cursor
+		if page.Last {
+			page.Cursor = atWaitsPrefix
+			page.Last = false
+		}
+	}
+	return page, nil
+}
+
 // trialJobsLeft is how many more jobs an operation tries before it looks at their outcomes.
 func (op *RunningOperation) trialJobsLeft() int {
-	if op.trialPassed {
+	if op.trialPassed || strings.HasPrefix(op.Cursor, atWaitsPrefix) {
 		return 0
 	}
 	return max(int(op.Request.GetTryFirst())-len(op.tried.Ids), 0)

@@ -183,12 +183,6 @@ func (r *Rules) Next(after time.Time) time.Time {
 	return at
 }
 
-// IsSuperseded reports whether a run for one time is out of date at another, because a further time of the schedule has come by then.
-func (r *Rules) IsSuperseded(runTime, at time.Time) bool {
-	next := r.Next(runTime)
-	return !next.IsZero() && !next.After(at)
-}
-
 // Last is the newest time in (after, until]; zero: there is none.
 func (r *Rules) Last(after, until time.Time) time.Time {
 	if before := r.start.Add(-time.Second); !r.start.IsZero() && after.Before(before) {

@@ -65,9 +65,15 @@ func Missing(t *heddlev1.Target) string {
 	return describeRun(t) + " does not exist, and was not submitted within a minute; submit it, and retry this wait"
 }
 
-// OfEarlierPeriod is the error of a scheduled wait whose key leads only to a run of an earlier period, and whose target's schedule will start no other.
+// OfEarlierPeriod is the error of a scheduled wait whose key leads only to a run of an earlier period, and whose target's schedule is paused.
 func OfEarlierPeriod(t *heddlev1.Target) string {
-	return describeRun(t) + " is from an earlier period, and its schedule is paused or has ended; trigger that schedule, and retry this wait"
+	return describeRun(t) + " is from an earlier period, and its schedule is paused; trigger that schedule, and retry this wait"
+}
+
+// OfLostPeriod is the error of a scheduled wait whose target's schedule has let a time pass without a run.
+func OfLostPeriod(t *heddlev1.Target, lost time.Time) string {
+	return fmt.Sprintf("%s is from an earlier period, because its schedule has skipped or missed the time %s, or could not start it; "+
+		"backfill or trigger that schedule, and retry this wait", describeRun(t), lost.UTC().Format(time.RFC3339))
 }
 
 // Deleted is the error of a wait whose target was deleted.

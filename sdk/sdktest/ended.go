@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/recur"
 	"github.com/heddle-io/heddle/internal/target"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -52,8 +53,9 @@ type runWait struct {
 	foundID   string // which run of the chain a path refers to
 	reachedAt time.Time
 	limitAt   time.Time
-	// earlierOf is the schedule of the run to which the key leads, if that run is of an earlier period.
-	earlierOf *Schedule
+	// period says whether the schedule to which the key leads has a run for periodTime. It is zero for other waits.
+	period     recur.Period
+	periodTime time.Time
 }
 
 // targetEnd is how a wait for another run ends.
@@ -139,7 +141,7 @@ func (r *Run) endRunWait(id dag.ID) {
 // hasOnlyGrace reports whether a wait fails if it finds no run within target.Grace.
 func (j *job) hasOnlyGrace() bool {
 	hasLimit := j.wait.GetFor().AsDuration() > 0 || j.wait.GetUntil() != nil
-	return !hasLimit && j.runWait.earlierOf == nil
+	return !hasLimit && j.runWait.period != recur.PeriodPending
 }
 
 // scheduleAndTime returns the schedule that has started a run, and the time of that run. The schedule is nil if there is none.
@@ -155,17 +157,26 @@ func (r *Run) scheduleAndTime() (*Schedule, time.Time) {
 	return nil, time.Time{}
 }
 
-// ignoreEarlierPeriod lets a wait of a scheduled run go on looking, if the run that it has found is out of date.
-func (r *Run) ignoreEarlierPeriod(w *runWait) {
-	w.earlierOf = nil
+// followPeriod corrects the run that a wait of a scheduled run has found by a key, if a schedule has started that one too.
+func (r *Run) followPeriod(w *runWait) {
+	w.period = recur.PeriodRan
 	if w.found == nil {
 		return
 	}
 	own, ownTime := r.scheduleAndTime()
 	other, otherTime := w.found.scheduleAndTime()
-	if own != nil && other != nil && other.rules.IsSuperseded(otherTime, ownTime) {
+	if own == nil || other == nil {
+		return
+	}
+	progress := other.progressAt(ownTime)
+	if progress.Ran.After(otherTime) && other.ranRun.unique.GetUnique() == w.found.unique.GetUnique() {
+		w.found = other.ranRun
+	} else { // it is the newest run with the key, and may be just starting
+		progress.Ran = otherTime
+	}
+	w.period, w.periodTime = other.rules.PeriodAt(ownTime, progress)
+	if w.period != recur.PeriodRan {
 		w.found = nil
-		w.earlierOf = other
 	}
 }
 
@@ -182,7 +193,7 @@ func (r *Run) findTarget(j *job) {
 		w.found = e.targetByID(id)
 	} else {
 		w.found = e.findByStoredKey(named.GetUnique())
-		r.ignoreEarlierPeriod(w)
+		r.followPeriod(w)
 	}
 	if e.targets.earlier[id] != nil {
 		w.foundID = id
@@ -197,6 +208,8 @@ func (r *Run) readTarget(id dag.ID) *targetEnd {
 	r.findTarget(j)
 	other, named := j.runWait.found, j.wait.GetEnded()
 	switch {
+	case j.runWait.period == recur.PeriodLost:
+		return &targetEnd{outcome: dag.Failed, err: target.OfLostPeriod(named, j.runWait.periodTime)}
 	case other == nil:
 		return nil
 	case j.awaitsWholeRun() && other.state == r.state:

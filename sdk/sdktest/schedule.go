@@ -32,6 +32,12 @@ type Schedule struct {
 	runs       []*Run
 	times      []time.Time // of the runs
 	timely     []timelyRun
+	changedAt  time.Time
+	// ranTime is the newest time that has started or joined a run, and ranRun that run.
+	ranTime time.Time
+	ranRun  *Run
+	// lostTimes are those that were skipped or missed.
+	lostTimes []time.Time
 	// startingID and startingTime are those of the run that was submitted last. Its waits begin before it is among runs.
 	startingID   string
 	startingTime time.Time
@@ -74,6 +80,7 @@ func (s *Schedule) define(msg *heddlev1.Schedule, rules *recur.Rules) {
 	s.definition = msg
 	s.rules = rules
 	s.decidedTo = s.e.now
+	s.changedAt = s.e.now
 	s.due = rules.Due(rules.Next(s.e.now))
 }
 
@@ -133,7 +140,7 @@ func (e *Engine) fire(s *Schedule) {
 	}
 	s.dropLate()
 	d := recur.Decide(&recur.Situation{Rules: s.rules, DecidedTo: s.decidedTo, Now: e.now, Going: s.going(), Waits: s.waits, Room: roomForRuns})
-	s.decidedTo, s.due = d.DecidedTo, d.Due
+	s.due = d.Due
 	decided := map[int64]bool{}
 	var waits []recur.Wait
 	for _, f := range d.Fires {
@@ -143,6 +150,8 @@ func (e *Engine) fire(s *Schedule) {
 			waits = append(waits, recur.Wait{At: f.At})
 		case heddlev1.Fate_FATE_STARTED:
 			s.start(f.At)
+		default:
+			s.lostTimes = append(s.lostTimes, f.At)
 		}
 	}
 	for _, w := range s.waits {
@@ -152,6 +161,8 @@ func (e *Engine) fire(s *Schedule) {
 	}
 	slices.SortFunc(waits, func(a, b recur.Wait) int { return a.At.Compare(b.At) })
 	s.waits = waits
+	s.decidedTo = d.DecidedTo // only now, since the waits for its runs have looked at it during each start
+	e.notifyWaiters(nil)
 	for _, id := range d.Cancel {
 		for _, r := range s.runs {
 			if uid.Workflow(r.id) == id {
@@ -180,6 +191,10 @@ func (s *Schedule) start(at time.Time) {
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
 	}
+	if at.After(s.ranTime) {
+		s.ranTime = at
+		s.ranRun = r
+	}
 	if r.ID() != work.GetId() { // it has joined the holder of its unique key
 		return
 	}
@@ -188,6 +203,22 @@ func (s *Schedule) start(at time.Time) {
 	if by := s.rules.StartBy(at, work); !by.IsZero() {
 		s.timely = append(s.timely, timelyRun{r, by})
 	}
+}
+
+// progressAt returns how far the schedule has come, for a wait whose own run has the time at.
+func (s *Schedule) progressAt(at time.Time) recur.Progress {
+	progress := recur.Progress{Ran: s.ranTime, DecidedTo: s.decidedTo, ChangedAt: s.changedAt}
+	for _, w := range s.waits {
+		if !w.At.After(at) {
+			progress.Waiting = w.At
+		}
+	}
+	for _, lost := range s.lostTimes {
+		if !lost.After(at) && lost.After(progress.Lost) {
+			progress.Lost = lost
+		}
+	}
+	return progress
 }
 
 // lastRan returns the newest time whose run was not cancelled.

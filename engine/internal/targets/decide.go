@@ -68,6 +68,9 @@ func (d *Decision) decide(denied *model.Restriction) {
 	case phase == Missing && d.Found:
 		d.end(dag.Failed, target.Deleted(d.Describe()))
 		d.forgetRun()
+	case !d.Other.LostTime.IsZero():
+		d.end(dag.Failed, target.OfLostPeriod(d.Describe(), d.Other.LostTime))
+		d.forgetRun()
 	case phase == Missing && d.HasOnlyGrace() && d.timeSought() >= target.Grace:
 		d.end(dag.Failed, d.whyMissing())
 		d.forgetRun()

@@ -3,6 +3,7 @@ package targets
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,41 +12,64 @@ import (
 	"github.com/heddle-io/heddle/internal/recur"
 )
 
-// The work of a schedule is fixed, and so is its unique key. If the run of one schedule waits for the key of another, it
-// therefore means the run for that schedule's latest time up to its own, and must not take an earlier one.
-
-// ignoreEarlierPeriods lets the waits go on looking whose keys lead to runs of earlier periods.
-func ignoreEarlierPeriods(ctx context.Context, q *db.Queries, waits []Wait) error {
-	var params db.TimesOfRunsAndTargetsParams
+// followPeriods corrects the targets of the waits of scheduled runs whose keys lead to the runs of other schedules. Such a
+// wait needs the run for its own period, which need not be the newest one with the key, and may not exist.
+func followPeriods(ctx context.Context, q *db.Queries, waits []Wait, withResults bool) error {
+	var params db.ProgressOfTargetSchedulesParams
 	var asked []*Wait
 	for i := range waits {
 		if w := &waits[i]; w.hasUnresolvedKey() && w.hasStoredTarget() && w.Other.Live != w.WorkflowID {
 			params.Ids = append(params.Ids, w.WorkflowID)
 			params.Targets = append(params.Targets, w.Other.Live)
+			params.UniqueKeys = append(params.UniqueKeys, w.UniqueKey)
 			asked = append(asked, w)
 		}
 	}
 	if len(asked) == 0 {
 		return nil
 	}
-	rows, err := q.TimesOfRunsAndTargets(ctx, params)
+	rows, err := q.ProgressOfTargetSchedules(ctx, params)
 	if err != nil {
 		return fmt.Errorf("read the periods of %d runs that others wait for: %w", len(asked), err)
 	}
+	var redirected []*Wait
+	var addresses []address
 	for i := range rows {
-		if row := &rows[i]; isOfEarlierPeriod(row) {
-			asked[row.Ord-1].Other = &State{Phase: Missing, HasEarlierRun: true, IsScheduled: row.HasNextTime}
+		row := &rows[i]
+		w := asked[row.Ord-1]
+		period, latest := periodOf(row)
+		switch {
+		case period == recur.PeriodPending:
+			w.Other = &State{Phase: Missing, HasEarlierRun: true, IsScheduled: !row.IsPaused}
+		case period == recur.PeriodLost:
+			w.Other = &State{Phase: Missing, HasEarlierRun: true, LostTime: latest}
+		case row.RanRun != w.Other.Live:
+			redirected = append(redirected, w)
+			addresses = append(addresses, address{run: row.RanRun, node: w.TargetNode, path: w.Path})
 		}
+	}
+	states, err := readStates(ctx, q, addresses, withResults)
+	if err != nil {
+		return err
+	}
+	for i, w := range redirected {
+		w.Other = states[addresses[i]]
 	}
 	return nil
 }
 
-// isOfEarlierPeriod reports whether a target is out of date for its waiter. A schedule that cannot be read has no periods.
-func isOfEarlierPeriod(row *db.TimesOfRunsAndTargetsRow) bool {
+// periodOf says what has become of the time that a waiter needs. A schedule that cannot be read has no periods, so its newest run counts.
+func periodOf(row *db.ProgressOfTargetSchedulesRow) (period recur.Period, latest time.Time) {
 	var schedule heddlev1.Schedule
 	if proto.Unmarshal(row.Spec, &schedule) != nil {
-		return false
+		return recur.PeriodRan, time.Time{}
 	}
 	rules, err := recur.New(&schedule, row.CreatedAt.Time)
-	return err == nil && rules.IsSuperseded(row.TargetTime.Time, row.OwnTime.Time)
+	if err != nil {
+		return recur.PeriodRan, time.Time{}
+	}
+	return rules.PeriodAt(row.OwnTime.Time, recur.Progress{
+		Ran: row.RanTime.Time, Waiting: row.WaitingTime.Time, Lost: row.LostTime.Time,
+		DecidedTo: row.DecidedTo.Time, ChangedAt: row.ChangedAt.Time, IsPaused: row.IsPaused,
+	})
 }

@@ -5,6 +5,7 @@ package targets
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -29,8 +30,10 @@ type State struct {
 	db.ReadTargetsRow
 	Phase Phase
 	// HasEarlierRun is true if the target is Missing because its key leads to a run of an earlier period.
-	// IsScheduled is then true if the schedule of that run will start another one.
+	// IsScheduled is then true if the schedule of that run will still decide about this period.
 	HasEarlierRun, IsScheduled bool
+	// LostTime is the time of this period if that schedule has let it pass without a run, and otherwise zero.
+	LostTime time.Time
 }
 
 // address names a target. It has either a run or a key.
@@ -126,7 +129,7 @@ func readWaits(ctx context.Context, q *db.Queries, jobs []uid.Job, withResults b
 	for i := range waits {
 		waits[i].Other = states[addresses[i]]
 	}
-	return waits, ignoreEarlierPeriods(ctx, q, waits)
+	return waits, followPeriods(ctx, q, waits, withResults)
 }
 
 // readStates reads each of the targets once, however often it is listed.

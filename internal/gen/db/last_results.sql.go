@@ -49,6 +49,22 @@ func (q *Queries) AskForLastResult(ctx context.Context, arg AskForLastResultPara
 	return items, nil
 }
 
+const countOvertakenRuns = `-- name: CountOvertakenRuns :one
+SELECT count(*) FROM schedule_fires own
+ WHERE own.run = ANY($1::uuid[]) AND own.fate = 1 AND EXISTS (
+       SELECT FROM (SELECT heddle_last_success(l.schedule, l.kind, l.name) AS run FROM last_results l WHERE l.schedule = own.schedule OFFSET 0) s
+         JOIN schedule_fires later ON later.run = s.run AND later.fate = 1
+        WHERE later.run <> own.run AND (greatest(later.decided_at, later.revived_at), later.fire_at) > (own.decided_at, own.fire_at))
+`
+
+// Those of some runs whose schedule has a last result from another run, which was started or retried after them.
+func (q *Queries) CountOvertakenRuns(ctx context.Context, ids []uid.Workflow) (int64, error) {
+	row := q.db.QueryRow(ctx, countOvertakenRuns, ids)
+	var count int64
+	err := row.Scan(&count)
+	return count, err
+}
+
 const lastResults = `-- name: LastResults :many
 SELECT j.workflow_id, j.node, coalesce(p.body, j.result)::bytea AS result
   FROM (SELECT heddle_last_success($1::int8, $2::text, $3::text) AS id OFFSET 0) s

@@ -195,6 +195,77 @@ func (q *Queries) OpenRunWaits(ctx context.Context, arg OpenRunWaitsParams) ([]O
 	return items, nil
 }
 
+const progressOfTargetSchedules = `-- name: ProgressOfTargetSchedules :many
+SELECT r.ord::int4 AS ord, own.fire_at AS own_time, s.spec, s.created_at, s.changed_at, s.decided_to, (s.paused_at IS NOT NULL)::bool AS is_paused,
+       ran.fire_at AS ran_time, heddle_last_run(ran.run)::uuid AS ran_run,
+       (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 2 AND f.fire_at <= own.fire_at)::timestamptz AS waiting_time,
+       (SELECT max(least(f.fire_at, own.fire_at)) FROM schedule_fires f
+         WHERE f.schedule = s.id AND f.fate IN (3, 5, 6) AND f.fire_at > ran.fire_at AND coalesce(f.since, f.fire_at) <= own.fire_at)::timestamptz AS lost_time
+  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS target, unnest($3::text[]) AS unique_key) r
+ CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
+  JOIN schedules s ON s.id = other.schedule
+ CROSS JOIN LATERAL (SELECT f.fire_at, f.run FROM schedule_fires f
+                      WHERE f.schedule = s.id AND f.fate IN (1, 4)
+                        AND (f.run = r.target OR EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
+                                                            AND d.key = r.unique_key COLLATE "C" OFFSET 0))
+                      ORDER BY f.fire_at DESC LIMIT 1) ran
+`
+
+type ProgressOfTargetSchedulesParams struct {
+	Ids        []uid.Workflow
+	Targets    []uid.Workflow
+	UniqueKeys []string
+}
+
+type ProgressOfTargetSchedulesRow struct {
+	Ord         int32
+	OwnTime     pgtype.Timestamptz
+	Spec        []byte
+	CreatedAt   pgtype.Timestamptz
+	ChangedAt   pgtype.Timestamptz
+	DecidedTo   pgtype.Timestamptz
+	IsPaused    bool
+	RanTime     pgtype.Timestamptz
+	RanRun      uid.Workflow
+	WaitingTime pgtype.Timestamptz
+	LostTime    pgtype.Timestamptz
+}
+
+// Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
+// ran is that schedule's newest time that has started or joined a run with the key. Of several missed times, lost_time is the last one up to own_time.
+func (q *Queries) ProgressOfTargetSchedules(ctx context.Context, arg ProgressOfTargetSchedulesParams) ([]ProgressOfTargetSchedulesRow, error) {
+	rows, err := q.db.Query(ctx, progressOfTargetSchedules, arg.Ids, arg.Targets, arg.UniqueKeys)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ProgressOfTargetSchedulesRow
+	for rows.Next() {
+		var i ProgressOfTargetSchedulesRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.OwnTime,
+			&i.Spec,
+			&i.CreatedAt,
+			&i.ChangedAt,
+			&i.DecidedTo,
+			&i.IsPaused,
+			&i.RanTime,
+			&i.RanRun,
+			&i.WaitingTime,
+			&i.LostTime,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const readRunWaits = `-- name: ReadRunWaits :many
 SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
        w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
@@ -504,56 +575,6 @@ func (q *Queries) SetErrorWithCodes(ctx context.Context, arg SetErrorWithCodesPa
 		arg.Node,
 	)
 	return err
-}
-
-const timesOfRunsAndTargets = `-- name: TimesOfRunsAndTargets :many
-SELECT r.ord::int4 AS ord, own.fire_at AS own_time, other.fire_at AS target_time, s.spec, s.created_at, (s.due_at IS NOT NULL)::bool AS has_next_time
-  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::uuid[]) AS target) r
- CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
- CROSS JOIN LATERAL (SELECT f.fire_at, f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
-  JOIN schedules s ON s.id = other.schedule
-`
-
-type TimesOfRunsAndTargetsParams struct {
-	Ids     []uid.Workflow
-	Targets []uid.Workflow
-}
-
-type TimesOfRunsAndTargetsRow struct {
-	Ord         int32
-	OwnTime     pgtype.Timestamptz
-	TargetTime  pgtype.Timestamptz
-	Spec        []byte
-	CreatedAt   pgtype.Timestamptz
-	HasNextTime bool
-}
-
-// Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
-func (q *Queries) TimesOfRunsAndTargets(ctx context.Context, arg TimesOfRunsAndTargetsParams) ([]TimesOfRunsAndTargetsRow, error) {
-	rows, err := q.db.Query(ctx, timesOfRunsAndTargets, arg.Ids, arg.Targets)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []TimesOfRunsAndTargetsRow
-	for rows.Next() {
-		var i TimesOfRunsAndTargetsRow
-		if err := rows.Scan(
-			&i.Ord,
-			&i.OwnTime,
-			&i.TargetTime,
-			&i.Spec,
-			&i.CreatedAt,
-			&i.HasNextTime,
-		); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
 }
 
 const updateRunWaits = `-- name: UpdateRunWaits :exec

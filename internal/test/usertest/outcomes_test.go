@@ -331,35 +331,45 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 				s.t.Errorf("the last results are %s", got)
 			}
 		},
-		"one retry repairs runs and the runs behind them": func(s *scene) {
-			s.inJob = func(context.Context, string) error { return s.broken() }
-			s.serveJobs()
-			var last []*heddle.Run
-			for range 20 { // the operation needs several transactions for them
-				run := s.submit(s.job.Job(""))
-				for range 2 {
-					s.ends(run, heddle.Failed)
-					run = must(s.c.SubmitAfter(s.ctx, s.job.Job(""), run.ID()))
-				}
-				last = append(last, run)
-			}
-			for _, run := range last {
-				s.ends(run, heddle.Failed)
-			}
-			rows := must(s.db.Query(s.ctx, `SELECT f.workflow_id || '/' || f.node FROM finished_jobs f WHERE f.outcome = 2 AND f.workflow_id IN (
-				SELECT j.workflow_id FROM finished_jobs j JOIN routes r ON r.id = j.route WHERE r.kind = $1) ORDER BY f.batch IS NULL, f.workflow_id DESC`, s.job.Name()))
-			failed := must(pgx.CollectRows(rows, pgx.RowTo[string]))
-			s.release.Add(1)
-			must(s.operationAPI().Start(s.ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
-				Id: last[0].ID(), Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Ids: failed},
-			})))
-			s.until("the operation", func() bool {
-				return s.count(`SELECT count(*) FROM operations WHERE id = $1 AND finished_at IS NOT NULL`, last[0].ID()) == 1
-			})
-			for _, run := range last {
-				s.ends(run, heddle.Succeeded)
-			}
+		"a repair of an overtaken night warns": func(host *scene) {
+			const warning = "a later run of the schedule has succeeded since"
+			s := &outcomeScene{scene: host}
+			s.beginSecondNight()
+			second := s.run
+			s.sourceFails()
+			s.openGate(second)
+			s.ends(second, heddle.Failed)
+			dismissal := &heddlev1.DismissRequest{WorkflowId: second.ID(), Path: sourcePath, ResultJson: "2"}
+			s.planSays(dismissal, "")
+			s.planSays(&heddlev1.RetryRequest{WorkflowId: second.ID()}, "")
+			s.playNight(3)
+			s.planSays(dismissal, warning)
+			s.sourceReturns(2, nil)
+			s.retrySays(second, warning)
 		},
+		"a dismissal of an overtaken job warns only with a result": func(s *scene) {
+			export := heddle.NewKind[heddle.None, int](s.name + ".export")
+			s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+				export.Handle(w, func(ctx context.Context, _ heddle.None) (int, error) {
+					last, err := export.LastResult(ctx)
+					return last + 100, cmp.Or(err, s.broken())
+				})
+			})
+			s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name, Cron: "@yearly", Work: export.Job(heddle.None{})}))
+			failed := must(s.c.TriggerSchedule(s.ctx, s.name))
+			s.ends(failed, heddle.Failed)
+			s.release.Add(1)
+			s.ends(must(s.c.TriggerSchedule(s.ctx, s.name)), heddle.Succeeded)
+			s.planSays(&heddlev1.DismissRequest{WorkflowId: failed.ID(), Node: 1}, "")
+			s.planSays(&heddlev1.DismissRequest{WorkflowId: failed.ID(), Node: 1, ResultJson: "7"}, "For 1 run, a later run")
+			must(s.rawAPI().Dismiss(s.ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: failed.ID(), Node: 1, ResultJson: "7"})))
+			next := must(s.c.TriggerSchedule(s.ctx, s.name))
+			s.ends(next, heddle.Succeeded)
+			shownAs(s.t, "the next result", must(export.ResultOf(s.ctx, next, "")), "107")
+		},
+		"one retry repairs runs and the runs behind them": repairsRunsAndWaits(0, false),
+		"so it does with a trial":                         repairsRunsAndWaits(10, true),
+		"so it does with a trial that has room for more":  repairsRunsAndWaits(25, false),
 		"a limit replaces the grace": func(s *scene) {
 			s.serveJobs()
 			waiter := s.submitWait(heddle.EndedKey(s.name, heddle.EndedOptions{Name: "other", Within: time.Hour}))
@@ -367,25 +377,190 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			s.submit(s.job.Job("late", heddle.JobOptions{Unique: s.name}))
 			s.waitEnds(waiter, heddle.Succeeded, "late")
 		},
-		"a scheduled wait ignores an earlier period": func(s *scene) {
-			s.serveJobs()
-			s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name, Cron: "@yearly", Work: s.job.Job("import", heddle.JobOptions{Unique: s.name})}))
-			report := workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey(s.name, asOther))
-			s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name + "-report", Cron: "@yearly", Work: report}))
-			old := must(s.c.TriggerSchedule(s.ctx, s.name))
-			s.ends(old, heddle.Succeeded)
-			must(s.db.Exec(s.ctx, `UPDATE schedule_fires SET fire_at = fire_at - interval '2 years' WHERE run = $1`, old.ID()))
-			waiter := must(s.c.TriggerSchedule(s.ctx, s.name+"-report"))
-			s.stillWaits(waiter, "other", "has not started for this period")
-			s.searchesPastGrace(waiter)
-			s.ok(s.c.PauseSchedule(s.ctx, s.name))
-			s.waitEnds(waiter, heddle.Failed, "is from an earlier period")
-			s.waitEnds(s.submitWait(heddle.EndedKey(s.name, asOther)), heddle.Succeeded, "import") // this wait has no period
-			must(s.c.TriggerSchedule(s.ctx, s.name))
-			s.retry(waiter, heddle.RetryOptions{})
-			s.waitEnds(waiter, heddle.Succeeded, "import")
-		},
 	})
+}
+
+// repairsRunsAndWaits returns a scene in which one retry covers failed runs and two runs behind each. Its ids have the waits first.
+func repairsRunsAndWaits(tryFirst int32, byFilter bool) func(*scene) {
+	return func(s *scene) {
+		down := s.name + " is down"
+		s.inJob = func(context.Context, string) error {
+			if err := s.broken(); err != nil {
+				return fmt.Errorf("%s: %w", down, err)
+			}
+			return nil
+		}
+		s.serveJobs()
+		var last []*heddle.Run
+		for range 20 { // the operation needs several transactions for them
+			run := s.submit(s.job.Job(""))
+			for range 2 {
+				s.ends(run, heddle.Failed)
+				run = must(s.c.SubmitAfter(s.ctx, s.job.Job(""), run.ID()))
+			}
+			last = append(last, run)
+		}
+		for _, run := range last {
+			s.ends(run, heddle.Failed)
+		}
+		rows := must(s.db.Query(s.ctx, `SELECT f.workflow_id || '/' || f.node FROM finished_jobs f WHERE f.outcome = 2 AND f.workflow_id IN (
+			SELECT j.workflow_id FROM finished_jobs j JOIN routes r ON r.id = j.route WHERE r.kind = $1) ORDER BY f.batch IS NULL, f.workflow_id DESC`, s.job.Name()))
+		selection := &heddlev1.Selection{Ids: must(pgx.CollectRows(rows, pgx.RowTo[string]))}
+		if byFilter {
+			selection = &heddlev1.Selection{Filter: &heddlev1.JobFilter{Error: new(down)}}
+		}
+		s.release.Add(1)
+		id := last[0].ID()
+		must(s.operationAPI().Start(s.ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
+			Id: id, Action: heddlev1.Action_ACTION_RETRY, Selection: selection, TryFirst: tryFirst,
+		})))
+		s.until("the operation", func() bool {
+			return s.count(`SELECT count(*) FROM operations WHERE id = $1 AND finished_at IS NOT NULL`, id) == 1
+		})
+		op := must(s.operationAPI().Get(s.ctx, connect.NewRequest(&heddlev1.OperationServiceGetRequest{Id: id}))).Msg.GetOperation()
+		if op.GetChanged() != 60 || op.GetPassedOver() != 0 || len(op.GetTried()) != min(int(tryFirst), 20) {
+			s.t.Errorf("the operation is %v", op)
+		}
+		for _, run := range last {
+			s.ends(run, heddle.Succeeded)
+		}
+	}
+}
+
+// periodScene has a yearly import with a unique key, which was last triggered two years ago.
+type periodScene struct {
+	*scene
+	newYear time.Time // the import's latest time
+	old     *heddle.Run
+}
+
+// beginImports puts the schedule. No worker runs yet, so the old run still holds the key.
+func beginImports(host *scene, schedule heddle.Schedule) *periodScene {
+	s := &periodScene{scene: host, newYear: time.Date(time.Now().UTC().Year(), 1, 1, 0, 0, 0, 0, time.UTC)}
+	schedule.Name = s.name
+	schedule.Cron = "@yearly"
+	schedule.Work = s.job.Job("import", heddle.JobOptions{Unique: s.name})
+	s.ok(s.c.PutSchedule(s.ctx, schedule))
+	s.old = must(s.c.TriggerSchedule(s.ctx, s.name))
+	s.until("the first look at the schedule", func() bool {
+		return s.count(`SELECT count(*) FROM schedules WHERE name = $1 AND due_at > now()`, s.name) == 1
+	})
+	must(s.db.Exec(s.ctx, `UPDATE schedule_fires SET fire_at = fire_at - interval '2 years' WHERE run = $1`, s.old.ID()))
+	must(s.db.Exec(s.ctx, `UPDATE schedules SET created_at = $2, changed_at = $2, decided_to = $3 WHERE name = $1`,
+		s.name, s.newYear.AddDate(-3, 0, 0), s.newYear.Add(-time.Second)))
+	return s
+}
+
+func (s *periodScene) oldRunEnds() {
+	s.serveJobs()
+	s.ends(s.old, heddle.Succeeded)
+}
+
+// timeGets lets the engine decide about a time, and checks its fate. It returns the run that the fate names.
+func (s *periodScene) timeGets(at time.Time, fate heddlev1.Fate) (run string) {
+	s.ok(s.c.PauseSchedule(s.ctx, s.name)) // that decides all times up to now
+	s.ok(s.c.ResumeSchedule(s.ctx, s.name))
+	s.until("the fate "+fate.String(), func() bool {
+		return s.db.QueryRow(s.ctx, `SELECT coalesce(f.run::text, '') FROM schedule_fires f JOIN schedules s ON s.id = f.schedule
+			WHERE s.name = $1 AND f.fire_at = $2 AND f.fate = $3`, s.name, at, int16(fate)).Scan(&run) == nil
+	})
+	return run
+}
+
+func (s *periodScene) backfill(at time.Time) {
+	must(s.c.Backfill(s.ctx, s.name, at.Add(-time.Second), at.Add(time.Second), heddle.OverlapQueue))
+}
+
+func (s *periodScene) startReport() *heddle.Run {
+	report := workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey(s.name, asOther))
+	s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name + "-report", Cron: "@yearly", Work: report}))
+	return must(s.c.TriggerSchedule(s.ctx, s.name+"-report"))
+}
+
+func (s *periodScene) reportTakes(report *heddle.Run, run string) {
+	s.waitEnds(report, heddle.Succeeded, "import")
+	if s.count(`SELECT count(*) FROM run_waits WHERE workflow_id = $1 AND target = $2`, report.ID(), run) != 1 {
+		s.t.Errorf("the report has not taken the run %s", run)
+	}
+}
+
+// A scheduled wait follows the fate of the other schedule's latest time.
+func TestScheduledWaitsFollowEveryFate(t *testing.T) {
+	const lost = "has skipped or missed the time"
+	scenes := map[string]func(*scene){
+		"FATE_UNSPECIFIED": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{})
+			s.oldRunEnds()
+			report := s.startReport()
+			s.stillWaits(report, "other", "has not started for this period")
+			s.searchesPastGrace(report)
+			s.reportTakes(report, s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED))
+		},
+		"FATE_STARTED": func(host *scene) { // a backfill then has the key last
+			s := beginImports(host, heddle.Schedule{})
+			s.oldRunEnds()
+			current := s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED)
+			lastYear := s.newYear.AddDate(-1, 0, 0)
+			s.backfill(lastYear)
+			s.timeGets(lastYear, heddlev1.Fate_FATE_STARTED)
+			s.reportTakes(s.startReport(), current)
+		},
+		"FATE_JOINED": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{Overlap: heddle.OverlapAllow})
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_JOINED)
+			s.oldRunEnds()
+			s.reportTakes(s.startReport(), s.old.ID())
+		},
+		"FATE_WAITING": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{Overlap: heddle.OverlapQueue})
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_WAITING)
+			report := s.startReport()
+			s.stillWaits(report, "other", "has not started for this period")
+			s.oldRunEnds()
+			s.reportTakes(report, s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED))
+		},
+		"FATE_SKIPPED": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{})
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_SKIPPED)
+			report := s.startReport()
+			s.waitEnds(report, heddle.Failed, lost)
+			s.oldRunEnds()
+			s.backfill(s.newYear)
+			filled := s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED)
+			s.retry(report, heddle.RetryOptions{})
+			s.reportTakes(report, filled)
+		},
+		"FATE_MISSED": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{Missed: heddle.MissedSkip})
+			s.oldRunEnds()
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_MISSED)
+			s.waitEnds(s.startReport(), heddle.Failed, lost)
+			s.waitEnds(s.submitWait(heddle.EndedKey(s.name, asOther)), heddle.Succeeded, "import") // this wait has no period
+		},
+		"FATE_FAILED": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{Missed: heddle.MissedSkip})
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_MISSED)
+			must(s.db.Exec(s.ctx, `UPDATE schedule_fires SET fate = 6 WHERE fate = 5 AND schedule = (SELECT id FROM schedules WHERE name = $1)`, s.name))
+			s.waitEnds(s.startReport(), heddle.Failed, lost)
+		},
+		"a pause": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{})
+			s.oldRunEnds()
+			must(s.db.Exec(s.ctx, `UPDATE schedules SET paused_at = decided_to, due_at = NULL WHERE name = $1`, s.name))
+			report := s.startReport()
+			s.skipGrace(report)
+			s.waitEnds(report, heddle.Failed, "its schedule is paused")
+			triggered := must(s.c.TriggerSchedule(s.ctx, s.name))
+			s.retry(report, heddle.RetryOptions{})
+			s.reportTakes(report, triggered.ID())
+		},
+	}
+	for fate := range heddlev1.Fate_value {
+		if scenes[fate] == nil {
+			t.Errorf("%s has no scene", fate)
+		}
+	}
+	playScenes(t, scenes)
 }
 
 // searchesPastGrace makes the wait of a run believe that it has looked for its target for a minute, and checks that it goes on.
@@ -427,5 +602,30 @@ func TestLastResultsAndPeriodsInSdktest(t *testing.T) {
 	untilNoonOfDay(5)
 	if got := fmt.Sprint(lastResults, reported[len(reported)-2:]); got != "[0 1 1 1 4 5] [4 6]" {
 		t.Errorf("the last results, and the loads of the last reports, are %s", got)
+	}
+}
+
+func TestScheduledWaitsFollowFatesInSdktest(t *testing.T) {
+	for overlap, want := range map[heddle.Overlap]heddle.Outcome{
+		heddle.OverlapAllow: heddle.Succeeded, heddle.OverlapQueue: heddle.Succeeded, heddle.OverlapSkip: heddle.Failed,
+	} {
+		e := sdktest.New(t)
+		load := heddle.NewFlowKind[heddle.None, heddle.None]("load")
+		load.Do(e, func(f *heddle.Flow, _ heddle.None) error {
+			f.Sleep("load", 25*time.Hour) // so its second time joins, waits or is skipped
+			return nil
+		})
+		e.Advance(e.Now().Truncate(24 * time.Hour).Add(36 * time.Hour).Sub(e.Now()))
+		reports := e.PutSchedule(heddle.Schedule{
+			Name: "a report", Cron: "@daily", Overlap: heddle.OverlapAllow, Work: workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey("load", asOther)),
+		})
+		e.PutSchedule(heddle.Schedule{Name: "load", Cron: "@daily", Overlap: overlap, Work: load.Job(heddle.None{}, heddle.JobOptions{Unique: "load"})})
+		e.Advance(38 * time.Hour)
+		if overlap == heddle.OverlapQueue {
+			e.Advance(25 * time.Hour)
+		}
+		if got := reports.Runs()[1].Outcome(""); got != want {
+			t.Errorf("with the overlap %v, the second report has the outcome %v, want %v", overlap, got, want)
+		}
 	}
 }

@@ -5,43 +5,89 @@ import (
 	"reflect"
 )
 
-// HasSet reports whether a value has a set with members, such as a map[string]struct{}. body is the JSON of the value, in which
-// the members of a set look like empty fields.
-func HasSet(v any, body []byte) bool {
-	return bytes.Contains(body, []byte(":{}")) && hasSet(reflect.ValueOf(v), 0)
-}
-
 // maxSetDepth ends the search in a value with a cycle, which its own MarshalJSON may have hidden from encoding/json.
 const maxSetDepth = 32
 
-func hasSet(v reflect.Value, depth int) bool {
+// FindSet returns the path of a set with members in the arguments of a job, such as "args.Items" for a map[string]struct{}, or ""
+// if there is none. body is the JSON of the arguments, in which the members of a set look like empty fields.
+func FindSet[A any](args A, body []byte) string {
+	if !bytes.Contains(body, []byte(":{}")) {
+		return ""
+	}
+	return pathOfSet(findSet(reflect.ValueOf(args), 0))
+}
+
+// FindSetInType is FindSet for all arguments of a type. It cannot look into interfaces.
+func FindSetInType(args reflect.Type) string {
+	return pathOfSet(findSetInType(args, map[reflect.Type]bool{}))
+}
+
+func pathOfSet(fields string, found bool) string {
+	if !found {
+		return ""
+	}
+	return "args" + fields
+}
+
+func isEncoded(field reflect.StructField) bool {
+	return (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
+}
+
+func isSetMember(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.NumField() == 0 }
+
+func findSet(v reflect.Value, depth int) (fields string, found bool) {
 	if depth == maxSetDepth {
-		return false
+		return "", false
 	}
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return hasSet(v.Elem(), depth+1)
+		return findSet(v.Elem(), depth+1)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			field := v.Type().Field(i)
-			isEncoded := (field.IsExported() || field.Anonymous) && field.Tag.Get("json") != "-"
-			if isEncoded && hasSet(v.Field(i), depth+1) {
-				return true
+			if !isEncoded(field) {
+				continue
+			}
+			if fields, found := findSet(v.Field(i), depth+1); found {
+				return "." + field.Name + fields, true
 			}
 		}
-	case reflect.Slice, reflect.Array:
-		for i := range v.Len() {
-			if hasSet(v.Index(i), depth+1) {
-				return true
-			}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Kind() == reflect.Map && isSetMember(v.Type().Elem()) {
+			return "", v.Len() > 0
 		}
-	case reflect.Map:
 		for _, item := range v.Seq2() {
-			isMember := item.Kind() == reflect.Struct && item.NumField() == 0
-			if isMember || hasSet(item, depth+1) {
-				return true
+			if fields, found := findSet(item, depth+1); found {
+				return "[]" + fields, true
 			}
 		}
 	}
-	return false
+	return "", false
+}
+
+func findSetInType(t reflect.Type, seen map[reflect.Type]bool) (fields string, found bool) {
+	if seen[t] {
+		return "", false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer:
+		return findSetInType(t.Elem(), seen)
+	case reflect.Struct:
+		for field := range t.Fields() {
+			if !isEncoded(field) {
+				continue
+			}
+			if fields, found := findSetInType(field.Type, seen); found {
+				return "." + field.Name + fields, true
+			}
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if t.Kind() == reflect.Map && isSetMember(t.Elem()) {
+			return "", true
+		}
+		fields, found = findSetInType(t.Elem(), seen)
+		return "[]" + fields, found
+	}
+	return "", false
 }

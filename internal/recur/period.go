@@ -1,0 +1,48 @@
+package recur
+
+import "time"
+
+// The work of a schedule is fixed, and so is its unique key. If the run of one schedule waits for the key of another, it
+// therefore means the run for that schedule's latest time up to its own, or a later one.
+
+// Progress says how far a schedule has come with its times. A time is zero if there is no such one.
+type Progress struct {
+	// Ran is the newest time that has started or joined a run.
+	Ran time.Time
+	// Waiting is the newest time that waits, and Lost the newest that was skipped, missed or failed. Both ignore times
+	// that are later than the one asked about.
+	Waiting, Lost time.Time
+	// DecidedTo is the instant up to which no time gets a fate any more, and ChangedAt when the schedule was last changed.
+	DecidedTo, ChangedAt time.Time
+	IsPaused             bool
+}
+
+// Period says whether a schedule has a run for one of its times.
+type Period uint8
+
+const (
+	PeriodRan     Period = iota // the run of Progress.Ran counts
+	PeriodPending               // the time waits, or has no fate yet
+	PeriodLost                  // the time gets no run unless somebody asks for one
+)
+
+// PeriodAt says what has become of the schedule's latest time up to an instant. It returns that time unless a run counts for it.
+func (r *Rules) PeriodAt(at time.Time, p Progress) (period Period, latest time.Time) {
+	latest = r.Last(p.Ran, at)
+	switch {
+	case latest.IsZero():
+		return PeriodRan, time.Time{}
+	case latest.After(p.DecidedTo), p.Waiting.After(p.Ran) && !p.Waiting.Before(p.Lost):
+		return PeriodPending, latest
+	case r.isOnlyOfNewExpression(latest, p):
+		return PeriodRan, time.Time{}
+	}
+	return PeriodLost, latest
+}
+
+// isOnlyOfNewExpression reports whether a time has no run only because the schedule had another expression then.
+func (r *Rules) isOnlyOfNewExpression(latest time.Time, p Progress) bool {
+	ranOnOldTime := !r.Next(p.Ran.Add(-time.Second)).Equal(p.Ran)
+	isFirstSince := r.Next(p.Ran).Equal(latest)
+	return ranOnOldTime && isFirstSince && !latest.After(p.ChangedAt) && !p.Lost.After(p.Ran) && !p.IsPaused
+}
