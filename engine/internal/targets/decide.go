@@ -140,8 +140,8 @@ func (d *Decision) timeSought() time.Duration {
 
 // maxSearchPause returns the longest pause of a wait that no event will wake. It grows once the grace is over.
 func (d *Decision) maxSearchPause() time.Duration {
-	graces := max(d.timeSought()/target.Grace, 1)
-	return min(graces*maxMissingPause, maxComingPause)
+	graces := max(int64(d.timeSought()/target.Grace), 1)
+	return min(time.Duration(graces)*maxMissingPause, maxComingPause)
 }
 
 func (d *Decision) whyMissing() string {
