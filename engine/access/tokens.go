@@ -18,8 +18,8 @@ type Tokens struct {
 	path string
 	log  *slog.Logger
 	list atomic.Pointer[[]Token]
-	// histories maps the hash of each token to its *tokenHistory.
-	histories sync.Map
+	// histories maps the hash of each token to its *tokenHistory. As a pointer, it leaves Tokens comparable.
+	histories *sync.Map
 
 	mu      sync.Mutex // held by who looks at the file
 	checked time.Time
@@ -38,7 +38,7 @@ func OpenTokens(path string, log *slog.Logger) (*Tokens, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	t := &Tokens{path: path, log: log, checked: time.Now()}
+	t := &Tokens{path: path, log: log, histories: &sync.Map{}, checked: time.Now()}
 	if err := t.read(time.Time{}); err != nil {
 		return nil, err
 	}
