@@ -68,13 +68,16 @@ func TestWhatBroke(t *testing.T) {
 	check(s.db.Exec(ctx, `UPDATE heddle.jobs SET attempt = 2 WHERE attempt = 1`))
 	p.visit("/")
 	const first = `document.querySelector("table[aria-label=Problems] tbody tr")`
-	p.until(first + `?.innerText.includes("payment.capture fails") && ` + first + `.getBoundingClientRect().bottom < innerHeight`)
+	const second = first + `?.nextElementSibling`
+	// Work that stands still comes first, and then the newest of the other problems.
+	p.until(first + `?.innerText.includes("Queue billing has no worker") && ` + first + `.getBoundingClientRect().bottom < innerHeight`)
+	p.until(second + `?.innerText.includes("payment.capture fails")`)
 	p.sees("2 jobs, retrying")
 	p.accessible()
 	p.picture("problems-phone")
 
 	p.dress(wide)
-	p.clickAt(first + `.querySelector("a")`)
+	p.clickAt(second + `.querySelector("a")`)
 	p.until(`document.querySelectorAll("table[aria-label=Jobs] tbody tr").length === 2`)
 	p.visit("/")
 	mended.Store(true)
