@@ -9,13 +9,13 @@ import (
 
 // A time without a fate has passed in a pause, unless a change of the expression has brought it.
 func TestPeriodOfATimeWithoutFate(t *testing.T) {
-	hour := func(n time.Duration) time.Time { return time.Date(2026, 3, 2, 0, 0, 0, 0, time.UTC).Add(n * time.Hour) }
+	hour := func(n int) time.Time { return time.Date(2026, 3, 2, n, 0, 0, 0, time.UTC) }
 	rules, err := New(&heddlev1.Schedule{Name: "import", Cron: "0 3 * * *"}, hour(-1000))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		ran, changed time.Duration
+		ran, changed int
 		want         Period
 	}{
 		"the time was 02:00 before":        {2, 4, PeriodRan},
