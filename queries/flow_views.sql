@@ -131,3 +131,11 @@ SELECT id FROM routes WHERE starts_with(kind, @prefix::text);
 -- name: SetPlanCacheMode :exec
 -- Until the end of the transaction.
 SELECT set_config('plan_cache_mode', @mode::text, true);
+
+-- name: AwaitedClaims :many
+-- Those of some parked flows that wait for one child of this kind, with its arguments unless they are large. ord counts from 1.
+SELECT r.ord::int4 AS ord, child.args
+  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT j.need FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) parked
+ CROSS JOIN LATERAL (SELECT j.route, j.args FROM jobs j WHERE j.workflow_id = r.id AND j.node = parked.need OFFSET 0) child
+ WHERE (SELECT k.kind FROM routes k WHERE k.id = child.route) = @kind::text;

@@ -12,6 +12,46 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const awaitedClaims = `-- name: AwaitedClaims :many
+SELECT r.ord::int4 AS ord, child.args
+  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT j.need FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) parked
+ CROSS JOIN LATERAL (SELECT j.route, j.args FROM jobs j WHERE j.workflow_id = r.id AND j.node = parked.need OFFSET 0) child
+ WHERE (SELECT k.kind FROM routes k WHERE k.id = child.route) = $3::text
+`
+
+type AwaitedClaimsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Kind  string
+}
+
+type AwaitedClaimsRow struct {
+	Ord  int32
+	Args []byte
+}
+
+// Those of some parked flows that wait for one child of this kind, with its arguments unless they are large. ord counts from 1.
+func (q *Queries) AwaitedClaims(ctx context.Context, arg AwaitedClaimsParams) ([]AwaitedClaimsRow, error) {
+	rows, err := q.db.Query(ctx, awaitedClaims, arg.Ids, arg.Nodes, arg.Kind)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []AwaitedClaimsRow
+	for rows.Next() {
+		var i AwaitedClaimsRow
+		if err := rows.Scan(&i.Ord, &i.Args); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const callersInside = `-- name: CallersInside :many
 WITH RECURSIVE up AS (
     SELECT t.batch AS start, t.batch AS node

@@ -929,6 +929,7 @@ type Target struct {
 	// In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
+	// In answers, a run that was named by its id has its key too.
 	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
 	// The path of a node in that run. Empty: the run itself.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
@@ -1802,9 +1803,11 @@ type Job struct {
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
-	StartedBy     string `protobuf:"bytes,80,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StartedBy string `protobuf:"bytes,80,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
+	// The unique key of that run, if it has one. Only JobService.Get sets it.
+	StartedByUnique string `protobuf:"bytes,81,opt,name=started_by_unique,json=startedByUnique,proto3" json:"started_by_unique,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -2166,6 +2169,13 @@ func (x *Job) GetStartedBy() string {
 	return ""
 }
 
+func (x *Job) GetStartedByUnique() string {
+	if x != nil {
+		return x.StartedByUnique
+	}
+	return ""
+}
+
 // Standing says where an open flow stands, and what it is waiting for.
 type Standing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2179,7 +2189,9 @@ type Standing struct {
 	// When the call was made.
 	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
 	// The first line of the error of a call that is failing, or of a flow that is stuck.
-	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// The lock that the flow is waiting for, such as "accounts/42". If its key is not known, only its name.
+	Lock          string `protobuf:"bytes,7,opt,name=lock,proto3" json:"lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2256,6 +2268,68 @@ func (x *Standing) GetError() string {
 	return ""
 }
 
+func (x *Standing) GetLock() string {
+	if x != nil {
+		return x.Lock
+	}
+	return ""
+}
+
+// RunName is what people call a run, or a job in it.
+type RunName struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the run, or of the job.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The unique key of the run. Without one, "run" and its id.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunName) Reset() {
+	*x = RunName{}
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunName) ProtoMessage() {}
+
+func (x *RunName) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunName.ProtoReflect.Descriptor instead.
+func (*RunName) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RunName) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RunName) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
 type Stuck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2277,7 +2351,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2363,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2376,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Stuck) GetSince() *timestamppb.Timestamp {
@@ -2375,7 +2449,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2461,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2474,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Step) GetName() string {
@@ -2475,7 +2549,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2561,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2574,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2578,7 +2652,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2664,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2677,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -2705,7 +2779,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2791,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2804,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -2882,7 +2956,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\x9b\f\n" +
+	" \x01(\x03R\askipped\"\xc7\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -2941,7 +3015,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bleft_out\x183 \x01(\bR\aleftOut\x12)\n" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
-	"started_by\x18P \x01(\tR\tstartedBy\"\xd4\x01\n" +
+	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +
+	"\x11started_by_unique\x18Q \x01(\tR\x0fstartedByUnique\"\xe8\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +
@@ -2949,7 +3024,11 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vwaiting_for\x18\x04 \x01(\x0e2\x15.heddle.v1.WaitingForR\n" +
 	"waitingFor\x120\n" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\x8d\x02\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x12\n" +
+	"\x04lock\x18\a \x01(\tR\x04lock\"-\n" +
+	"\aRunName\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x8d\x02\n" +
 	"\x05Stuck\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
@@ -3062,7 +3141,7 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
@@ -3086,31 +3165,32 @@ var file_heddle_v1_common_proto_goTypes = []any{
 	(*Counts)(nil),                // 19: heddle.v1.Counts
 	(*Job)(nil),                   // 20: heddle.v1.Job
 	(*Standing)(nil),              // 21: heddle.v1.Standing
-	(*Stuck)(nil),                 // 22: heddle.v1.Stuck
-	(*Step)(nil),                  // 23: heddle.v1.Step
-	(*Attempt)(nil),               // 24: heddle.v1.Attempt
-	(*Event)(nil),                 // 25: heddle.v1.Event
-	(*FormerArgs)(nil),            // 26: heddle.v1.FormerArgs
-	nil,                           // 27: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
+	(*RunName)(nil),               // 22: heddle.v1.RunName
+	(*Stuck)(nil),                 // 23: heddle.v1.Stuck
+	(*Step)(nil),                  // 24: heddle.v1.Step
+	(*Attempt)(nil),               // 25: heddle.v1.Attempt
+	(*Event)(nil),                 // 26: heddle.v1.Event
+	(*FormerArgs)(nil),            // 27: heddle.v1.FormerArgs
+	nil,                           // 28: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	28, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	28, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	28, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	29, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	29, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	29, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
 	6,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	28, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	28, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	28, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	28, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	27, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	28, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	29, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	29, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	29, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	29, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	29, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	28, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	29, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	30, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
 	7,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	28, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	29, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	29, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	30, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
 	13, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
 	11, // 16: heddle.v1.WaitSpec.ended:type_name -> heddle.v1.Target
 	12, // 17: heddle.v1.Target.reach:type_name -> heddle.v1.TargetReach
@@ -3125,30 +3205,30 @@ var file_heddle_v1_common_proto_depIdxs = []int32{
 	16, // 26: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
 	17, // 27: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
 	1,  // 28: heddle.v1.Job.state:type_name -> heddle.v1.State
-	29, // 29: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	29, // 30: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	29, // 31: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	29, // 32: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	30, // 29: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	30, // 30: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	30, // 31: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	30, // 32: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
 	7,  // 33: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	24, // 34: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	25, // 35: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	23, // 36: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	26, // 37: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	25, // 34: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	26, // 35: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	24, // 36: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	27, // 37: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
 	5,  // 38: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
-	22, // 39: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	23, // 39: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
 	21, // 40: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
 	11, // 41: heddle.v1.Job.target:type_name -> heddle.v1.Target
 	4,  // 42: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
-	29, // 43: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
-	29, // 44: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
-	29, // 45: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	28, // 46: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	29, // 47: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	29, // 48: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	29, // 49: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	29, // 50: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	30, // 43: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
+	30, // 44: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	30, // 45: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	29, // 46: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	30, // 47: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	30, // 48: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	30, // 49: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	30, // 50: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
 	1,  // 51: heddle.v1.Event.state:type_name -> heddle.v1.State
-	29, // 52: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	30, // 52: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
 	53, // [53:53] is the sub-list for method output_type
 	53, // [53:53] is the sub-list for method input_type
 	53, // [53:53] is the sub-list for extension type_name
@@ -3168,14 +3248,14 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
-	file_heddle_v1_common_proto_msgTypes[16].OneofWrappers = []any{}
+	file_heddle_v1_common_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -514,7 +514,9 @@ type FlowCall struct {
 	// Of a call that waits for another run.
 	Target *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
 	// The codes of its error, which errors.Is finds in the flow.
-	ErrorCodes    []string `protobuf:"bytes,45,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	ErrorCodes []string `protobuf:"bytes,45,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	// The unique key of the run at address.
+	AddressUnique string `protobuf:"bytes,52,opt,name=address_unique,json=addressUnique,proto3" json:"address_unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -745,6 +747,13 @@ func (x *FlowCall) GetErrorCodes() []string {
 	return nil
 }
 
+func (x *FlowCall) GetAddressUnique() string {
+	if x != nil {
+		return x.AddressUnique
+	}
+	return ""
+}
+
 // FlowMessage is a message in the mailbox of a flow.
 type FlowMessage struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -762,7 +771,9 @@ type FlowMessage struct {
 	ReplyJson string `protobuf:"bytes,11,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
 	ReplySize int32  `protobuf:"varint,12,opt,name=reply_size,json=replySize,proto3" json:"reply_size,omitempty"`
 	// Why the flow has rejected it.
-	Error         string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
+	// The flow that has told it. Unset: it was posted, or an earlier release has delivered it, or the caller may not see that flow.
+	Sender        *RunName `protobuf:"bytes,14,opt,name=sender,proto3" json:"sender,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +897,13 @@ func (x *FlowMessage) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *FlowMessage) GetSender() *RunName {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
 }
 
 type FlowServiceExportRequest struct {
@@ -1215,7 +1233,9 @@ func (x *FlowServiceRunsResponse) GetNextPageToken() string {
 type FlowServiceStandingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With or without its "flow:". Empty: all kinds, without their rows.
-	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Among all kinds, leave out those of locks, unless one of their flows is stuck.
+	HideInternals bool `protobuf:"varint,2,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1255,6 +1275,13 @@ func (x *FlowServiceStandingsRequest) GetKind() string {
 		return x.Kind
 	}
 	return ""
+}
+
+func (x *FlowServiceStandingsRequest) GetHideInternals() bool {
+	if x != nil {
+		return x.HideInternals
+	}
+	return false
 }
 
 type FlowServiceStandingsResponse struct {
@@ -1820,7 +1847,7 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x18\n" +
-	"\asignals\x18\x04 \x03(\tR\asignals\"\xf2\x06\n" +
+	"\asignals\x18\x04 \x03(\tR\asignals\"\x99\a\n" +
 	"\bFlowCall\x12\x14\n" +
 	"\x05place\x18\x01 \x01(\x05R\x05place\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12'\n" +
@@ -1855,7 +1882,8 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"\x05stuck\x18\x18 \x01(\bR\x05stuck\x12)\n" +
 	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1f\n" +
 	"\verror_codes\x18- \x03(\tR\n" +
-	"errorCodes\"\x88\x03\n" +
+	"errorCodes\x12%\n" +
+	"\x0eaddress_unique\x184 \x01(\tR\raddressUnique\"\xb4\x03\n" +
 	"\vFlowMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x03R\x06number\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x0e\n" +
@@ -1874,7 +1902,8 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"reply_json\x18\v \x01(\tR\treplyJson\x12\x1d\n" +
 	"\n" +
 	"reply_size\x18\f \x01(\x05R\treplySize\x12\x14\n" +
-	"\x05error\x18\r \x01(\tR\x05error\"\x84\x01\n" +
+	"\x05error\x18\r \x01(\tR\x05error\x12*\n" +
+	"\x06sender\x18\x0e \x01(\v2\x12.heddle.v1.RunNameR\x06sender\"\x84\x01\n" +
 	"\x18FlowServiceExportRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1b\n" +
 	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
@@ -1899,9 +1928,10 @@ const file_heddle_v1_flow_view_proto_rawDesc = "" +
 	"page_token\x18\x03 \x01(\tR\tpageToken\"j\n" +
 	"\x17FlowServiceRunsResponse\x12'\n" +
 	"\x04runs\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\x04runs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"1\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"X\n" +
 	"\x1bFlowServiceStandingsRequest\x12\x12\n" +
-	"\x04kind\x18\x01 \x01(\tR\x04kind\"R\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12%\n" +
+	"\x0ehide_internals\x18\x02 \x01(\bR\rhideInternals\"R\n" +
 	"\x1cFlowServiceStandingsResponse\x122\n" +
 	"\x05kinds\x18\x01 \x03(\v2\x1c.heddle.v1.FlowKindStandingsR\x05kinds\"\xb2\x02\n" +
 	"\x11FlowKindStandings\x12\x12\n" +
@@ -1989,12 +2019,13 @@ var file_heddle_v1_flow_view_proto_goTypes = []any{
 	(Mark)(0),                                   // 25: heddle.v1.Mark
 	(*Target)(nil),                              // 26: heddle.v1.Target
 	(MessageState)(0),                           // 27: heddle.v1.MessageState
-	(*JobFilter)(nil),                           // 28: heddle.v1.JobFilter
-	(*Lease)(nil),                               // 29: heddle.v1.Lease
-	(*FlowState)(nil),                           // 30: heddle.v1.FlowState
-	(*Workflow)(nil),                            // 31: heddle.v1.Workflow
-	(*Count)(nil),                               // 32: heddle.v1.Count
-	(*Standing)(nil),                            // 33: heddle.v1.Standing
+	(*RunName)(nil),                             // 28: heddle.v1.RunName
+	(*JobFilter)(nil),                           // 29: heddle.v1.JobFilter
+	(*Lease)(nil),                               // 30: heddle.v1.Lease
+	(*FlowState)(nil),                           // 31: heddle.v1.FlowState
+	(*Workflow)(nil),                            // 32: heddle.v1.Workflow
+	(*Count)(nil),                               // 33: heddle.v1.Count
+	(*Standing)(nil),                            // 34: heddle.v1.Standing
 }
 var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	20, // 0: heddle.v1.FlowServiceGetResponse.job:type_name -> heddle.v1.Job
@@ -2013,44 +2044,45 @@ var file_heddle_v1_flow_view_proto_depIdxs = []int32{
 	26, // 13: heddle.v1.FlowCall.target:type_name -> heddle.v1.Target
 	21, // 14: heddle.v1.FlowMessage.sent_at:type_name -> google.protobuf.Timestamp
 	27, // 15: heddle.v1.FlowMessage.state:type_name -> heddle.v1.MessageState
-	28, // 16: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
-	8,  // 17: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
-	21, // 18: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
-	29, // 19: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
-	30, // 20: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
-	31, // 21: heddle.v1.FlowServiceRunsResponse.runs:type_name -> heddle.v1.Workflow
-	13, // 22: heddle.v1.FlowServiceStandingsResponse.kinds:type_name -> heddle.v1.FlowKindStandings
-	32, // 23: heddle.v1.FlowKindStandings.open:type_name -> heddle.v1.Count
-	32, // 24: heddle.v1.FlowKindStandings.stuck:type_name -> heddle.v1.Count
-	32, // 25: heddle.v1.FlowKindStandings.undoing:type_name -> heddle.v1.Count
-	32, // 26: heddle.v1.FlowKindStandings.open_marks:type_name -> heddle.v1.Count
-	21, // 27: heddle.v1.FlowKindStandings.oldest:type_name -> google.protobuf.Timestamp
-	14, // 28: heddle.v1.FlowKindStandings.rows:type_name -> heddle.v1.StandingRow
-	33, // 29: heddle.v1.StandingRow.standing:type_name -> heddle.v1.Standing
-	22, // 30: heddle.v1.StandingRow.type:type_name -> heddle.v1.CallType
-	25, // 31: heddle.v1.StandingRow.mark:type_name -> heddle.v1.Mark
-	21, // 32: heddle.v1.StandingRow.ended_at:type_name -> google.protobuf.Timestamp
-	32, // 33: heddle.v1.StandingRow.flows:type_name -> heddle.v1.Count
-	28, // 34: heddle.v1.StandingRow.filter:type_name -> heddle.v1.JobFilter
-	15, // 35: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
-	15, // 36: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
-	0,  // 37: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
-	9,  // 38: heddle.v1.FlowService.Runs:input_type -> heddle.v1.FlowServiceRunsRequest
-	6,  // 39: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
-	11, // 40: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
-	16, // 41: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
-	18, // 42: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
-	1,  // 43: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
-	10, // 44: heddle.v1.FlowService.Runs:output_type -> heddle.v1.FlowServiceRunsResponse
-	7,  // 45: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
-	12, // 46: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
-	17, // 47: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
-	19, // 48: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
-	43, // [43:49] is the sub-list for method output_type
-	37, // [37:43] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	28, // 16: heddle.v1.FlowMessage.sender:type_name -> heddle.v1.RunName
+	29, // 17: heddle.v1.FlowServiceExportRequest.filter:type_name -> heddle.v1.JobFilter
+	8,  // 18: heddle.v1.FlowServiceExportResponse.flows:type_name -> heddle.v1.OpenFlow
+	21, // 19: heddle.v1.FlowServiceExportResponse.now:type_name -> google.protobuf.Timestamp
+	30, // 20: heddle.v1.OpenFlow.job:type_name -> heddle.v1.Lease
+	31, // 21: heddle.v1.OpenFlow.state:type_name -> heddle.v1.FlowState
+	32, // 22: heddle.v1.FlowServiceRunsResponse.runs:type_name -> heddle.v1.Workflow
+	13, // 23: heddle.v1.FlowServiceStandingsResponse.kinds:type_name -> heddle.v1.FlowKindStandings
+	33, // 24: heddle.v1.FlowKindStandings.open:type_name -> heddle.v1.Count
+	33, // 25: heddle.v1.FlowKindStandings.stuck:type_name -> heddle.v1.Count
+	33, // 26: heddle.v1.FlowKindStandings.undoing:type_name -> heddle.v1.Count
+	33, // 27: heddle.v1.FlowKindStandings.open_marks:type_name -> heddle.v1.Count
+	21, // 28: heddle.v1.FlowKindStandings.oldest:type_name -> google.protobuf.Timestamp
+	14, // 29: heddle.v1.FlowKindStandings.rows:type_name -> heddle.v1.StandingRow
+	34, // 30: heddle.v1.StandingRow.standing:type_name -> heddle.v1.Standing
+	22, // 31: heddle.v1.StandingRow.type:type_name -> heddle.v1.CallType
+	25, // 32: heddle.v1.StandingRow.mark:type_name -> heddle.v1.Mark
+	21, // 33: heddle.v1.StandingRow.ended_at:type_name -> google.protobuf.Timestamp
+	33, // 34: heddle.v1.StandingRow.flows:type_name -> heddle.v1.Count
+	29, // 35: heddle.v1.StandingRow.filter:type_name -> heddle.v1.JobFilter
+	15, // 36: heddle.v1.FlowServiceDropMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	15, // 37: heddle.v1.FlowServiceRedirectMessagesRequest.messages:type_name -> heddle.v1.UnreadSelection
+	0,  // 38: heddle.v1.FlowService.Get:input_type -> heddle.v1.FlowServiceGetRequest
+	9,  // 39: heddle.v1.FlowService.Runs:input_type -> heddle.v1.FlowServiceRunsRequest
+	6,  // 40: heddle.v1.FlowService.Export:input_type -> heddle.v1.FlowServiceExportRequest
+	11, // 41: heddle.v1.FlowService.Standings:input_type -> heddle.v1.FlowServiceStandingsRequest
+	16, // 42: heddle.v1.FlowService.DropMessages:input_type -> heddle.v1.FlowServiceDropMessagesRequest
+	18, // 43: heddle.v1.FlowService.RedirectMessages:input_type -> heddle.v1.FlowServiceRedirectMessagesRequest
+	1,  // 44: heddle.v1.FlowService.Get:output_type -> heddle.v1.FlowServiceGetResponse
+	10, // 45: heddle.v1.FlowService.Runs:output_type -> heddle.v1.FlowServiceRunsResponse
+	7,  // 46: heddle.v1.FlowService.Export:output_type -> heddle.v1.FlowServiceExportResponse
+	12, // 47: heddle.v1.FlowService.Standings:output_type -> heddle.v1.FlowServiceStandingsResponse
+	17, // 48: heddle.v1.FlowService.DropMessages:output_type -> heddle.v1.FlowServiceDropMessagesResponse
+	19, // 49: heddle.v1.FlowService.RedirectMessages:output_type -> heddle.v1.FlowServiceRedirectMessagesResponse
+	44, // [44:50] is the sub-list for method output_type
+	38, // [38:44] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_flow_view_proto_init() }

@@ -582,7 +582,10 @@ type JobServiceListRequest struct {
 	WithArgs bool `protobuf:"varint,8,opt,name=with_args,json=withArgs,proto3" json:"with_args,omitempty"`
 	// Return scheduled and retryable jobs in the order in which they are due. This holds if only those states and at most
 	// a kind and a queue are asked for, without with_args, and up to 50,000 jobs are waiting for their time.
-	ByDue         bool `protobuf:"varint,9,opt,name=by_due,json=byDue,proto3" json:"by_due,omitempty"`
+	ByDue bool `protobuf:"varint,9,opt,name=by_due,json=byDue,proto3" json:"by_due,omitempty"`
+	// Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
+	// It has no effect if a kind, a name, a unique key or an id is asked for.
+	HideInternals bool `protobuf:"varint,10,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -676,6 +679,13 @@ func (x *JobServiceListRequest) GetWithArgs() bool {
 func (x *JobServiceListRequest) GetByDue() bool {
 	if x != nil {
 		return x.ByDue
+	}
+	return false
+}
+
+func (x *JobServiceListRequest) GetHideInternals() bool {
+	if x != nil {
+		return x.HideInternals
 	}
 	return false
 }
@@ -1669,7 +1679,9 @@ type Reason struct {
 	// The same in a sentence.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// Nodes it waits for ("parents", "batch", "flow"), at most 100.
-	Nodes         []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
+	// The other runs that the text names, such as the holders of a lock.
+	Runs          []*RunName `protobuf:"bytes,4,rep,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1721,6 +1733,13 @@ func (x *Reason) GetText() string {
 func (x *Reason) GetNodes() []int32 {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Reason) GetRuns() []*RunName {
+	if x != nil {
+		return x.Runs
 	}
 	return nil
 }
@@ -2057,7 +2076,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +
-	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\xdc\x02\n" +
+	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\x83\x03\n" +
 	"\x15JobServiceListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2069,7 +2088,9 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12,\n" +
 	"\x06filter\x18\a \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1b\n" +
 	"\twith_args\x18\b \x01(\bR\bwithArgs\x12\x15\n" +
-	"\x06by_due\x18\t \x01(\bR\x05byDueB\a\n" +
+	"\x06by_due\x18\t \x01(\bR\x05byDue\x12%\n" +
+	"\x0ehide_internals\x18\n" +
+	" \x01(\bR\rhideInternalsB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_id\"\xa2\n" +
@@ -2175,11 +2196,12 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\x12\x15\n" +
 	"\x06by_due\x18\x04 \x01(\bR\x05byDue\"*\n" +
 	"\x18JobServiceExplainRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"F\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"n\n" +
 	"\x06Reason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\"p\n" +
+	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\x12&\n" +
+	"\x04runs\x18\x04 \x03(\v2\x12.heddle.v1.RunNameR\x04runs\"p\n" +
 	"\x19JobServiceExplainResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12+\n" +
 	"\areasons\x18\x02 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"\x81\x01\n" +
@@ -2269,6 +2291,7 @@ var file_heddle_v1_queue_proto_goTypes = []any{
 	(State)(0),                          // 31: heddle.v1.State
 	(Mark)(0),                           // 32: heddle.v1.Mark
 	(WaitingFor)(0),                     // 33: heddle.v1.WaitingFor
+	(*RunName)(nil),                     // 34: heddle.v1.RunName
 }
 var file_heddle_v1_queue_proto_depIdxs = []int32{
 	29, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
@@ -2296,40 +2319,41 @@ var file_heddle_v1_queue_proto_depIdxs = []int32{
 	31, // 22: heddle.v1.Relative.state:type_name -> heddle.v1.State
 	30, // 23: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
 	29, // 24: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	31, // 25: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
-	24, // 26: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
-	12, // 27: heddle.v1.JobServiceKeysRequest.filter:type_name -> heddle.v1.JobFilter
-	28, // 28: heddle.v1.JobServiceKeysResponse.work:type_name -> heddle.v1.KeyedWork
-	31, // 29: heddle.v1.KeyedWork.state:type_name -> heddle.v1.State
-	29, // 30: heddle.v1.KeyedWork.created_at:type_name -> google.protobuf.Timestamp
-	29, // 31: heddle.v1.KeyedWork.finished_at:type_name -> google.protobuf.Timestamp
-	1,  // 32: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
-	3,  // 33: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
-	5,  // 34: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
-	9,  // 35: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
-	11, // 36: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
-	23, // 37: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
-	13, // 38: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
-	26, // 39: heddle.v1.JobService.Keys:input_type -> heddle.v1.JobServiceKeysRequest
-	16, // 40: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
-	20, // 41: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
-	7,  // 42: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
-	2,  // 43: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
-	4,  // 44: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
-	6,  // 45: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
-	10, // 46: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
-	22, // 47: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
-	25, // 48: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
-	15, // 49: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
-	27, // 50: heddle.v1.JobService.Keys:output_type -> heddle.v1.JobServiceKeysResponse
-	17, // 51: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
-	21, // 52: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
-	8,  // 53: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
-	43, // [43:54] is the sub-list for method output_type
-	32, // [32:43] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	34, // 25: heddle.v1.Reason.runs:type_name -> heddle.v1.RunName
+	31, // 26: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
+	24, // 27: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
+	12, // 28: heddle.v1.JobServiceKeysRequest.filter:type_name -> heddle.v1.JobFilter
+	28, // 29: heddle.v1.JobServiceKeysResponse.work:type_name -> heddle.v1.KeyedWork
+	31, // 30: heddle.v1.KeyedWork.state:type_name -> heddle.v1.State
+	29, // 31: heddle.v1.KeyedWork.created_at:type_name -> google.protobuf.Timestamp
+	29, // 32: heddle.v1.KeyedWork.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 33: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
+	3,  // 34: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
+	5,  // 35: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
+	9,  // 36: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
+	11, // 37: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
+	23, // 38: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
+	13, // 39: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
+	26, // 40: heddle.v1.JobService.Keys:input_type -> heddle.v1.JobServiceKeysRequest
+	16, // 41: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
+	20, // 42: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
+	7,  // 43: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
+	2,  // 44: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
+	4,  // 45: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
+	6,  // 46: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
+	10, // 47: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
+	22, // 48: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
+	25, // 49: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
+	15, // 50: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
+	27, // 51: heddle.v1.JobService.Keys:output_type -> heddle.v1.JobServiceKeysResponse
+	17, // 52: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
+	21, // 53: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
+	8,  // 54: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
+	44, // [44:55] is the sub-list for method output_type
+	33, // [33:44] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_queue_proto_init() }

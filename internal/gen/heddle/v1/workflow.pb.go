@@ -1469,8 +1469,10 @@ type Waiter struct {
 	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// The wait has not been reached yet.
-	Blocked       bool    `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	Target        *Target `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	Blocked bool    `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Target  *Target `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
+	// The unique key of the run that has the wait.
+	Unique        string `protobuf:"bytes,7,opt,name=unique,proto3" json:"unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1545,6 +1547,13 @@ func (x *Waiter) GetTarget() *Target {
 		return x.Target
 	}
 	return nil
+}
+
+func (x *Waiter) GetUnique() string {
+	if x != nil {
+		return x.Unique
+	}
+	return ""
 }
 
 type FindRequest struct {
@@ -1765,7 +1774,9 @@ type ListRequest struct {
 	// What their name begins with, in upper or lower case.
 	NameStart string `protobuf:"bytes,9,opt,name=name_start,json=nameStart,proto3" json:"name_start,omitempty"`
 	// List each flow once, from its start: also one that has no child, and of a chain only the last run.
-	WholeFlows    bool `protobuf:"varint,10,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
+	WholeFlows bool `protobuf:"varint,10,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
+	// Leave out the flows that keep locks. It has no effect if a name or a unique key is asked for.
+	HideInternals bool `protobuf:"varint,30,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1866,6 +1877,13 @@ func (x *ListRequest) GetNameStart() string {
 func (x *ListRequest) GetWholeFlows() bool {
 	if x != nil {
 		return x.WholeFlows
+	}
+	return false
+}
+
+func (x *ListRequest) GetHideInternals() bool {
+	if x != nil {
+		return x.HideInternals
 	}
 	return false
 }
@@ -4921,7 +4939,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vGetResponse\x12/\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
 	"\awaiters\x18( \x03(\v2\x11.heddle.v1.WaiterR\awaiters\x12!\n" +
-	"\fmore_waiters\x18) \x01(\bR\vmoreWaiters\"\xb2\x01\n" +
+	"\fmore_waiters\x18) \x01(\bR\vmoreWaiters\"\xca\x01\n" +
 	"\x06Waiter\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1a\n" +
@@ -4929,7 +4947,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x18\n" +
 	"\ablocked\x18\x05 \x01(\bR\ablocked\x12)\n" +
-	"\x06target\x18\x06 \x01(\v2\x11.heddle.v1.TargetR\x06target\"%\n" +
+	"\x06target\x18\x06 \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x16\n" +
+	"\x06unique\x18\a \x01(\tR\x06unique\"%\n" +
 	"\vFindRequest\x12\x16\n" +
 	"\x06unique\x18\x01 \x01(\tR\x06unique\"E\n" +
 	"\fFindResponse\x12\x1f\n" +
@@ -4940,7 +4959,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"#\n" +
 	"\x0fFindIdsResponse\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xcd\x02\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xf4\x02\n" +
 	"\vListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -4955,7 +4974,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"name_start\x18\t \x01(\tR\tnameStart\x12\x1f\n" +
 	"\vwhole_flows\x18\n" +
 	" \x01(\bR\n" +
-	"wholeFlows\"\xaf\x01\n" +
+	"wholeFlows\x12%\n" +
+	"\x0ehide_internals\x18\x1e \x01(\bR\rhideInternals\"\xaf\x01\n" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +

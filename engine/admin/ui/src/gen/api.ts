@@ -218,7 +218,10 @@ export interface Target {
    * In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
    */
   id?: string;
-  /** A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached. */
+  /**
+   * A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
+   * In answers, a run that was named by its id has its key too.
+   */
   unique?: string;
   /** The path of a node in that run. Empty: the run itself. */
   path?: string;
@@ -436,6 +439,8 @@ export interface Job {
   target?: Target;
   /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
   startedBy?: string;
+  /** The unique key of that run, if it has one. Only JobService.Get sets it. */
+  startedByUnique?: string;
 }
 
 /** Standing says where an open flow stands, and what it is waiting for. */
@@ -451,6 +456,16 @@ export interface Standing {
   since?: Timestamp;
   /** The first line of the error of a call that is failing, or of a flow that is stuck. */
   error?: string;
+  /** The lock that the flow is waiting for, such as "accounts/42". If its key is not known, only its name. */
+  lock?: string;
+}
+
+/** RunName is what people call a run, or a job in it. */
+export interface RunName {
+  /** The id of the run, or of the job. */
+  id?: string;
+  /** The unique key of the run. Without one, "run" and its id. */
+  name?: string;
 }
 
 /** Stuck describes a flow whose rounds fail through its code. It is tried again without a limit. */
@@ -774,6 +789,11 @@ export interface JobServiceListRequest {
    * a kind and a queue are asked for, without with_args, and up to 50,000 jobs are waiting for their time.
    */
   byDue?: boolean;
+  /**
+   * Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
+   * It has no effect if a kind, a name, a unique key or an id is asked for.
+   */
+  hideInternals?: boolean;
 }
 
 /**
@@ -940,6 +960,8 @@ export interface Reason {
   text?: string;
   /** Nodes it waits for ("parents", "batch", "flow"), at most 100. */
   nodes?: number[];
+  /** The other runs that the text names, such as the holders of a lock. */
+  runs?: RunName[];
 }
 
 export interface JobServiceExplainResponse {
@@ -1427,6 +1449,8 @@ export interface Waiter {
   /** The wait has not been reached yet. */
   blocked?: boolean;
   target?: Target;
+  /** The unique key of the run that has the wait. */
+  unique?: string;
 }
 
 export interface FindRequest {
@@ -1477,6 +1501,8 @@ export interface ListRequest {
   nameStart?: string;
   /** List each flow once, from its start: also one that has no child, and of a chain only the last run. */
   wholeFlows?: boolean;
+  /** Leave out the flows that keep locks. It has no effect if a name or a unique key is asked for. */
+  hideInternals?: boolean;
 }
 
 export interface ListResponse {
@@ -3384,6 +3410,8 @@ export interface FlowCall {
   target?: Target;
   /** The codes of its error, which errors.Is finds in the flow. */
   errorCodes?: string[];
+  /** The unique key of the run at address. */
+  addressUnique?: string;
 }
 
 /** FlowMessage is a message in the mailbox of a flow. */
@@ -3403,6 +3431,8 @@ export interface FlowMessage {
   replySize?: number;
   /** Why the flow has rejected it. */
   error?: string;
+  /** The flow that has told it. Unset: it was posted, or an earlier release has delivered it, or the caller may not see that flow. */
+  sender?: RunName;
 }
 
 export interface FlowServiceExportRequest {
@@ -3459,6 +3489,8 @@ export interface FlowServiceRunsResponse {
 export interface FlowServiceStandingsRequest {
   /** With or without its "flow:". Empty: all kinds, without their rows. */
   kind?: string;
+  /** Among all kinds, leave out those of locks, unless one of their flows is stuck. */
+  hideInternals?: boolean;
 }
 
 export interface FlowServiceStandingsResponse {
