@@ -8,7 +8,7 @@ const out = process.argv[2] ?? new URL("../dist", import.meta.url).pathname;
 const budget = 100_000; // bytes, gzipped, of everything the page loads at first
 const first = ["app.js", "app.css", "index.html"];
 // src/NAME becomes NAME.js, which is loaded when its page is opened.
-const later = ["approvals", "audit", "batches", "cluster", "csv", "find", "first", "flow", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers"];
+const later = ["approvals", "audit", "batches", "cluster", "csv", "find", "first", "flow", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers", "workflow"];
 
 const options = {
   absWorkingDir: new URL(".", import.meta.url).pathname,
@@ -40,7 +40,7 @@ await build({ ...options, entryPoints: { app: "src/main.tsx" }, plugins: later.m
 await copyFile(new URL("src/index.html", import.meta.url), `${out}/index.html`);
 for (const name of later) {
   // What is outside its folder comes from app.js. esbuild's own splitting would add 2 kB to that.
-  await build({ ...options, entryPoints: { [name]: `src/${name}/index.tsx` }, plugins: [leave(/^(\.\.\/|preact)/, () => "./app.js")] });
+  await build({ ...options, entryPoints: { [name]: `src/${name}/index.tsx` }, plugins: [leave(/^(\.\.\/|@?preact)/, () => "./app.js")] });
 }
 for (const name of later) {
   // This fails if app.js does not export something of it.

@@ -11,7 +11,6 @@ import { QueuesPage } from "./pages/queues.tsx";
 import { WorkflowsPage } from "./pages/workflows.tsx";
 import { path, pieces } from "./router.ts";
 import { RpcError } from "./rpc.ts";
-import { WorkflowPage } from "./workflow/index.tsx";
 
 /** The whole page: who looks decides between login and frame, the address what is in it. */
 export function App(): JSX.Element {
@@ -42,7 +41,7 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
   }
   if (second !== undefined) {
     if (first === "jobs") return <JobPage key={second} id={second} />;
-    if (first === "workflows") return <WorkflowPage key={second} id={second} />;
+    if (first === "workflows") return <Part key={first} name="workflow" at={second} />;
     if (first === "operations" || first === "recurring") return <Part name={first} at={second} />;
     return <NotFound />;
   }
@@ -81,9 +80,11 @@ const parts = {
   standings: () => import("./standings/index.tsx"),
   start: () => import("./start/index.tsx"),
   workers: () => import("./workers/index.tsx"),
+  workflow: () => import("./workflow/index.tsx"),
 };
 
 function Part({ name, at }: { name: keyof typeof parts; at?: string }): JSX.Element {
   const part = useLoad<{ Page: (p: { at?: string | undefined }) => JSX.Element }>(name, () => parts[name]().catch(() => Promise.reject(new RpcError("offline", "this page did not load; reload it"))));
+  if (name === "workflow" && part.data && !part.stale) return <part.data.Page at={at} />; // it fills the window, so nothing may wrap it
   return <Loading of={part}>{({ Page }) => <Page at={at} />}</Loading>;
 }

@@ -3,6 +3,7 @@ import "./components/components.css";
 import "./frame.css";
 import "./flow/flow.css";
 import "./recurring/recurring.css";
+import "./workflow/workflow.css";
 import { render } from "preact";
 import { watchAccess, whoAmI } from "./access.ts";
 import { App } from "./app.tsx";

@@ -11,12 +11,15 @@ import { Inspector } from "./inspector.tsx";
 import { useModel } from "./model.ts";
 import { NodesView } from "./nodes.tsx";
 import { TimelineView } from "./timeline.tsx";
-import "./workflow.css";
 
 const views = [["", "Graph"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"]] as const;
 
+export function Page({ at = "" }: { at?: string | undefined }): JSX.Element {
+  return <WorkflowPage key={at} id={at} />;
+}
+
 /** A workflow: as a graph, over time, as a table and as what happened; one choice in all of them. */
-export function WorkflowPage({ id }: { id: string }): JSX.Element {
+function WorkflowPage({ id }: { id: string }): JSX.Element {
   const model = useModel(id);
   const view = views.find(([value]) => value === param("view"))?.[0] ?? "";
   if (!model.workflow && model.read.error) {
