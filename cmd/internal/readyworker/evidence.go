@@ -1,6 +1,7 @@
 package readyworker
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -16,6 +17,12 @@ const (
 	// It is not charged for that refusal, up to lateReturnsExcused times.
 	lateReturn         = 20 * time.Second
 	lateReturnsExcused = 2
+	// A mail is charged for a reply of unknown meaning once it has got it so often in a row while no other mail did:
+	// lonelyUnproved times, or lonelyPassed times if the reply has passed for another mail.
+	lonelyUnproved = 2
+	lonelyPassed   = 6
+	// passesWithin is how long a reply may take to prove that it passes. It outlasts a quota by the hour and a hold.
+	passesWithin = time.Hour + 2*holdLongest
 )
 
 // evidence tells from the fate of other mails whether a reply is about one mail or about the account. An accepted
@@ -28,6 +35,8 @@ type evidence struct {
 	// Of the accepted mails: when the newest one began, when the last one was answered, and its addresses.
 	acceptedBegan, acceptedAt time.Time
 	acceptedPair              addressPair
+	// beganByOrigin is acceptedBegan for each origin.
+	beganByOrigin map[string]time.Time
 }
 
 // addressPair is the sender and one recipient of an envelope.
@@ -39,6 +48,15 @@ type replyRecord struct {
 	witnesses map[string]bool // who got it since the last accepted mail; at most witnessesNeeded
 	// general says that the reply has proved to be about the account, or that a mail which got it was accepted later.
 	general bool
+	// passed says that a mail which got the reply was accepted later. So it is a quota, whatever its code and words.
+	passed bool
+	spell  *spell // the latest
+}
+
+// spell says who has got a reply between two accepted mails.
+type spell struct {
+	firstJob string
+	shared   bool // another job has got it too
 }
 
 // refusalRecord is the last refusal of a job that was put off for it.
@@ -46,15 +64,23 @@ type refusalRecord struct {
 	reply string
 	at    time.Time
 	times int // in a row
+	spell *spell
+	// lonely counts the refusals in a row that no other mail has shared.
+	lonely int
+	// doubted is when the mail was first refused again although others had been accepted meanwhile.
+	doubted time.Time
 }
 
 // refusal is a reply that may be about the mail or about the account.
 type refusal struct {
 	job, recipient string
+	origin         string
 	reply          string // as setback.essence returns it
 	temporary      bool
 	// accountSuspected says that the codes or the words of the reply point to the account.
 	accountSuspected bool
+	// othersTaken says that the server would have taken another recipient a moment later.
+	othersTaken bool
 	// refusedElsewhere is when another worker got the same reply for this job; zero if none did.
 	refusedElsewhere time.Time
 }
@@ -67,24 +93,37 @@ type ruling struct {
 	// slowDown asks for a lower pace, and holdAll for a hold. Only a mail's first refusal does either. Otherwise a few
 	// bad mails would stop the others whenever they return.
 	slowDown, holdAll bool
+	passed            bool // as in replyRecord
 }
 
 func newEvidence() *evidence {
-	return &evidence{replies: map[string]*replyRecord{}, refused: map[string]*refusalRecord{}}
+	return &evidence{replies: map[string]*replyRecord{}, refused: map[string]*refusalRecord{}, beganByOrigin: map[string]time.Time{}}
 }
 
 // accepted notes a mail that the server has taken.
-func (e *evidence) accepted(job string, began time.Time, r addressPair) {
+func (e *evidence) accepted(mail applicant, began time.Time, r addressPair) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.acceptedAt, e.acceptedPair = time.Now(), r
 	if began.After(e.acceptedBegan) {
 		e.acceptedBegan = began
 	}
-	if before := e.refused[job]; before != nil && e.replies[before.reply] != nil {
-		e.replies[before.reply].general = true
+	if began.After(e.beganByOrigin[mail.origin]) {
+		keep(e.beganByOrigin, mail.origin, began)
 	}
-	delete(e.refused, job)
+	if before := e.refused[mail.job]; before != nil && e.replies[before.reply] != nil {
+		reply := e.replies[before.reply]
+		reply.general, reply.passed = true, true
+	}
+	delete(e.refused, mail.job)
+}
+
+// hasPassed reports whether a mail that got a reply was accepted later.
+func (e *evidence) hasPassed(reply string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	record := e.replies[reply]
+	return record != nil && record.passed && time.Since(record.given) <= replyKeptFor
 }
 
 // lastAccepted returns addresses that the server has taken. ok is false if it has taken none from this worker.
@@ -112,7 +151,7 @@ func (e *evidence) disproved(job string) (reply string) {
 func (e *evidence) weigh(r refusal) ruling {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	reply := e.noteReply(r.reply)
+	reply := e.noteReply(r.reply, r.job)
 	before := e.refused[r.job]
 	if before == nil || before.reply != r.reply {
 		before = &refusalRecord{at: r.refusedElsewhere}
@@ -126,22 +165,47 @@ func (e *evidence) weigh(r refusal) ruling {
 	// A quota or a throttle lets some mails through, so those do not speak against it.
 	isLimit := reply.general && (r.accountSuspected || r.temporary)
 
-	f := ruling{times: before.times + 1}
+	record := before.followedBy(r, reply.spell, disproved)
+
+	f := ruling{times: record.times, passed: reply.passed}
 	switch {
-	case disproved:
-		f.charged = !isLimit
-	case f.times == 1:
-		f.slowDown, f.holdAll = r.temporary && (r.accountSuspected || isLimit), proved
-	case r.accountSuspected, isLimit, proved:
+	case f.times == 1 && !disproved:
+		// Only a throttle by the second follows an accepted mail at once and ends soon, but that is worth a try.
+		mayBeThrottle := time.Since(e.acceptedAt) < pacePause && (r.accountSuspected || proved)
+		f.slowDown = r.temporary && r.accountSuspected || isLimit || reply.passed || mayBeThrottle
+		f.slowDown, f.holdAll = f.slowDown && !r.othersTaken, proved && !r.othersTaken
+	case isLimit:
+	case reply.passed: // A server may give a dead address the same reply as it gives for its quota.
+		f.charged = record.lonely >= lonelyPassed
+	case disproved && (!reply.general || !e.beganByOrigin[r.origin].After(before.at)):
+		f.charged = true
+	case !record.doubted.IsZero(): // The same letter has gone to others, so a quota may have opened and closed again.
+		f.charged = record.lonely >= lonelyUnproved || time.Since(record.doubted) > passesWithin
+	case r.accountSuspected, proved:
 	default:
 		f.charged = time.Since(before.at) < lateReturn || before.times > lateReturnsExcused
 	}
 	if f.charged {
 		delete(e.refused, r.job)
 	} else {
-		keep(e.refused, r.job, &refusalRecord{reply: r.reply, at: time.Now(), times: f.times})
+		keep(e.refused, r.job, record)
 	}
 	return f
+}
+
+// followedBy returns the record for the job's next refusal. disproved says that a mail was accepted between the two.
+func (before *refusalRecord) followedBy(r refusal, now *spell, disproved bool) *refusalRecord {
+	next := &refusalRecord{reply: r.reply, at: time.Now(), times: before.times + 1, spell: now, lonely: before.lonely, doubted: before.doubted}
+	switch {
+	case r.othersTaken, disproved && before.spell != nil && !before.spell.shared:
+		next.lonely++
+	case disproved:
+		next.lonely = 0
+	}
+	if disproved && next.doubted.IsZero() {
+		next.doubted = next.at
+	}
+	return next
 }
 
 // witness says which refusals count as one. A reply without a known meaning may be about the recipient.
@@ -153,15 +217,18 @@ func (r refusal) witness() string {
 }
 
 // noteReply returns the record of a reply that has just been given (e.mu is held).
-func (e *evidence) noteReply(text string) *replyRecord {
+func (e *evidence) noteReply(text, job string) *replyRecord {
 	reply := e.replies[text]
 	if reply == nil || time.Since(reply.given) > replyKeptFor {
-		reply = &replyRecord{witnesses: map[string]bool{}}
+		reply = &replyRecord{witnesses: map[string]bool{}, spell: &spell{}}
 		keep(e.replies, text, reply)
 	}
 	if e.acceptedAt.After(reply.given) {
 		clear(reply.witnesses)
+		reply.spell = &spell{}
 	}
+	reply.spell.firstJob = cmp.Or(reply.spell.firstJob, job)
+	reply.spell.shared = reply.spell.shared || job != reply.spell.firstJob
 	reply.given = time.Now()
 	return reply
 }

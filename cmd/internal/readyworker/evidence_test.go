@@ -3,6 +3,7 @@ package readyworker
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -209,6 +210,92 @@ func TestRollingQuotaLosesNoMail(t *testing.T) {
 		})
 		c.add(10, "reader", "")
 		if sent, charged, last := c.after(5 * time.Hour); sent != 10 {
+			t.Errorf("%d sent, %d charged: %v", sent, charged, last)
+		}
+	})
+}
+
+// quota returns a script that takes so many mails in each period, and gives a reply to the others at a step.
+// It also gives that reply to the addresses that begin with bad.
+func quota(step, reply string, mails int, period time.Duration) func(turn) string {
+	var mu sync.Mutex
+	var opened time.Time
+	taken := 0
+	return func(now turn) string {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(opened) >= period {
+			opened, taken = time.Now(), 0
+		}
+		if now.verb == step && (taken >= mails || isBad(now)) {
+			return reply
+		}
+		if now.verb == "." {
+			taken++
+		}
+		return ""
+	}
+}
+
+func TestAQuotaInAnyWordsLosesNoMail(t *testing.T) {
+	for _, reply := range []string{"554 Your account is on probation", "550 5.7.1 no", "451 no", "550 5.4.5 Daily user sending limit exceeded"} {
+		for _, step := range []string{"MAIL", "RCPT", "."} {
+			for _, mails := range []int{23, 34} {
+				synctest.Test(t, func(t *testing.T) {
+					c := startCampaign(t, 1, quota(step, reply, 10, time.Hour))
+					c.add(mails, "reader", "")
+					if sent, charged, last := c.after(12 * time.Hour); sent != mails {
+						t.Errorf("%s at %s: %d of %d sent, %d charged: %v", reply, step, sent, mails, charged, last)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestAThrottleWithAnyCodeCostsNoMinute(t *testing.T) {
+	for _, reply := range []string{
+		"550 5.7.0 Requested action not taken: too many emails per second", "550 Too many requests. You can only make 2 requests per second.",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, quota(".", reply, 2, time.Second))
+			c.add(30, "reader", "")
+			if sent, charged, last := c.after(40 * time.Second); sent != 30 {
+				t.Errorf("%s: %d sent, %d charged: %v", reply, sent, charged, last)
+			}
+		})
+	}
+}
+
+// The reply has passed for other mails, as a quota or a full mailbox does. A dead address gets it for good.
+func TestADeadAddressFailsAlthoughItsReplyHasPassed(t *testing.T) {
+	for _, step := range []string{"RCPT", "."} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, quota(step, "550 refused", 10, time.Minute))
+			c.add(25, "reader", "")
+			if sent, _, last := c.after(10 * time.Minute); sent != 25 {
+				t.Fatalf("at %s: %d sent: %v", step, sent, last)
+			}
+			c.add(1, "bad", "")
+			for range 80 {
+				c.after(15 * time.Second)
+				c.add(1, "reader", "")
+			}
+			if sent, charged, last := c.after(time.Second); sent != 105 || charged != 1 {
+				t.Errorf("at %s: %d sent, %d charged: %v", step, sent, charged, last)
+			}
+		})
+	}
+}
+
+// Three dead addresses in a row look like a quota, but their reply never passes.
+func TestAReplyThatNeverPassesFailsItsMails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, documentedReply{text: "550 refused"}.script(".", func(now turn) bool { return now.to != "RCPT TO:<reader4@example.org>" }))
+		c.add(3, "reader", "")
+		c.after(time.Second)
+		c.add(1, "reader", "")
+		if sent, charged, last := c.after(2 * passesWithin); sent != 1 || charged != 3 {
 			t.Errorf("%d sent, %d charged: %v", sent, charged, last)
 		}
 	})

@@ -119,7 +119,7 @@ func (m mailer) hand(ctx context.Context, d *handover) error {
 		}
 		err = m.use(ctx, s, d)
 		if len(d.accepted) > 0 {
-			m.evidence.accepted(d.job, s.began, addressPair{d.Bounce, d.accepted[0]})
+			m.evidence.accepted(d.applicant, s.began, addressPair{d.Bounce, d.accepted[0]})
 			m.pool.accepted(s)
 		}
 		if err != nil {

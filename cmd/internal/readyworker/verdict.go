@@ -38,14 +38,16 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 		return m.holdBack(ctx, s, d, back)
 	}
 	blamed := back.blames(d.known)
-	if blamed != theMail {
-		blamed = m.crossCheck(ctx, s, d, back, blamed)
-	}
 	if blamed == theMail {
 		return m.charge(ctx, d, err)
 	}
-
-	r := refusal{job: d.job, recipient: strings.ToLower(d.Rcpts[0]), reply: back.essence(d.known.sender), temporary: code(back) < 500, accountSuspected: blamed == theAccount}
+	r := refusal{job: d.job, origin: d.origin, recipient: strings.ToLower(d.Rcpts[0]), reply: back.essence(d.known.sender), temporary: code(back) < 500}
+	blamed = m.crossCheck(ctx, s, d, back, blamed)
+	r.accountSuspected, r.othersTaken = blamed == theAccount, blamed == theMail
+	// A quota may have opened between the refusal and the check.
+	if r.othersTaken && (r.temporary || !m.evidence.hasPassed(r.reply)) {
+		return m.charge(ctx, d, err)
+	}
 	if !r.temporary && !r.accountSuspected && !d.trial {
 		r.refusedElsewhere = firstRefused(ctx, r.reply)
 	}
@@ -64,7 +66,11 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 	}
 	alone := &hold{why: m.describe(d, back), summary: summaryOf(back), at: time.Now(), length: doubtWait}
 	if f.times > 1 {
-		alone.length = min(back.firstHold(d.known)<<min(f.times-2, 10), holdLongest)
+		first := back.firstHold(d.known)
+		if f.passed {
+			first = holdBrief
+		}
+		alone.length = min(first<<min(f.times-2, 10), holdLongest)
 	}
 	return alone.putOffAlone(d.trial)
 }
