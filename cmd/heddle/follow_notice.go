@@ -31,7 +31,7 @@ var digits = regexp.MustCompile(`\d[\dhms.]*`)
 func (f *follower) notices(ctx context.Context, still bool) {
 	s := f.last
 	for _, b := range s.workflow.GetBatches() {
-		f.hold(b)
+		f.hold(ctx, b)
 	}
 	if time.Now().Before(f.nextCheck) {
 		return
@@ -96,17 +96,26 @@ func isHeld(b *heddlev1.Batch) bool {
 }
 
 // hold tells of a failed batch that holds back what follows it.
-func (f *follower) hold(b *heddlev1.Batch) {
+func (f *follower) hold(ctx context.Context, b *heddlev1.Batch) {
 	if !isHeld(b) || f.last.counts.GetBlocked() == 0 {
 		return
 	}
 	id := f.p.short(node{f.last.node.workflow, b.GetNode()}.String())
-	f.once("hold "+id+b.GetFinishedAt().AsTime().String(),
+	key := "hold " + id + b.GetFinishedAt().AsTime().String()
+	if f.told[key] {
+		return
+	}
+	lines := []string{
 		fmt.Sprintf("%s has failed, and holds back what follows it; jobs %s", cmp.Or(b.GetPath(), id), counts(b.GetMembers())),
-		"  to see why:                    "+f.p.command("show", id),
-		"  to run the failed jobs again:  "+f.p.command("retry", id),
-		"  to continue without them:      "+f.p.command("dismiss", id),
-		"  to skip what follows:          "+f.p.command("give-up", id))
+		"  to see why:                    " + f.p.command("show", id),
+		"  to run the failed jobs again:  " + f.p.command("retry", id),
+		"  to continue without them:      " + f.p.command("dismiss", id),
+		"  to skip what follows:          " + f.p.command("give-up", id),
+	}
+	for _, note := range giveUpNotes(ctx, f.e, &heddlev1.GiveUpRequest{WorkflowId: f.last.node.workflow, Node: b.GetNode()}) {
+		lines = append(lines, "    "+note)
+	}
+	f.once(key, lines...)
 }
 
 // questions tells of the approvals that wait.

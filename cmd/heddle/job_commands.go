@@ -204,19 +204,30 @@ func (p *program) giveUp() *cobra.Command {
 		Use:   "give-up ID",
 		Short: "let a failure stand, and take it off the overview",
 		Long: `Says that nobody will repair a failed run, batch or job. It stays failed, and is no longer a problem on the overview.
-If it is on hold, what needs its success is skipped. The id of an open workflow is enough if one of its batches is on hold.`,
+If it is on hold, what needs its success is skipped, and the command names what still starts.
+The id of an open workflow is enough if one of its batches is on hold.`,
 		Example: "heddle give-up 01a28975-3a9f/tests --note 'next release'",
 	}, func(ctx context.Context, e *dial.Engine, s sight) (proto.Message, string, error) {
 		number, err := p.heldIn(s)
 		if err != nil {
 			return nil, "", err
 		}
-		return answered(e.Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{
-			WorkflowId: s.node.workflow, Node: number, Note: note,
-		})))("given up; what needs its success is skipped, and the failure is no longer a problem")
+		req := &heddlev1.GiveUpRequest{WorkflowId: s.node.workflow, Node: number, Note: note}
+		p.say(giveUpNotes(ctx, e, req)...)
+		return answered(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; what needs its success is skipped, and the failure is no longer a problem")
 	})
 	cmd.Flags().StringVar(&note, "note", "", "`why`, for the record")
 	return cmd
+}
+
+// giveUpNotes returns the notes that say what would still start after a give-up. An engine of an earlier release has none.
+func giveUpNotes(ctx context.Context, e *dial.Engine, req *heddlev1.GiveUpRequest) []string {
+	command := &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_GiveUp{GiveUp: req}}
+	res, err := e.Operations.Plan(ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}}))
+	if err != nil || len(res.Msg.GetPlans()) == 0 {
+		return nil
+	}
+	return res.Msg.GetPlans()[0].GetNotes()
 }
 
 // heldIn returns the number of the node that give-up means.

@@ -28,6 +28,8 @@ type trial struct {
 	real func(*scene) (int64, error)
 	// onlyWakes is true if a round of a flow is change enough.
 	onlyWakes bool
+	// onlyRecords is true if an entry in the audit is change enough.
+	onlyRecords bool
 }
 
 const uncounted = -1
@@ -72,6 +74,7 @@ func TestEachDryRunAgreesWithItsRealRun(t *testing.T) {
 				t.Parallel()
 				c := trials[name]
 				c.onlyWakes = strings.Contains(strings.ToLower(name), "run_now") || strings.Contains(name, "trigger")
+				c.onlyRecords = strings.Contains(name, "give_up")
 				s.stage(t, story).hold(c)
 			})
 		}
@@ -89,6 +92,7 @@ var (
 		"dismiss":      {`"workflowId": "RUN", "node": 1`, `"workflowId": "RUN", "path": "label"`},
 		"dismiss_mark": {`"workflowId": "RUN"`},
 		"delete":       {`"workflowId": "RUN"`},
+		"give_up":      {`"workflowId": "RUN"`, `"workflowId": "RUN", "path": "label"`},
 		"run_now":      {`"id": "RUN/1"`},
 		"retry_with":   {`"id": "RUN/1", "argsJson": "{\"Key\": \"other\", \"Story\": \"lone\"}"`},
 	}
@@ -135,7 +139,7 @@ func (s *scene) hold(c trial) {
 		repeats += int64(work[name] - times)
 	}
 	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore) || s.calls() != callsBefore
-	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore
+	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore || c.onlyRecords && err == nil
 	switch futile := strings.Contains(dry.notes, "would only end it as before"); {
 	case futile && dry.jobs == 0:
 		if !maps.Equal(work, workBefore) || after[1].GetState() != before[1].GetState() {
@@ -205,6 +209,8 @@ func (s *scene) send(c *heddlev1.PlannedCommand) (jobs int64, err error) {
 		_, err = s.e.Workflows.Dismiss(ctx, connect.NewRequest(c.GetDismiss()))
 	case c.GetDismissMark() != nil:
 		_, err = s.e.Workflows.DismissMark(ctx, connect.NewRequest(c.GetDismissMark()))
+	case c.GetGiveUp() != nil:
+		_, err = s.e.Workflows.GiveUp(ctx, connect.NewRequest(c.GetGiveUp()))
 	case c.GetRunNow() != nil:
 		_, err = s.e.Jobs.RunNow(ctx, connect.NewRequest(c.GetRunNow()))
 	default:

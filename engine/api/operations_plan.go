@@ -61,6 +61,8 @@ func (s *operationService) runCommand(ctx context.Context, c *heddlev1.PlannedCo
 		return callHandler(ctx, s.workflows.Dismiss, c.Dismiss)
 	case *heddlev1.PlannedCommand_DismissMark:
 		return callHandler(ctx, s.workflows.DismissMark, c.DismissMark)
+	case *heddlev1.PlannedCommand_GiveUp:
+		return callHandler(ctx, s.workflows.GiveUp, c.GiveUp)
 	case *heddlev1.PlannedCommand_Delete:
 		return callHandler(ctx, s.planDelete, c.Delete)
 	case *heddlev1.PlannedCommand_RunNow:

@@ -147,7 +147,7 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, fmt.Sprintf("No result is given, so these get a zero value if they read it: %s. To give one, dismiss a single job with --result.", p.ReadersOfZero))
 	}
 	if len(p.StillStarting) > 0 {
-		notes = append(notes, fmt.Sprintf("These also follow a cancel, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
+		notes = append(notes, fmt.Sprintf("These do not need it to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
 	}
 	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
 	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")

@@ -18,10 +18,13 @@ import (
 )
 
 // This file finds where a repair does something else than its name suggests: a retry that repeats nothing or takes back a
-// cancel, a repair that sets a last result back, a dismissal whose missing result somebody reads, and a cancel after which work still starts.
+// cancel, a repair that sets a last result back, a dismissal whose missing result somebody reads, and a cancel or give-up after which work still starts.
 
 // maxFollowersRead bounds the continuations of each node, and the waiting runs, that are read for a note.
 const maxFollowersRead = 20
+
+// maxFollowerLevels bounds how far a note follows the continuations of continuations.
+const maxFollowerLevels = 5
 
 // addRetryFindings adds to findings what the retries among the decisions of the graphs do.
 func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWriter, findings *model.RetryFindings, graphs ...*graph) error {
@@ -175,12 +178,19 @@ func (d *planDescriber) readReadersOfZero(ctx context.Context) error {
 	return err
 }
 
-// readStillStarting finds the continuations that would follow the ends which a cancel of a part of their run causes.
+// readStillStarting finds the continuations that would follow the ends which a give-up, or a cancel of a part of
+// their run, causes. What follows those is named too, since the first may be only a sleep.
 func (d *planDescriber) readStillStarting(ctx context.Context) error {
 	parents := map[dag.Outcome]jobList{}
 	stopped := map[uid.Job]bool{}
+	stop := func(g *graph, node dag.ID, outcome dag.Outcome) {
+		stopped[uid.Job{Workflow: g.id, Node: int32(node)}] = true
+		list := parents[outcome]
+		list.add(g.id, node)
+		parents[outcome] = list
+	}
 	for _, g := range d.graphs {
-		if len(g.events) == 0 || g.events[0].Kind != dag.Cancel || g.events[0].Node == dag.Root {
+		if !g.stopsPart() {
 			continue
 		}
 		for i := range g.decision.Changes {
@@ -190,25 +200,57 @@ func (d *planDescriber) readStillStarting(ctx context.Context) error {
 				outcome = dag.Cancelled
 			}
 			if outcome != dag.None {
-				stopped[uid.Job{Workflow: g.id, Node: int32(node.ID)}] = true
-				list := parents[outcome]
-				list.add(g.id, node.ID)
-				parents[outcome] = list
+				stop(g, node.ID, outcome)
 			}
+		}
+		for _, batch := range g.batchesFailedByGiveUp() {
+			stop(g, batch, dag.Failed)
 		}
 	}
-	for _, outcome := range slices.Sorted(maps.Keys(parents)) {
-		continuations, err := d.readContinuations(ctx, parents[outcome], outcome)
-		if err != nil {
-			return err
-		}
-		for _, c := range continuations {
-			if c.IsBlocked && !stopped[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
-				d.tx.plan.StillStarting.Add(nameOfContinuation(c))
+	for level := 0; level < maxFollowerLevels && len(parents) > 0; level++ {
+		var starting jobList
+		for _, outcome := range slices.Sorted(maps.Keys(parents)) {
+			continuations, err := d.readContinuations(ctx, parents[outcome], outcome)
+			if err != nil {
+				return err
 			}
+			for _, c := range continuations {
+				job := uid.Job{Workflow: c.WorkflowID, Node: c.Node}
+				if c.IsBlocked && !stopped[job] && len(starting.ids) < maxFollowersRead {
+					d.tx.plan.StillStarting.Add(nameOfContinuation(c))
+					starting.add(c.WorkflowID, dag.ID(c.Node))
+				}
+			}
+		}
+		clear(parents)
+		if len(starting.ids) > 0 {
+			parents[dag.Succeeded] = starting
 		}
 	}
 	return nil
+}
+
+// stopsPart reports whether the events are a give-up, or the cancel of a part of the run.
+func (g *graph) stopsPart() bool {
+	return len(g.events) > 0 && g.events[0].Node != dag.Root && (g.events[0].Kind == dag.Cancel || g.events[0].Kind == dag.GiveUp)
+}
+
+// batchesFailedByGiveUp returns the batches that fail with the node that is given up. The decision lacks them if they
+// first have to skip a large member.
+func (g *graph) batchesFailedByGiveUp() (batches []dag.ID) {
+	node := g.rows[g.events[0].Node].before
+	if g.events[0].Kind != dag.GiveUp || node.Outcome != dag.Failed {
+		return nil
+	}
+	for node.Batch > dag.Root {
+		around, isLoaded := g.rows[node.Batch]
+		node = around.before
+		if !isLoaded || node.Flow || node.Tolerance != (dag.Tolerance{}) {
+			break
+		}
+		batches = append(batches, node.ID)
+	}
+	return batches
 }
 
 func (d *planDescriber) readContinuations(ctx context.Context, parents jobList, on dag.Outcome) ([]db.ContinuationsOfRow, error) {

@@ -203,6 +203,7 @@ type cause struct {
 	earliest       *failure  // the first job since then that has failed for good
 	repeated       bool      // a job has failed for good, or more than once
 	waitsForPerson bool      // one of the failures has left a flow with an open mark, or is on hold
+	onHold         *failure  // the newest one that is on hold
 	undone         int64     // how many of the jobs are flows that have undone their work
 }
 
@@ -263,6 +264,9 @@ func (c *cause) add(f *failure, uses []string) {
 		c.undone++
 	}
 	c.waitsForPerson = c.waitsForPerson || f.hasOpenMark || f.isOnHold
+	if f.isOnHold && c.onHold == nil {
+		c.onHold = f
+	}
 	c.repeated = c.repeated || f.attempts != 1
 	c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) }) // what all jobs use
 	if f.first.Before(c.First.AsTime()) {

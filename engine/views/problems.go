@@ -119,6 +119,9 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			Path:     failuresPath(c.FailureGroup),
 			Failures: c.FailureGroup,
 		}
+		if c.onHold != nil {
+			p.Title += fmt.Sprintf(", and holds back run %s", c.onHold.job.Workflow)
+		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < ongoingWithoutSuccess {
 			notRecent = append(notRecent, p)

@@ -1261,6 +1261,7 @@ type PlannedCommand struct {
 	//	*PlannedCommand_RunNow
 	//	*PlannedCommand_RetryWith
 	//	*PlannedCommand_DismissMark
+	//	*PlannedCommand_GiveUp
 	Command       isPlannedCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1366,6 +1367,15 @@ func (x *PlannedCommand) GetDismissMark() *DismissMarkRequest {
 	return nil
 }
 
+func (x *PlannedCommand) GetGiveUp() *GiveUpRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_GiveUp); ok {
+			return x.GiveUp
+		}
+	}
+	return nil
+}
+
 type isPlannedCommand_Command interface {
 	isPlannedCommand_Command()
 }
@@ -1398,6 +1408,10 @@ type PlannedCommand_DismissMark struct {
 	DismissMark *DismissMarkRequest `protobuf:"bytes,7,opt,name=dismiss_mark,json=dismissMark,proto3,oneof"`
 }
 
+type PlannedCommand_GiveUp struct {
+	GiveUp *GiveUpRequest `protobuf:"bytes,8,opt,name=give_up,json=giveUp,proto3,oneof"`
+}
+
 func (*PlannedCommand_Cancel) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_Retry) isPlannedCommand_Command() {}
@@ -1411,6 +1425,8 @@ func (*PlannedCommand_RunNow) isPlannedCommand_Command() {}
 func (*PlannedCommand_RetryWith) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_DismissMark) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_GiveUp) isPlannedCommand_Command() {}
 
 type OperationServicePlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1666,7 +1682,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
 	"\x1cOperationServiceStopResponse\"T\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xb6\x03\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xeb\x03\n" +
 	"\x0ePlannedCommand\x122\n" +
 	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
 	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
@@ -1675,7 +1691,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\arun_now\x18\x05 \x01(\v2\".heddle.v1.JobServiceRunNowRequestH\x00R\x06runNow\x12F\n" +
 	"\n" +
 	"retry_with\x18\x06 \x01(\v2%.heddle.v1.JobServiceRetryWithRequestH\x00R\tretryWith\x12B\n" +
-	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMarkB\t\n" +
+	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMark\x123\n" +
+	"\agive_up\x18\b \x01(\v2\x18.heddle.v1.GiveUpRequestH\x00R\x06giveUpB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
 	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xe1\x01\n" +
@@ -1749,6 +1766,7 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*JobServiceRunNowRequest)(nil),       // 26: heddle.v1.JobServiceRunNowRequest
 	(*JobServiceRetryWithRequest)(nil),    // 27: heddle.v1.JobServiceRetryWithRequest
 	(*DismissMarkRequest)(nil),            // 28: heddle.v1.DismissMarkRequest
+	(*GiveUpRequest)(nil),                 // 29: heddle.v1.GiveUpRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
 	20, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
@@ -1774,25 +1792,26 @@ var file_heddle_v1_operation_proto_depIdxs = []int32{
 	26, // 20: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
 	27, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
 	28, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	18, // 23: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	5,  // 24: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	3,  // 25: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	15, // 26: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	7,  // 27: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	9,  // 28: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	11, // 29: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	13, // 30: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 31: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	17, // 32: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	8,  // 33: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	10, // 34: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	12, // 35: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	14, // 36: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	31, // [31:37] is the sub-list for method output_type
-	25, // [25:31] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	29, // 23: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
+	18, // 24: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	5,  // 25: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
+	3,  // 26: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 27: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 28: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 29: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 30: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 31: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 32: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 33: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 34: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 35: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 36: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 37: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	32, // [32:38] is the sub-list for method output_type
+	26, // [26:32] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1810,6 +1829,7 @@ func file_heddle_v1_operation_proto_init() {
 		(*PlannedCommand_RunNow)(nil),
 		(*PlannedCommand_RetryWith)(nil),
 		(*PlannedCommand_DismissMark)(nil),
+		(*PlannedCommand_GiveUp)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -3973,6 +3973,7 @@ export interface PlannedCommand {
   runNow?: JobServiceRunNowRequest;
   retryWith?: JobServiceRetryWithRequest;
   dismissMark?: DismissMarkRequest;
+  giveUp?: GiveUpRequest;
 }
 
 export interface OperationServicePlanResponse {
