@@ -63,7 +63,7 @@ func TestTutorials(t *testing.T) {
 		}
 		reader.Follow(page)
 
-		want := []string{"ada", "grace", "ken", "ken", "me", "me", "me"} // the letter, Ken's reminder and the trial
+		want := []string{"ada", "grace", "ken", "ken", "me", "me", "me", "me", "me"} // the letter, Ken's reminder and the trial
 		if got := provider.recipients(); !slices.Equal(got, want) {
 			t.Errorf("the provider has mails for %q, want %q", got, want)
 		}

@@ -16,7 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/engines"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/release"
 	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/engine"
@@ -159,6 +161,9 @@ func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error
 	worker := d.worker(url, c.addr)
 	worker.Args, worker.Logger = append(worker.Args, "--name="+name), log
 	d.greet(url, c.page)
+	if d.value("allow-run") == "" {
+		d.warnOfUnreadFiles(ctx, url)
+	}
 	if d.mail.caught() {
 		if err := c.report(d.p.out, url); err != nil {
 			return err
@@ -170,6 +175,18 @@ func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error
 	}
 	defer context.AfterFunc(ctx, func() { fmt.Fprintln(d.p.out, stopping) })()
 	return worker.Run(ctx)
+}
+
+// warnOfUnreadFiles says at the start if runs or schedules need a worker that may read files.
+func (d *devWorker) warnOfUnreadFiles(ctx context.Context, url string) {
+	e, err := dial.Target{Addrs: []string{url}}.Open()
+	if err != nil {
+		return
+	}
+	warnings := d.p.unservedAmong(ctx, e, waitingReaders(ctx, e, ""))
+	for _, warning := range append(warnings, unservedSchedule(ctx, e)...) {
+		fmt.Fprintln(d.p.out, output.Plain(warning))
+	}
 }
 
 func (d *devWorker) greet(url, mails string) {

@@ -149,10 +149,7 @@ func exportedOf(run *account.Run, batch int32) (*exported, error) {
 			for slices.Contains(ownColumns, name) { // the list is an earlier export
 				name = "earlier_" + name
 			}
-			if !slices.Contains(x.columns, name) {
-				x.columns = append(x.columns, name)
-			}
-			x.places[l] = append(x.places[l], slices.Index(x.columns, name))
+			x.places[l] = append(x.places[l], x.placeOf(name, x.places[l]))
 		}
 	}
 	for _, b := range all {
@@ -162,6 +159,18 @@ func exportedOf(run *account.Run, batch int32) (*exported, error) {
 		x.columns = []string{"name", "kind"}
 	}
 	return x, nil
+}
+
+// placeOf returns the column for a list's cells of a name, and adds it if it is new. Lists that differ only in the
+// letter case of a name share its column, since a reader of the table could not tell two apart.
+func (x *exported) placeOf(name string, taken []int) int {
+	for at, column := range x.columns {
+		if strings.EqualFold(column, name) && !slices.Contains(taken, at) {
+			return at
+		}
+	}
+	x.columns = append(x.columns, name)
+	return len(x.columns) - 1
 }
 
 // cells returns nil for a line that is not exported.

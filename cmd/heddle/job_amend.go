@@ -32,6 +32,9 @@ func getJob(ctx context.Context, e *dial.Engine, n node) (*heddlev1.Job, error) 
 
 // amended returns the arguments of a job with some of their fields set, as KEY=VALUE or KEY:=JSON.
 func amended(j *heddlev1.Job, pairs []string) (string, error) {
+	if j.GetKind() == placeholder.RunKind {
+		pairs = withWholePath(pairs)
+	}
 	changes, err := arguments(pairs)
 	if err != nil {
 		return "", usage("%v", err)
@@ -39,16 +42,44 @@ func amended(j *heddlev1.Job, pairs []string) (string, error) {
 	if call, isRow := rowCall(j); isRow {
 		return withCells(call, pairs)
 	}
+	if call, template, isFilledLater := templateCall(j); isFilledLater {
+		template.Args, err = withFields(j, template.Args, strings.ReplaceAll(changes, "${", "$${"))
+		call.Template = placeholder.JSON(template)
+		return string(placeholder.JSON(call)), err
+	}
+	args, err := withFields(j, j.GetArgs(), changes)
+	return string(args), err
+}
+
+// withFields returns the JSON object in args with the fields of the one in changes.
+func withFields(j *heddlev1.Job, args []byte, changes string) (json.RawMessage, error) {
 	var all, set map[string]json.RawMessage
-	if json.Unmarshal(j.GetArgs(), &all) != nil || all == nil {
-		return "", fmt.Errorf("the arguments of job %s are not a JSON object, or are hidden from you, so no field of them can be set", j.GetId())
+	if json.Unmarshal(args, &all) != nil || all == nil {
+		return nil, fmt.Errorf("the arguments of job %s are not a JSON object, or are hidden from you, so no field of them can be set", j.GetId())
 	}
 	if err := json.Unmarshal([]byte(changes), &set); err != nil {
-		return "", err
+		return nil, err
 	}
 	maps.Copy(all, set)
-	text, err := json.Marshal(all)
-	return string(text), err
+	return json.Marshal(all)
+}
+
+// templateCall returns the arguments of a single job of a file, if the ready-made worker has to fill them.
+func templateCall(j *heddlev1.Job) (call placeholder.Call, template placeholder.Template, is bool) {
+	is = placeholder.Ready(j.GetKind()) && json.Unmarshal(j.GetArgs(), &call) == nil && json.Unmarshal(call.Template, &template) == nil
+	return call, template, is
+}
+
+// withWholePath returns the pairs for a job that reads a file. Its worker does not know the folder of the command.
+func withWholePath(pairs []string) []string {
+	return mapped(pairs, func(pair string) string {
+		path, isFile := strings.CutPrefix(pair, "file=")
+		whole, err := filepath.Abs(path)
+		if !isFile || err != nil || strings.HasPrefix(path, "/") {
+			return pair
+		}
+		return "file=" + whole
+	})
 }
 
 // rowCall returns the arguments of a job that the ready-made worker fills from a row of a list.

@@ -73,7 +73,7 @@ func doubtsAbout(ctx context.Context, run *account.Run, list *account.List, addr
 			return nil
 		}
 		who, name := own[at], line.List.Name()
-		isExcluded := row.Reason == workfile.Excepted || line.Job.GetLeftOut()
+		isExcluded := row.Reason == workfile.Excepted || row.Reason == workfile.Marked || line.Job.GetLeftOut()
 		doubt := ""
 		switch {
 		case isExcluded && name == list.Name() && len(own) == 1: // With several, it may be for the sake of another one.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -34,6 +35,10 @@ type leaving struct {
 	respelled   []string          // the numbers among the people, as the run spells them
 
 	result leftOutResult
+	// isPreview is set for a search whose findings only become a warning. With forReceipts, it only notes the entries
+	// that have receipts.
+	isPreview, forReceipts bool
+	receipts               []string
 }
 
 // leftOutResult is what the command has done. With -o json, it is the output.
@@ -44,6 +49,8 @@ type leftOutResult struct {
 	Unmatched []string `json:"unmatched"`
 	// Problems say who may still get a mail.
 	Problems []string `json:"problems"`
+	// OtherRuns are the ids of open runs that were not named, and may still mail the people.
+	OtherRuns []string `json:"otherRuns,omitempty"`
 }
 
 // leftOutRun is what the command has done in one run.
@@ -66,7 +73,8 @@ type leftOutCase struct {
 	Status string `json:"status"`
 	Note   string `json:"note,omitempty"`
 
-	node int32
+	node   int32
+	isOpen bool // The job had not ended.
 }
 
 // The statuses of a case.
@@ -86,7 +94,8 @@ func (p *program) leaveOut() *cobra.Command {
 		Long: `Takes addresses, or ids of rows, out of all that a run has not sent. That includes lists that the run reads later.
 Such rows cost no tolerance, and no retry sends them. It cannot be undone.
 ID may be a path such as RUN/remind. With --all, there is no ID. "-" reads the addresses from standard input.
-Runs that are submitted later know nothing of it, so also add the addresses to your except file.`,
+Other open runs that would still mail them are named. Runs that are submitted later know nothing of it,
+so also add the addresses to your except file.`,
 		Example: `heddle leave-out 01a28975-77c2 bob@example.com
 heddle leave-out 01a28975-77c2 bob@example.com --dry-run
 heddle leave-out --all --file unsubscribed.csv`,
@@ -116,6 +125,9 @@ func (l *leaving) start(ctx context.Context, e *dial.Engine, args []string) erro
 	if err != nil {
 		return err
 	}
+	if err := l.confirmReceipts(ctx, targets); err != nil {
+		return err
+	}
 	for _, target := range targets {
 		err := l.leaveOutOf(ctx, target)
 		if l.all && connect.CodeOf(err) == connect.CodeNotFound { // It was deleted meanwhile.
@@ -124,6 +136,11 @@ func (l *leaving) start(ctx context.Context, e *dial.Engine, args []string) erro
 		if err != nil {
 			l.say("not everybody is left out yet; it is safe to repeat the command")
 			return err
+		}
+	}
+	if !l.all {
+		if err := l.warnOfOtherRuns(ctx, targets[0].workflow); err != nil {
+			l.say("warning: cannot tell whether other runs will mail them: " + l.engine.Explain(err).Error())
 		}
 	}
 	return l.report(len(targets))
@@ -179,13 +196,18 @@ func (l *leaving) findRuns(ctx context.Context, id string) ([]node, error) {
 		}
 		return []node{target}, err
 	}
+	unsent := slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SKIPPED})
+	return l.runsWithMails(ctx, unsent, math.MaxInt)
+}
+
+// runsWithMails returns the runs that have a mail or an unread file in one of the states. It stops when it has enough.
+func (l *leaving) runsWithMails(ctx context.Context, states []heddlev1.State, enough int) ([]node, error) {
 	var runs []node
 	seen := map[string]bool{}
-	unsent := slices.Concat(notEnded, endedBadly, []heddlev1.State{heddlev1.State_STATE_SKIPPED})
 	// A job that reads a file adds mails when it ends. In this order, the one or the others are found.
 	for _, kind := range []string{placeholder.RunKind, "smtp"} {
-		pages := jobPages(ctx, l.e, &heddlev1.JobFilter{Kind: &kind, States: unsent}, false)
-		for token, more := "", true; more; more = token != "" {
+		pages := jobPages(ctx, l.e, &heddlev1.JobFilter{Kind: &kind, States: states}, false)
+		for token, more := "", true; more && len(runs) < enough; more = token != "" {
 			jobs, next, err := pages(500, token)
 			if err != nil {
 				return nil, err

@@ -42,6 +42,9 @@ func (l *leaving) leaveOutOf(ctx context.Context, target node) error {
 	s := &runSearch{leaving: l, run: run, only: max(target.number, 0), mailings: map[*account.List]*workfile.Mailing{}}
 	s.found = leftOutRun{ID: run.ID, Name: run.Workflow.GetName(), Jobs: []*leftOutCase{}, Unread: []string{}}
 	s.noteBatches()
+	if l.forReceipts {
+		return s.findReceipts(ctx)
+	}
 	if s.only != 0 {
 		if err := s.findOnlyPath(ctx); err != nil {
 			return err
@@ -171,6 +174,12 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 		s.haveMatched[s.typed[identity]] = true
 	}
 	s.add(line, s.typed[people[0]], len(audience.Own) > 1)
+	if s.isPreview {
+		if s.isReceipt(line) {
+			s.noteReceipts(line.List.Name())
+		}
+		return nil
+	}
 	hasOtherLists := len(s.run.Readers) > 0 || len(s.run.Lists) > 1
 	if len(untyped) > 0 && len(untyped) == len(audience.Own) && hasOtherLists && s.only == 0 {
 		s.tell("warning: %s is an id, so lists with other ids may still mail %s; to prevent that: %s",
@@ -248,7 +257,7 @@ func (s *runSearch) add(line account.Line, who string, isShared bool) {
 		s.found.Jobs = append(s.found.Jobs, &leftOutCase{Who: who, Path: line.List.Name(), Status: caseBefore, Note: line.Error})
 		return
 	}
-	c := &leftOutCase{Who: who, Path: s.run.PathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode()}
+	c := &leftOutCase{Who: who, Path: s.run.PathOf(job), Job: job.GetId(), Status: caseLeftOut, node: job.GetNode(), isOpen: line.Status == account.Open}
 	var notes []string
 	switch {
 	case line.Status == account.Succeeded:

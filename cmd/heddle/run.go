@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -105,8 +106,11 @@ func (p *program) text(path string) (string, error) {
 	return text, nil
 }
 
+// fileReader is workfile.Read or workfile.ReadForTrial.
+type fileReader func(path, text string, inputs map[string]string, now time.Time) (*workfile.File, error)
+
 // workflowFile reads a file with the inputs of the command line.
-func (p *program) workflowFile(path, text string, pairs []string) (*workfile.File, error) {
+func (p *program) workflowFile(read fileReader, path, text string, pairs []string) (*workfile.File, error) {
 	inputs := map[string]string{}
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
@@ -117,7 +121,7 @@ func (p *program) workflowFile(path, text string, pairs []string) (*workfile.Fil
 		}
 		inputs[key] = value
 	}
-	f, err := workfile.Read(path, text, inputs, p.now)
+	f, err := read(path, text, inputs, p.now)
 	if err != nil {
 		return nil, usageError{err}
 	}
@@ -144,7 +148,11 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 	if hasField(text, "submissions") {
 		return r.submitJSON(ctx, path, text, inputs)
 	}
-	r.file, err = r.workflowFile(path, text, inputs)
+	read := workfile.Read
+	if r.tryTo != "" {
+		read = workfile.ReadForTrial
+	}
+	r.file, err = r.workflowFile(read, path, text, inputs)
 	if err != nil {
 		return err
 	}
@@ -197,6 +205,9 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 		return "", err
 	}
 	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
+		return "", err
+	}
+	if err := r.confirmSecondWay(ctx); err != nil {
 		return "", err
 	}
 	if err := r.offerLimits(ctx, r.file.AllLimits()); err != nil {

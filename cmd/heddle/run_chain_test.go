@@ -369,4 +369,9 @@ func TestRunTheExampleChain(t *testing.T) {
 	o.wantIn(mails, "Grace", "1003.pdf")
 	o.wantIn(mails, "team", "7 offers, 5 reminders, 2 invoices")
 	o.wantTable(o.table(id+"/bill", "order", "heddle_status"), "1001|succeeded", "1003|succeeded")
+
+	// The lists have the columns Email and email.
+	o.write("account.csv", o.heddle("", "export", id).out)
+	next := o.write("next.yaml", "once: next\n"+letter("Next", "{file: account.csv, id: email, where: {heddle_list: bill/mails}}"))
+	o.want(o.heddle("", "run", next, "--check"), exitDone, "+ 2 jobs")
 }

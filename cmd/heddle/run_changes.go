@@ -133,8 +133,9 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*changes, erro
 		c.unknown = append(c.unknown, "cannot compare options, after, sleeps, questions and the arguments of jobs without rows: the run does not say what its file had, as is usual for a run of an earlier release")
 	}
 	c.outline, c.edits = outline, r.file.Differences(outline)
-	r.describeReaders(c, run)
 	c.needsReplace = len(c.edits) > 0
+	r.describeReaders(c, run)
+	c.notes = append(c.notes, r.unservedReaders(ctx, r.e, run.ID)...)
 	for _, e := range r.file.Lists() {
 		l := lists[e.Name]
 		if l == nil {
@@ -186,7 +187,7 @@ func (c *changes) describeRows(e *workfile.Entry, l *listChanges) {
 	if g := l.gone; g.count > 0 {
 		say("%s no longer has %s %s; %s", file, workfile.Count(g.count, "row"), g.names(), g.wayToDrop())
 	}
-	for _, reason := range [][2]string{{workfile.Hidden, "hidden"}, {workfile.Where, "where"}, {workfile.Excepted, "except"}} {
+	for _, reason := range [][2]string{{workfile.Hidden, "hidden"}, {workfile.Where, "where"}, {workfile.Excepted, "except"}, {workfile.Marked, "heddle_status"}} {
 		if g := l.leftOut[reason[0]]; g != nil {
 			say("%s now leaves out %s %s; %s", reason[1], workfile.Count(g.count, "row"), g.names(), g.wayToDrop())
 		}
@@ -221,6 +222,8 @@ func (r *fileRun) describeReaders(c *changes, run *account.Run) {
 		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
 			c.unknown = append(c.unknown, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
+		case r.movedFile(reader) != "":
+			c.edits = append(c.edits, r.movedFile(reader))
 		case !hasEnded(run.Workflow.GetState()):
 			c.notes = append(c.notes, fmt.Sprintf("%s has not read %s yet, and will read it and its lists as they are then", entry, job.GetName()))
 		}

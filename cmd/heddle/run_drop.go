@@ -17,7 +17,8 @@ const gone = "gone"
 
 // dropReasons are why rows are dropped, with the words that the export shows.
 var dropReasons = [][2]string{
-	{workfile.Excepted, "now in except"}, {workfile.Where, "no longer kept by where"}, {workfile.Hidden, "now hidden"}, {gone, "gone from the list"},
+	{workfile.Excepted, "now in except"}, {workfile.Where, "no longer kept by where"}, {workfile.Hidden, "now hidden"},
+	{workfile.Marked, "now left out by heddle_status"}, {gone, "gone from the list"},
 }
 
 // listDrop is what --drop-rows finds in one list.

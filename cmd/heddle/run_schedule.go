@@ -66,7 +66,7 @@ func (p *program) scheduleFile(ctx context.Context, path, text string, inputs []
 			return nil, err
 		}
 	}
-	f, err = p.workflowFile(path, text, inputs)
+	f, err = p.workflowFile(workfile.Read, path, text, inputs)
 	if err != nil {
 		return nil, err
 	}

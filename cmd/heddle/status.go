@@ -69,6 +69,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	if err := p.showProblems(s.GetOverview()); err != nil {
 		return err
 	}
+	p.say(p.unservedReaders(ctx, e, "")...)
 	running := s.GetOverview().GetRunning()
 	workflows := p.workflowListing(running)
 	return p.below(output.Grid{Columns: workflows.columns, Rows: mapped(running, workflows.row)})

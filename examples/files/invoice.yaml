@@ -6,6 +6,7 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
+      from: Tea Shop <invoices@example.com>
       to: ${row.email}
       subject: Your invoice ${row.order}
       text: Thank you for your order. The invoice is attached.

@@ -10,18 +10,34 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
+      from: Tea Shop <news@example.com>
       to: ${row.email}
       subject: Green tea at half price
-      text: Hello ${row.first name|or "there"}, our green tea costs half this week.
+      text: |
+        Hello ${row.first name|or "there"}, our green tea costs half this week.
+
+        Unsubscribe: https://shop.example.com/leave/${row.token|url}
+      headers:
+        List-Id: Tea Shop news <news.shop.example.com>
+        List-Unsubscribe: <https://shop.example.com/leave/${row.token}>
+        List-Unsubscribe-Post: List-Unsubscribe=One-Click
   wait:
-    after: {offer: finished}
+    after: offer
     sleep: 5s # 3d in a real campaign
   remind: {after: wait, run: reminder.yaml}
   bill: {after: wait, run: invoice.yaml}
   report:
-    after: {remind: finished, bill: finished}
+    after: [remind, bill]
     kind: smtp
     args:
       to: team@example.com
       subject: ${run.name} has ended
       text: ${offer.succeeded} offers, ${remind.succeeded} reminders, ${bill.succeeded} invoices
+  alarm:
+    after: {offer: failed, remind: failed, bill: failed}
+    need: 1
+    kind: smtp
+    args:
+      to: team@example.com
+      subject: ${run.name} has failed
+      text: Some mails were not sent. See ${run.url}

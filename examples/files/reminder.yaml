@@ -7,6 +7,14 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
+      from: Tea Shop <news@example.com>
       to: ${row.email}
       subject: The last days of green tea at half price
-      text: Hello ${row.first name|or "there"}, the offer ends on Sunday.
+      text: |
+        Hello ${row.first name|or "there"}, the offer ends on Sunday.
+
+        Unsubscribe: https://shop.example.com/leave/${row.token|url}
+      headers:
+        List-Id: Tea Shop news <news.shop.example.com>
+        List-Unsubscribe: <https://shop.example.com/leave/${row.token}>
+        List-Unsubscribe-Post: List-Unsubscribe=One-Click

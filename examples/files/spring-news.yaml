@@ -16,11 +16,13 @@ jobs:
     retry: {attempts: 4, delay: 5m}
     kind: smtp
     args:
+      from: Tea Shop <news@example.com>
       to: ${row.first name|or ""} <${row.email}>
       subject: Hello ${row.first name|or "there"}
       html: !file letter.html
       text: !file letter.txt
       headers:
+        List-Id: Tea Shop news <news.shop.example.com>
         List-Unsubscribe: <https://shop.example.com/leave/${row.token}>
         List-Unsubscribe-Post: List-Unsubscribe=One-Click
   report:

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
@@ -57,10 +58,18 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 		return runResult{}, heddle.NoRetry(fmt.Errorf("under: %q is not the path of the job's batch", args.Under))
 	}
 	file, err := workfile.ReadForJob(args.RunArgs, r.folders.check, time.Now())
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w; if the file has moved: heddle retry %s --set file=PATH", err, job.ID())
+	}
 	if err != nil {
 		return runResult{}, heddle.NoRetry(err)
 	}
 	defer file.Close()
+	file.Follows = workfile.EarlierMailsOf(job.Headers)
+	file.Dead, err = r.deadAddresses(ctx, file.Follows)
+	if err != nil {
+		return runResult{}, err
+	}
 	if err := r.checkLimits(ctx, file.Limits); err != nil {
 		return runResult{}, err
 	}
@@ -144,21 +153,29 @@ func limitMessage(l heddle.Limit) *heddlev1.Limit {
 
 // countOfFile counts the rows of the file that the job at a path has read, and of the files that it runs in turn.
 func (e earlierNodes) countOfFile(ctx context.Context, r *placeholder.Ref, path string) (any, error) {
-	var all placeholder.Counted
-	for paths := []string{path}; len(paths) > 0; paths = paths[1:] {
-		result, err := runKind.ResultOf(ctx, e.run, paths[0])
-		if errors.Is(err, heddle.ErrNoResult) { // The file was not read, so it has no rows.
-			continue
-		}
-		if err != nil {
-			return nil, unreadable(err)
-		}
-		all.Rows += result.Rows
-		all.Batches = append(all.Batches, result.Batches...)
-		paths = append(paths, result.Runs...)
+	all, err := countedInFiles(ctx, e.run, []string{path})
+	if err != nil {
+		return nil, unreadable(err)
 	}
 	if r.Field == "rows" {
 		return placeholder.Number(all.Rows), nil
 	}
 	return e.count(ctx, r, all.Batches)
+}
+
+// countedInFiles adds up the lists of the files that the jobs at some paths have read, and of those that they run in turn.
+func countedInFiles(ctx context.Context, run *heddle.Run, paths []string) (all placeholder.Counted, err error) {
+	for paths = slices.Clone(paths); len(paths) > 0; paths = paths[1:] {
+		result, err := runKind.ResultOf(ctx, run, paths[0])
+		if errors.Is(err, heddle.ErrNoResult) { // The file was not read, so it has no rows.
+			continue
+		}
+		if err != nil {
+			return all, err
+		}
+		all.Rows += result.Rows
+		all.Batches = append(all.Batches, result.Batches...)
+		paths = append(paths, result.Runs...)
+	}
+	return all, nil
 }

@@ -11,7 +11,6 @@ import (
 	"unicode"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/sdk/table"
 )
 
 // ExceptCount says what one file of except has matched.
@@ -88,13 +87,13 @@ func (f *exceptFile) find(identity string) bool {
 }
 
 // match returns why the file leaves out a row, or an empty text. recipients are the columns that a mail goes to.
-func (f *exceptFile) match(row table.Row, id string, recipients []string) (why string) {
+func (f *exceptFile) match(row tableRow, id string, recipients []string) (why string) {
 	f.listHasRows = true
 	hasAddresses := f.forms&addressForm != 0
 	if f.column != "" && !hasAddresses {
 		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil
 	} else if id != "" && (f.column == "" || IsAddress(id)) && f.find(id) {
-		why = "the id is listed in except"
+		why = "the id " + listedInExcept
 	}
 	var columns []string
 	if f.column != "" {
@@ -109,7 +108,7 @@ func (f *exceptFile) match(row table.Row, id string, recipients []string) (why s
 		}
 		f.comparedColumn = cmp.Or(f.comparedColumn, column)
 		if f.find(cell) {
-			why = cmp.Or(why, fmt.Sprintf("the cell in the column %q is listed in except", column))
+			why = cmp.Or(why, fmt.Sprintf("the cell in the column %q %s", column, listedInExcept))
 		}
 	}
 	return why
@@ -240,7 +239,7 @@ type exceptions struct {
 }
 
 // match returns why a row is left out, or an empty text. Every row of the list must pass here, to be counted.
-func (all *exceptions) match(row table.Row) (why string, err error) {
+func (all *exceptions) match(row tableRow) (why string, err error) {
 	if len(all.each.except) == 0 {
 		return "", nil
 	}
@@ -302,7 +301,7 @@ func (all *exceptions) revise() bool {
 
 // report adds to the rows what each file has matched. It returns an error for a file that can match nothing.
 func (all *exceptions) report(rows *Rows) error {
-	if err := all.read(table.Row{}); err != nil { // the list may have no rows
+	if err := all.read(tableRow{}); err != nil { // the list may have no rows
 		return err
 	}
 	for _, f := range all.files {

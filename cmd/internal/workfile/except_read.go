@@ -21,7 +21,7 @@ type exceptReader struct {
 }
 
 // read reads the files, unless that was done. The row is the first of the list.
-func (all *exceptions) read(first table.Row) error {
+func (all *exceptions) read(first tableRow) error {
 	if all.files != nil {
 		return nil
 	}
@@ -86,9 +86,9 @@ func (r *exceptReader) read(path string) error {
 	for _, column := range append([]string{r.each.ID}, r.addressColumns...) {
 		for _, encoding := range slices.Compact([]string{"", r.each.options.Encoding}) { // it may have been saved like the list
 			r.begin(path, column)
-			err := r.readColumn(column, encoding)
+			found, err := r.readColumn(column, encoding)
 			if err == nil {
-				r.readAboveHeader(text, column)
+				r.readAboveHeader(text, cmp.Or(found, column))
 				return nil
 			}
 			first = cmp.Or(first, err)
@@ -145,12 +145,14 @@ func trimCell(text string) string {
 	return text
 }
 
-// readColumn reads the file as a table. Hidden rows count: whoever has left stays out.
-func (r *exceptReader) readColumn(column, encoding string) error {
-	for row, err := range table.Read(r.path, table.Options{Columns: []string{column}, Encoding: encoding, StrictWidth: true, Ragged: true}) {
+// readColumn reads the file as a table. Hidden rows count: whoever has left stays out. found is what the file
+// calls the column, if it has another name for it.
+func (r *exceptReader) readColumn(column, encoding string) (found string, err error) {
+	for row, err := range readTable(r.path, table.Options{Columns: []string{column}, Encoding: encoding, StrictWidth: true, Ragged: true}) {
 		if err != nil {
-			return err
+			return "", err
 		}
+		found = row.found
 		for _, other := range row.All() {
 			for _, address := range addressesIn(other) {
 				r.mentioned[digestOf(Identity(address))] = row.Number
@@ -167,7 +169,7 @@ func (r *exceptReader) readColumn(column, encoding string) error {
 			}
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // readAboveHeader reads the rows that a table takes for its title, because the file was sorted with its header.

@@ -39,6 +39,10 @@ type File struct {
 	Page string
 	// Under is the path of the batch that gets the file's entries, if a job runs the file.
 	Under string
+	// Follows has the mails that come before those of a file that a job runs. Dead has the addresses, by their
+	// Identity, that have turned out there not to exist. That job sets both before it reads the lists.
+	Follows EarlierMails
+	Dead    map[string]bool
 	// Warnings are about what is allowed, but is probably not meant.
 	Warnings []Mistake
 
@@ -57,6 +61,12 @@ var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
 // read the lists: see Entry.ReadRows.
 func Read(path, text string, inputs map[string]string, now time.Time) (*File, error) {
 	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}}
+	return r.read(text, inputs)
+}
+
+// ReadForTrial is Read for a file of which only samples are sent. It needs no key.
+func ReadForTrial(path, text string, inputs map[string]string, now time.Time) (*File, error) {
+	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}, isTrial: true}
 	return r.read(text, inputs)
 }
 
@@ -164,6 +174,7 @@ func (r *reader) once(n *yaml.Node) {
 	}
 	for _, e := range f.Entries {
 		switch {
+		case r.isTrial && f.Schedule == nil:
 		case e.Run != nil && n == nil && f.Schedule == nil && !r.byJob:
 			r.fault(e.at, "a file with run needs once, so that running it twice does not repeat the rows of the other file; add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
 		case e.Each == nil, r.byJob:

@@ -155,6 +155,7 @@ func (e *Entry) job(t *placeholder.Template, row Row, path string) (*heddlev1.Jo
 		job.Options.Headers = row.headers()
 	}
 	job.Options.Headers = e.withLeaveOutKeys(job.Options.Headers, t, row)
+	job.Options.Headers = e.withEarlierMails(job.Options.Headers)
 	unknown := func(r *placeholder.Ref) bool { _, ok := t.Known(r, nil); return !ok }
 	switch {
 	case e.Each != nil && placeholder.Ready(e.Kind):

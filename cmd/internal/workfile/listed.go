@@ -60,7 +60,7 @@ func addressesInTable(text string) ([]string, error) {
 		}
 		places = append(places, row.Where())
 	}
-	at := cmp.Or(columnAt(columns, "email")+1, columnAt(columns, "e-mail")+1) - 1
+	at := cmp.Or(columnAt(columns, "email")+1, slices.IndexFunc(columns, isAddressColumn)+1) - 1
 	switch {
 	case len(places) == 0:
 		return nil, nil

@@ -36,7 +36,7 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 		faults = append(faults, err)
 	}
 	if errors.Join(faults...) == nil {
-		for _, warning := range f.forgottenRows() {
+		for _, warning := range append(f.forgottenRows(), f.letterWarnings()...) {
 			c.Tell("warning: " + warning)
 		}
 	}
@@ -60,9 +60,6 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 	for _, fault := range faults {
 		c.Tell("left out: " + fault)
 	}
-	if rows.Unfilled != "" {
-		c.Tell(fmt.Sprintf("warning: %s: %s", e.Name, rows.Unfilled))
-	}
 	for _, warning := range rows.Warnings {
 		c.Tell(fmt.Sprintf("warning: %s: %s", e.Name, warning))
 	}
@@ -74,6 +71,9 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 		read += fmt.Sprintf(" = %s left out (%s) + %s", when.Number(int64(rows.Read-rows.Jobs)), Reasons(rows.LeftOut), Count(rows.Jobs, "job"))
 	}
 	c.Tell(fmt.Sprintf("%s: %s has %s", e.Name, rows.File, read))
+	if rows.addressColumn != "" {
+		c.Tell(fmt.Sprintf("%s: its addresses are in the column %q", e.Name, rows.addressColumn))
+	}
 	for _, count := range rows.Except {
 		c.Tell(fmt.Sprintf("%s: except %s", e.Name, count))
 	}
@@ -83,7 +83,7 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 // Reasons says why rows were left out, as in "3 by except, 1 bad".
 func Reasons(leftOut map[string]int) string {
 	var parts []string
-	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Bad, "bad"}, {Later, "later"}} {
+	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Marked, "by heddle_status"}, {Dead, "refused before"}, {Bad, "bad"}, {Later, "later"}} {
 		if n := leftOut[r[0]]; n > 0 {
 			parts = append(parts, when.Number(int64(n))+" "+r[1])
 		}

@@ -53,7 +53,9 @@ type reader struct {
 
 	// byJob is set if a job runs the file. allow then refuses the files that the job may not read, and forbidden is
 	// its first refusal.
-	byJob     bool
+	byJob bool
+	// isTrial is set if only samples are sent.
+	isTrial   bool
 	allow     func(path string) error
 	forbidden error
 }

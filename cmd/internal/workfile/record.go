@@ -52,6 +52,10 @@ const (
 	Where    = "where"
 	Excepted = "except"
 	Bad      = "bad"
+	// Marked is for a row of an export that says "left out".
+	Marked = "marked"
+	// Dead is for an address that the mail server has refused for good, earlier in the run.
+	Dead = "dead"
 	// Later is for a row whose job was left out during the run.
 	Later = "later"
 )

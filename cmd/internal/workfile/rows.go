@@ -24,8 +24,6 @@ type Rows struct {
 	Samples []Row
 	// Faults describes the first bad rows. LeftOut[Bad] counts all of them.
 	Faults []string
-	// Unfilled warns of a text such as {{name}} that names a column, if a mail has one.
-	Unfilled string
 	// Warnings are about what is allowed, but is probably not meant.
 	Warnings []string
 	// Known is the number of rows for which the run already has a job. They are not counted as read. Moved is the
@@ -38,6 +36,9 @@ type Rows struct {
 	numbers map[digest]int32    // of the rows that have a job
 	results []*placeholder.Ref  // that read the result of a row
 	places  map[digest]rowPlace // nil until rowPlaces is called
+
+	// addressColumn is what the list calls the column of addresses, if the file calls it otherwise.
+	addressColumn string
 
 	except        *exceptions
 	whereCells    cellCounts
@@ -63,7 +64,6 @@ func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
 		}
 	}
 	e.Rows.except = except
-	e.Rows.Unfilled = e.unfilled()
 	e.Rows.Warnings = append(e.Rows.Warnings, e.idleValues()...)
 	return errors.Join(except.report(e.Rows), e.Rows.flush())
 }
@@ -82,7 +82,8 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 		}
 	})
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
-	for row, err := range table.Read(e.Each.File, l.options()) {
+	l.readOptions = l.options()
+	for row, err := range readTable(e.Each.File, l.readOptions) {
 		if err == nil {
 			err = errors.Join(ctx.Err(), l.take(row))
 		}
@@ -111,18 +112,6 @@ func (e *Entry) recipientColumns() []string {
 	return slices.Concat(columns["cc"], columns["bcc"])
 }
 
-// foreign matches the placeholders of other mail programs.
-var foreign = regexp.MustCompile(`\{\{ *([^{}]+?) *\}\}|\*\|([^|]+)\|\*|«([^«»]+)»`)
-
-func (e *Entry) unfilled() string {
-	for _, m := range foreign.FindAllStringSubmatch(string(e.rawArgs), -1) {
-		if name := fold(m[1] + m[2] + m[3]); e.Kind == "smtp" && slices.ContainsFunc(e.Rows.Columns, func(c string) bool { return fold(c) == name }) {
-			return fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", m[0], name)
-		}
-	}
-	return ""
-}
-
 // listReader is one call of ReadRows.
 type listReader struct {
 	*Entry
@@ -132,6 +121,11 @@ type listReader struct {
 	except *exceptions
 	seen   map[digest]int32 // the numbers of the rows that have a job
 	places map[string]int   // in List.Columns
+
+	readOptions table.Options
+	marks       *exportMarks // nil before the first row
+	// warnedOfTags has the columns of where in which a cell has had several values.
+	warnedOfTags []string
 
 	// inOneLine are the cells in html that have had no line break so far.
 	inOneLine         []*placeholder.Ref
@@ -164,11 +158,15 @@ func (l *listReader) options() table.Options {
 	return o
 }
 
-func (l *listReader) take(from table.Row) error {
+func (l *listReader) take(from tableRow) error {
 	rows, row := l.Rows, l.row(from)
 	if from.Hidden && l.Each.hidden == "" {
 		return fmt.Errorf("%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use to each", l.Each.File, from.Where())
 	}
+	if err := l.readMarks(from); err != nil {
+		return err
+	}
+	rows.addressColumn = from.found
 	l.notice(from, row)
 	excepted, err := l.except.match(from)
 	if err != nil {
@@ -188,6 +186,7 @@ func (l *listReader) take(from table.Row) error {
 		if len(line) <= maxRow {
 			l.seen[identity] = int32(row.Number)
 			l.noticeExceptedAddress(from)
+			l.noticeExceptedEarlier(row)
 			rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1
 			if rows.Jobs <= samples {
 				rows.Samples = append(rows.Samples, row)
@@ -207,17 +206,22 @@ func (l *listReader) take(from table.Row) error {
 }
 
 // original returns a cell of a row as it was before an export protected it from spreadsheets.
-func original(from table.Row, cell string) string {
-	if strings.Contains(cell, "'") && from.Get("heddle_status") != "" {
+func original(from tableRow, cell string) string {
+	if strings.Contains(cell, "'") && from.Get(statusColumn) != "" {
 		return output.OriginalCell(cell)
 	}
 	return cell
 }
 
 // notice counts the cells that where looks at, and warns of the first row that may not look as it should.
-func (l *listReader) notice(from table.Row, row Row) {
+func (l *listReader) notice(from tableRow, row Row) {
 	for _, c := range l.Each.where {
-		l.Rows.whereCells.add(c, original(from, from.Get(c.column)))
+		cell := original(from, from.Get(c.column))
+		l.Rows.whereCells.add(c, cell)
+		if value := c.valueAmong(cell); value != "" && !slices.Contains(l.warnedOfTags, c.column) {
+			l.warnedOfTags = append(l.warnedOfTags, c.column)
+			l.Rows.Warnings = append(l.Rows.Warnings, c.tagsWarning(from.Where(), cell, value))
+		}
 	}
 	if from.ExtraCell && !l.warnedOfExtraCell {
 		l.warnedOfExtraCell = true
@@ -238,7 +242,7 @@ func (l *listReader) notice(from table.Row, row Row) {
 
 // noticeExceptedAddress counts a row that gets a job although except has one of its addresses, such as under another
 // id, or the one in cc. To leave the row out would be a guess.
-func (l *listReader) noticeExceptedAddress(from table.Row) {
+func (l *listReader) noticeExceptedAddress(from tableRow) {
 	if len(l.except.files) == 0 {
 		return
 	}
@@ -274,7 +278,7 @@ func (e *Entry) cellsInOneLine() (refs []*placeholder.Ref) {
 }
 
 // row copies a row. The objects of JSON Lines may bring new columns at any time.
-func (l *listReader) row(from table.Row) Row {
+func (l *listReader) row(from tableRow) Row {
 	row := Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns))}
 	if l.Each.ID != "" {
 		row.ID = original(from, from.Get(l.Each.ID))
@@ -305,7 +309,7 @@ func (l *listReader) row(from table.Row) Row {
 
 // judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one. excepted is
 // why except leaves it out, if it does.
-func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted string) (reason, why string) {
+func (l *listReader) judge(from tableRow, row *Row, identity digest, excepted string) (reason, why string) {
 	if from.Hidden && l.Each.hidden == "skip" {
 		return Hidden, "the row is hidden"
 	}
@@ -325,6 +329,12 @@ func (l *listReader) judge(from table.Row, row *Row, identity digest, excepted s
 		} else if excepted != "" {
 			return Excepted, excepted
 		}
+	}
+	if why := l.whyMarked(from, *row); why != "" {
+		return Marked, why
+	}
+	if l.Kind == "smtp" && len(l.file.Dead) > 0 && l.file.Dead[Identity(row.ID)] {
+		return Dead, "the mail server has refused an earlier mail of the run to this address"
 	}
 	for _, ref := range l.cells {
 		if err := from.CellError(ref.Field); err != nil {

@@ -57,6 +57,9 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 			return err
 		}
 	}
+	for _, warning := range f.unstoppedLetters() {
+		tell("warning: " + warning)
+	}
 	if f.runsOthers() {
 		for _, warning := range f.idleLimits() {
 			tell("warning: " + warning.String())

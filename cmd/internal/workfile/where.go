@@ -44,6 +44,30 @@ func (c condition) keeps(cell string) bool {
 	return slices.ContainsFunc(c.values, func(value string) bool { return fold(value) == cell }) != c.not
 }
 
+// valueAmong returns the value that is one of several in a cell, such as a tag. It is empty if the whole cell matches.
+func (c condition) valueAmong(cell string) string {
+	if !strings.ContainsAny(cell, ",;|\n") || c.keeps(cell) != c.not {
+		return ""
+	}
+	for part := range strings.FieldsFuncSeq(cell, func(r rune) bool { return strings.ContainsRune(",;|\n", r) }) {
+		part = strings.Trim(part, ` "'[]`)
+		if part != "" && c.keeps(part) != c.not {
+			return part
+		}
+	}
+	return ""
+}
+
+// tagsWarning says that a cell does not match, although it has one of the values.
+func (c condition) tagsWarning(place, cell, value string) string {
+	effect := "is left out"
+	if c.not {
+		effect = "stays in"
+	}
+	return fmt.Sprintf("where compares whole cells, so %s %s, although %q in the column %s has %q; add such cells to where, in quotes, or give that value a column of its own",
+		place, effect, clip(cell, 80), c.column, value)
+}
+
 // why says why a row with this cell is not kept.
 func (c condition) why(cell string) string {
 	if c.not {

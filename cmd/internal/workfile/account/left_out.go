@@ -19,7 +19,7 @@ func isLeftOut(job *heddlev1.Job) bool {
 
 // whyLeftOut says why a job was left out, and keeps the error that it had.
 func whyLeftOut(job *heddlev1.Job, lastError string) string {
-	why := "left out later: " + cmp.Or(job.GetOptions().GetHeaders()[leftout.ReasonHeader], "by heddle leave-out")
+	why := workfile.LeftOutLater + ": " + cmp.Or(job.GetOptions().GetHeaders()[leftout.ReasonHeader], "by heddle leave-out")
 	if lastError != "" {
 		why += "; before that: " + lastError
 	}

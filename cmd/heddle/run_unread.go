@@ -1,0 +1,152 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+)
+
+// This file warns of what surprises people about files that a run or a schedule reads later.
+
+// readersListed bounds the waiting jobs that are read for a warning.
+const readersListed = 200
+
+// waitingReaders returns the first jobs that have yet to read a file, in one run or in all. A caller who may not list
+// them gets none.
+func waitingReaders(ctx context.Context, e *dial.Engine, run string) []*heddlev1.Job {
+	filter := &heddlev1.JobFilter{Kind: new(placeholder.RunKind), States: notEnded}
+	if run != "" {
+		filter.WorkflowId = &run
+	}
+	jobs, _, _ := jobPages(ctx, e, filter, false)(readersListed, "")
+	return jobs
+}
+
+// runArgsOf returns the arguments of a job that reads a file. Inputs that come from results are not filled in.
+func runArgsOf(job *heddlev1.Job) (args workfile.RunArgs) {
+	raw := job.GetArgs()
+	if _, template, isFilledLater := templateCall(job); isFilledLater {
+		raw = template.Args
+	}
+	_ = json.Unmarshal(raw, &args) // Arguments that are hidden name no file.
+	args.File = strings.ReplaceAll(args.File, "$${", "${")
+	return args
+}
+
+func isSameFile(a, b string) bool {
+	infoOfA, errOfA := os.Stat(a)
+	infoOfB, errOfB := os.Stat(b)
+	return a == b || errOfA == nil && errOfB == nil && os.SameFile(infoOfA, infoOfB)
+}
+
+// unservedReaders warns if a run, or any, will have to read a file, and no worker may.
+func (p *program) unservedReaders(ctx context.Context, e *dial.Engine, run string) []string {
+	jobs := waitingReaders(ctx, e, run)
+	if len(jobs) == 0 {
+		return nil
+	}
+	workers, err := sessions(ctx, e)
+	if err != nil {
+		return nil
+	}
+	return p.unservedAmong(ctx, e, slices.DeleteFunc(jobs, func(job *heddlev1.Job) bool {
+		return slices.ContainsFunc(workers, func(w *heddlev1.Session) bool { return serves(w, placeholder.RunKind, job.GetQueue()) })
+	}))
+}
+
+// unservedAmong returns the warning for jobs that no worker would take.
+func (p *program) unservedAmong(ctx context.Context, e *dial.Engine, jobs []*heddlev1.Job) []string {
+	if len(jobs) == 0 {
+		return nil
+	}
+	first, folder := jobs[0], "FOLDER"
+	job, err := getJob(ctx, e, node{first.GetWorkflowId(), first.GetNode()})
+	if file := runArgsOf(job).File; err == nil && file != "" {
+		folder = output.ShellWord(filepath.Dir(file))
+	}
+	return []string{fmt.Sprintf("warning: the run %s has yet to read %s, but no worker may read files; start heddle dev or a worker with --allow-run %s",
+		first.GetWorkflowId(), first.GetName(), folder)}
+}
+
+// unservedSchedule warns if a schedule runs a file. It is for a caller who knows that no worker may read files.
+func unservedSchedule(ctx context.Context, e *dial.Engine) []string {
+	listed, err := e.Schedules.List(ctx, connect.NewRequest(&heddlev1.ScheduleServiceListRequest{}))
+	if err != nil {
+		return nil
+	}
+	readsFile := func(n *heddlev1.NodeSpec) bool { return n.GetJob().GetKind() == placeholder.RunKind }
+	for _, view := range listed.Msg.GetSchedules() {
+		name := view.GetSchedule().GetName()
+		whole, err := e.Schedules.Get(ctx, connect.NewRequest(&heddlev1.ScheduleServiceGetRequest{Name: name}))
+		if err == nil && slices.ContainsFunc(whole.Msg.GetSchedule().GetSchedule().GetWork().GetGraph().GetNodes(), readsFile) {
+			return []string{fmt.Sprintf("warning: the schedule %s runs a file, but no worker may read files; start heddle dev with --allow-run FOLDER", name)}
+		}
+	}
+	return nil
+}
+
+// movedFile says that a job of the run would read its file from another folder than the one at hand, or returns an empty text.
+func (r *fileRun) movedFile(reader account.Reader) string {
+	entry, old := r.file.Entry(reader.Batch.GetPath()), runArgsOf(reader.Job).File
+	if entry == nil || entry.Run == nil || old == "" || filepath.Dir(old) == filepath.Dir(entry.Run.File) || isSameFile(old, entry.Run.File) {
+		return ""
+	}
+	job := path.Join(r.short(reader.Job.GetWorkflowId()), entry.Name, reader.Job.GetName())
+	retry := r.command("retry", output.ShellWord(job), "--set", output.ShellWord("file="+entry.Run.File))
+	text := fmt.Sprintf("%s reads %s and the lists beside it, not those in %s", entry.Name, old, filepath.Dir(entry.Run.File))
+	if slices.Contains(endedBadly, reader.Job.GetState()) {
+		return text + "; to use these: " + retry
+	}
+	return text + "; keep the old ones up to date, or remove that folder and, when the job has failed, use: " + retry
+}
+
+// confirmSecondWay warns if running the file may send what a schedule or a waiting run sends too. A terminal asks.
+func (r *fileRun) confirmSecondWay(ctx context.Context) error {
+	f := r.file
+	mailsList := slices.ContainsFunc(f.Entries, (*workfile.Entry).MailsList)
+	switch {
+	case f.Schedule != nil:
+		r.tell("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
+		r.tell("  to install it:         %s", r.command("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
+		r.tell("  to start it by hand:   %s", r.command("schedule", "trigger", output.ShellWord(f.Name)))
+	case !mailsList || !r.warnOfWaitingRun(ctx):
+		return nil
+	}
+	if !mailsList || !r.asks {
+		return nil
+	}
+	r.in = bufio.NewReader(r.in) // Later questions get what is typed ahead.
+	return r.confirm(false, "Send it to the whole list now?")
+}
+
+// warnOfWaitingRun reports whether an open run will run this very file, and says so.
+func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
+	for _, listed := range waitingReaders(ctx, r.e, "") {
+		if listed.GetName() != filepath.Base(r.file.Path) {
+			continue
+		}
+		job, err := getJob(ctx, r.e, node{listed.GetWorkflowId(), listed.GetNode()})
+		if err == nil && isSameFile(runArgsOf(job).File, r.file.Path) {
+			id := r.short(job.GetWorkflowId())
+			r.tell("warning: the run %s will run %s too, whatever its once is, so the list would get it twice; to let that run send it now: %s",
+				id, r.file.Path, r.command("trigger", id))
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,147 @@
+package workfile
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/cmd/internal/compose"
+)
+
+// This file warns of letters that would embarrass their sender, or that large providers would refuse.
+
+// letter returns the arguments of a mail, with their placeholders as they were typed.
+func (e *Entry) letter() compose.Letter { return letterOf(e.Kind, e.rawArgs) }
+
+func letterOf(kind string, args []byte) (l compose.Letter) {
+	var texts struct {
+		Subject, Text, HTML string
+		Headers             map[string]string
+	}
+	if kind == "smtp" && json.Unmarshal(args, &texts) == nil {
+		l.Subject, l.Text, l.HTML, l.Headers = texts.Subject, texts.Text, texts.HTML, texts.Headers
+	}
+	return l
+}
+
+func (e *Entry) isListOfMails() bool { return e.Kind == "smtp" && e.Each != nil }
+
+// SendsReceipts reports whether an entry mails each row something that the reader is owed, such as an invoice. Its rows
+// have files of their own, or are not people: they have another id than the address, and nobody is excepted.
+func (e *Entry) SendsReceipts() bool {
+	if !e.isListOfMails() || e.letter().Header("List-Unsubscribe") != "" {
+		return false
+	}
+	isOfPeople := e.Each.ID == "" || len(e.Each.except) > 0 || columnAt(e.recipientColumns(), e.Each.ID) >= 0
+	return len(e.rowFiles) > 0 || !isOfPeople
+}
+
+// SendsReceipts is Entry.SendsReceipts for a list of a run, and for rows whose id is not their address.
+func (r Record) SendsReceipts() bool {
+	return r.List.Kind == "smtp" && r.List.ID != "" && len(r.List.Except) == 0 && letterOf(r.List.Kind, r.Args).Header("List-Unsubscribe") == ""
+}
+
+const oneClick = "List-Unsubscribe=One-Click"
+
+var (
+	// oneClickLink matches an https address in List-Unsubscribe, or a placeholder that is a whole link.
+	oneClickLink   = regexp.MustCompile(`(?i)<\s*(https://[^$>]*|\$\{[^|}]*)`)
+	wordsOfLeaving = regexp.MustCompile(`(?i)unsub|opt.?out|abmeld|abbestell|désinscri|désabonn|afmeld`)
+	anyLink        = regexp.MustCompile(`(?i)https?://|href\s*=|\$\{(row|input)\.[^}]*(link|url|unsub)`)
+)
+
+// unsubscribeWarning says why the readers of a letter cannot unsubscribe, or returns an empty text.
+func (e *Entry) unsubscribeWarning() string {
+	l := e.letter()
+	header, post, body := l.Header("List-Unsubscribe"), l.Header("List-Unsubscribe-Post"), l.Text+l.HTML
+	link := oneClickLink.FindStringSubmatch(header)
+	switch {
+	case header == "" && (!e.isListOfMails() || e.SendsReceipts() || len(e.recipientColumns()) == 0):
+		return ""
+	case header == "":
+		return "its readers cannot unsubscribe, so Gmail and others may refuse it; unless it is a receipt, add the headers List-Unsubscribe: <https://…> and List-Unsubscribe-Post: " + oneClick
+	case link == nil:
+		return fmt.Sprintf("List-Unsubscribe is %q, but unsubscribing with one click needs an https address in angle brackets, such as <https://shop.example.com/leave/${row.token}>", clip(header, 80))
+	case strings.TrimSpace(post) != oneClick:
+		return "unsubscribing with one click needs exactly this header: List-Unsubscribe-Post: " + oneClick
+	case !strings.Contains(body, link[1]) && !(wordsOfLeaving.MatchString(body) && anyLink.MatchString(body)):
+		return "its text has no link to unsubscribe, and not every mail program shows the header; add the address of List-Unsubscribe to the text"
+	}
+	return ""
+}
+
+var (
+	ownPlaceholder = regexp.MustCompile(`\$\{[^}]*\}`)
+	// mergeTag matches what other mail programs fill in, and hardly anybody writes for its own sake.
+	mergeTag = regexp.MustCompile(`\{\{\{? *([\pL_.$#][^{}\n]{0,80}?) *\}\}|\*\|([\pL_][^|\n]{0,80})\|\*|%%(\pL[\pL\d_. -]*)%%|\[\[ *(\pL[^\[\]\n]{0,80}?) *\]\]|` +
+		`\{%-? *\pL[^%\n]*%\}|%(recipient\.\w+|[G-Z][A-Z_]{3,}|[A-F][G-Z_][A-Z_]{2,})%`)
+	// markedWord matches what is a merge tag only if the word is a column.
+	markedWord = regexp.MustCompile(`«([^«»]+)»|<<([^<>]+)>>|&lt;&lt;([^&]+)&gt;&gt;|\{([^{}]+)\}|\[([^\[\]]+)\](?:[^(]|$)`)
+)
+
+// mergeTagWarning names the first tag of another mail program in a letter, or returns an empty text.
+func (e *Entry) mergeTagWarning() string {
+	l := e.letter()
+	texts := append([]string{l.Subject, l.Text, l.HTML}, slices.Sorted(maps.Values(l.Headers))...)
+	text := ownPlaceholder.ReplaceAllString(strings.Join(texts, "\n"), "\n")
+	var columns []string
+	if e.Rows != nil {
+		columns = e.Rows.Columns
+	}
+	tags := mergeTag.FindAllStringSubmatch(text, -1)
+	for _, found := range slices.Concat(tags, markedWord.FindAllStringSubmatch(text, -1)) {
+		if at := columnAt(columns, strings.Join(found[1:], "")); at >= 0 {
+			tag := found[0]
+			if strings.HasPrefix(tag, "[") && !strings.HasPrefix(tag, "[[") {
+				tag = tag[:strings.IndexByte(tag, ']')+1]
+			}
+			return fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", tag, fold(columns[at]))
+		}
+	}
+	if len(tags) > 0 {
+		return tags[0][0] + " would be sent as it is; if it is the merge tag of another program, write a placeholder such as ${row.first name} in its place"
+	}
+	return ""
+}
+
+// letterWarnings returns the warnings about the file's mails. The rows must have been read.
+func (f *File) letterWarnings() (warnings []string) {
+	for _, e := range f.Entries {
+		for _, warning := range []string{e.mergeTagWarning(), e.unsubscribeWarning()} {
+			if warning != "" {
+				warnings = append(warnings, e.Name+": "+warning)
+			}
+		}
+	}
+	return warnings
+}
+
+// MailsList reports whether an entry mails a list, or runs a file in which LookAhead has found one that does.
+func (e *Entry) MailsList() bool {
+	if e.Run != nil && e.Run.Ahead != nil {
+		return slices.ContainsFunc(e.Run.Ahead.Entries, (*Entry).MailsList)
+	}
+	return e.isListOfMails()
+}
+
+// unstoppedLetters warns of letters that follow another one whether that was sent or stopped. LookAhead must have read
+// the files that the file runs.
+func (f *File) unstoppedLetters() (warnings []string) {
+	for _, e := range f.Entries {
+		for _, p := range e.After {
+			takesAnyEnd := p.On&outcomes["succeeded"] != 0 && p.On&(outcomes["failed"]|outcomes["cancelled"]) != 0
+			earlier := f.Entry(p.Name)
+			at := slices.IndexFunc(f.Entries, func(later *Entry) bool {
+				return takesAnyEnd && earlier.MailsList() && later.MailsList() && (later == e || later.waitsFor(e))
+			})
+			if at >= 0 {
+				warnings = append(warnings, fmt.Sprintf("%s is sent even if %s has failed or was stopped; to prevent that, let %s have after: %[2]s, and let tolerance forgive dead addresses",
+					f.Entries[at].Name, p.Name, e.Name))
+			}
+		}
+	}
+	return warnings
+}
