@@ -71,11 +71,16 @@ func readUnderOtherName(path string, o table.Options, yield func(tableRow, error
 		return false
 	}
 	asked := o.Columns[at]
+	alone := o
+	alone.Columns = []string{asked}
+	if _, err := firstRow(path, alone); err == nil { // It lacks something else.
+		return false
+	}
 	o.Columns = slices.Clone(o.Columns)
 	for _, name := range addressColumnNames {
 		o.Columns[at] = name
-		first, isReadable := firstRow(path, o)
-		if !isReadable {
+		first, err := firstRow(path, o)
+		if err != nil {
 			continue
 		}
 		var found []string
@@ -94,13 +99,23 @@ func readUnderOtherName(path string, o table.Options, yield func(tableRow, error
 		}
 		return true
 	}
+	// The table lacks something else too. Its error should not name the addresses if it has them.
+	for _, name := range addressColumnNames {
+		o.Columns[at] = name
+		alone.Columns = []string{name}
+		if _, err := firstRow(path, alone); err == nil && len(o.Columns) > 1 {
+			_, err = firstRow(path, o)
+			yield(tableRow{}, err)
+			return true
+		}
+	}
 	return false
 }
 
 // firstRow returns the zero row for a table that has only its header.
-func firstRow(path string, o table.Options) (first table.Row, isReadable bool) {
+func firstRow(path string, o table.Options) (table.Row, error) {
 	for row, err := range table.Read(path, o) {
-		return row, err == nil
+		return row, err
 	}
-	return table.Row{}, true
+	return table.Row{}, nil
 }

@@ -102,6 +102,9 @@ func TestTheColumnOfAddressesMayHaveAnotherName(t *testing.T) {
 	if _, err := load(t, file, "p.csv", "Email Address,Customer Email\na@x.de,b@x.de\n", "x.csv", "email\n"); err == nil || !strings.Contains(err.Error(), `no column "email"`) {
 		t.Errorf("one of two columns was guessed: %v", err)
 	}
+	if _, err := load(t, mailsTo("p.csv", "text: '${row.name}'"), "p.csv", "Email Address,city\na@x.de,Rome\n"); err == nil || !strings.Contains(err.Error(), `no column "name";`) {
+		t.Errorf("only the name is missing, but: %v", err)
+	}
 }
 
 func TestAnExportKeepsOutThoseWhoWereLeftOut(t *testing.T) {
