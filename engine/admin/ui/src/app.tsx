@@ -42,6 +42,7 @@ function page([first, second, third, ...rest]: string[]): JSX.Element {
   if (second !== undefined) {
     if (first === "jobs") return <JobPage key={second} id={second} />;
     if (first === "workflows") return <Part key={first} name="workflow" at={second} />;
+    if (first === "recurring" && second === "history") return <Part key={second} name="workflow" />;
     if (first === "operations" || first === "recurring") return <Part name={first} at={second} />;
     return <NotFound />;
   }

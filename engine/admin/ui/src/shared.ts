@@ -33,7 +33,7 @@ export { Export } from "./export.tsx";
 export { sought, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
 export { FlowState } from "./flowrow.tsx";
 export { faultsOf, spanOf, spanText } from "./form.ts";
-export { bytes, capital, clock, count, dateTime, duration, lengthOf, millis, nodeLabel, number, pace, plural, relative, short, shortCount, shortId, unescaped, zoneName } from "./format.ts";
+export { bytes, capital, clock, count, dateTime, day, duration, lengthOf, millis, nodeLabel, number, pace, plural, relative, short, shortCount, shortId, unescaped, zoneName } from "./format.ts";
 export { useCopy, useSubject } from "./frame.tsx";
 export { About, ErrorOrWorker, isFlow, jobColumns, jobHref, jobLabel, JobName, JobState, JobTime, keyedLabel, ranFor, triesText } from "./jobrow.tsx";
 export { useKeys } from "./keyboard.ts";

@@ -47,6 +47,7 @@ function One({ name }: { name: string }): JSX.Element {
               <h1>{name}</h1>
               <Paused of={v} />
               <div class="aside row">
+                <a class="button" href={href("/recurring/history", { name })}>History</a>
                 {isOperator.value ? <a class="button" href={href("/recurring/edit", { name })}>Edit</a> : null}
                 <ActionBar actions={scheduleActions(v, () => setPast({ from: thisInstant() - DAY }))} label={`Actions on ${name}`} />
               </div>

@@ -56,10 +56,10 @@ export function reveal(c: Camera, r: Rect, screen: Extent, far: { x: number; y: 
  *  around the cards that matter most, at a size one can read. Without any it begins
  *  at the left. Where they do not fit it shows as many as it can. */
 export function firstLook(all: Rect, cards: readonly Rect[], matters: readonly Rect[], screen: Extent, legible = 0.5): Camera {
-  const whole = fit(all, screen);
+  const whole = fit(all, screen, 20);
   if (whole.k >= legible) return whole;
   // A part is shown large enough for long names. Wide and low as a chain is, it may as well be larger.
-  const low = Math.max(1.5 * legible, Math.min(0.85, (screen.h - 64) / Math.max(1, all.h)));
+  const low = Math.max(Math.min(0.9, 1.5 * legible), Math.min(0.85, (screen.h - 64) / Math.max(1, all.h)));
   const k = matters.length > 0 ? Math.max(whole.k, 0.8 * legible, Math.min(low, fit(bounds(matters), screen).k)) : low;
   const most = fullest(matters.length > 0 ? matters : cards, { w: screen.w / k - 64, h: screen.h / k - 64 });
   return keep(centre({ ...whole, k }, most, screen), all, screen);

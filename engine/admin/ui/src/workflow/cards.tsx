@@ -5,11 +5,13 @@ import type { JSX } from "preact";
 import { short } from "../format.ts";
 import { targetHref, targetRun } from "../otherruns.tsx";
 import { stateIcons, type StateName } from "../state.ts";
+import { PADDING } from "./fold.ts";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
-import { describe, endedOf, shares, subtitle, type Look } from "./look.ts";
+import { othersText } from "./level.ts";
+import { describe, endedOf, shares, status, subtitle, type Look } from "./look.ts";
 import type { Detail } from "./plane.ts";
 import type { Difference } from "./names.ts";
-import { cut, measure } from "./text.ts";
+import { cut, measure, wrap } from "./text.ts";
 
 interface Props {
   card: Card;
@@ -33,10 +35,10 @@ export function CardView(p: Props): JSX.Element {
 
 /** The link from a wait to its run. It lies over the card and not in it, since a button must not contain a link. */
 function OtherRun({ card, at, look }: Props): JSX.Element {
-  const x = 37 + measure(subtitle(card, look.value), 11.5);
+  const x = card.compact ? 27 : 37 + measure(subtitle(card, look.value), 11.5);
   return (
     <a href={targetHref(card.target!)} aria-label={`Open ${targetRun(card.target!)}`} tabindex={-1} data-still>
-      <text class="sub" x={round(at.x + x)} y={round(at.y + 39)}>{cut(targetRun(card.target!), at.w - x - 11, 11.5)}</text>
+      <text class="sub" x={round(at.x + x)} y={round(at.y + (card.compact ? STATUS_LINE : 39))}>{cut(targetRun(card.target!), at.w - x - 11, 11.5)}</text>
     </a>
   );
 }
@@ -48,9 +50,9 @@ function CardButton(p: Props): JSX.Element {
   const kind = card.isBox ? "box" : "card";
   return (
     <g
-      class={`${kind}${p.chosen ? " chosen" : ""}${p.dim ? " dim" : ""}${p.critical ? " critical" : ""}${p.open ? " open" : ""}`}
+      class={`${kind}${card.others ? " folded" : ""}${p.chosen ? " chosen" : ""}${p.dim ? " dim" : ""}${p.critical ? " critical" : ""}${p.open ? " open" : ""}`}
       data-group={card.group} data-state={look.state} transform={`translate(${round(at.x)} ${round(at.y)})`}
-      role="button" tabindex={p.first ? 0 : -1} aria-pressed={p.chosen}
+      role="button" tabindex={p.first ? 0 : -1} aria-pressed={card.others ? undefined : p.chosen}
     >
       <title>{describe(card, look, p.before)}</title>
       {stacked && !card.isBox && detail !== "far" && !p.open ? (
@@ -70,17 +72,8 @@ function Face({ card, w, look, detail }: { card: Card; w: number; look: Look; de
   if (detail === "far") {
     return <Bar look={look} x={3} y={3} w={w - 6} h={CARD_H - 6} />;
   }
-  if (detail === "mid") {
-    const room = w - 50 - (size ? measure(size, 16) + 8 : 0);
-    return (
-      <>
-        <StateMark state={look.state} x={9} y={11} size={25} />
-        <text class="label big" x="40" y="30">{cut(card.label, room, 19, 600, card.differs)}</text>
-        {size ? <text class="size big" x={w - 10} y="30">{size}</text> : null}
-        <Bar look={look} x={10} y={CARD_H - 18} w={w - 20} h={10} />
-      </>
-    );
-  }
+  if (detail === "mid" && w >= CARD_W - 1) return <DistantFace card={card} w={w} look={look} />;
+  if (card.compact) return <CompactFace card={card} w={w} look={look} />;
   const room = w - 46 - (size ? measure(size, 12) + 8 : 0);
   return (
     <>
@@ -89,6 +82,41 @@ function Face({ card, w, look, detail }: { card: Card; w: number; look: Look; de
       {size ? <text class="size" x={w - 11} y="22">{size}</text> : null}
       <text class="sub" x="33" y="39">{cut(subtitle(card, look), w - 44, 11.5)}</text>
       <Bar look={look} x={11} y={CARD_H - 15} w={w - 22} h={5} />
+    </>
+  );
+}
+
+/** From a distance the label is larger, and takes all the room but for the icon. */
+function DistantFace({ card, w, look }: { card: Card; w: number; look: Look }): JSX.Element {
+  const lines = wrap(card.label, w - 42, 17, 600, card.differs);
+  const size = card.size > 1 ? `×${short(card.size)}` : "";
+  return (
+    <>
+      <StateMark state={look.state} x={8} y={14} size={22} />
+      {lines.map((line, i) => <text key={i} class="label distant" x="35" y={lines.length === 1 ? 31 : 21 + 19 * i}>{line}</text>)}
+      {size ? <text class="size big" x={w - 8} y={CARD_H - 6}>{size}</text> : null}
+      <Bar look={look} x={10} y={CARD_H - 16} w={w - 20 - (size ? measure(size, 16) + 4 : 0)} h={9} />
+    </>
+  );
+}
+
+const STATUS_LINE = 50;
+
+function CompactFace({ card, w, look }: { card: Card; w: number; look: Look }): JSX.Element {
+  const room = w - 2 * PADDING;
+  const lines = wrap(card.label, room, 12, 500, card.differs);
+  // What else a fold has is on the second line if that is free, by name if that fits.
+  const byName = `+ ${card.others?.join(" + ")}`;
+  const others = card.others?.length && lines.length === 1 && measure(byName, 11.5) <= room ? byName : othersText(card);
+  const below = others && lines.length > 1 && look.counts.failed === 0 ? others : status(card, look);
+  return (
+    <>
+      {lines.map((line, i) => <text key={i} class="label compact" x={PADDING} y={lines.length === 1 && !others ? 25 : 17 + 15 * i}>{line}</text>)}
+      {others && lines.length === 1 ? <text class="sub" x={PADDING} y="32">{others}</text> : null}
+      <StateMark state={look.state} x={PADDING} y={STATUS_LINE - 11} size={14} />
+      <text class="sub" x="27" y={STATUS_LINE}>{cut(below, w - (card.others ? 42 : 32), 11.5)}</text>
+      {card.others ? <path class="enter" d={`M${w - 13} ${STATUS_LINE - 8}l4 4-4 4`} /> : null}
+      <Bar look={look} x={PADDING} y={CARD_H - 9} w={room} h={4} />
     </>
   );
 }

@@ -43,10 +43,10 @@ export function choiceOf(card: Card): Choice {
 /** The card in which the choice lies, if that can be told. */
 export function cardOf(g: Graph, c: Choice | undefined): Card | undefined {
   if (!c) return undefined;
+  const exact = g.cards.find((k) => k.node === c.node && k.node !== 0);
+  if (exact) return exact;
   if (c.card !== undefined) return g.cards.find((k) => k.first === c.card && k.node === 0) ?? g.cards.find((k) => k.first === c.card);
   const node = c.node!;
-  const exact = g.cards.find((k) => k.node === node);
-  if (exact) return exact;
   const may = g.cards.filter((k) => !k.isBox && k.first <= node && node <= k.last);
   return may.length === 1 ? may[0] : undefined;
 }

@@ -9,7 +9,9 @@ import { call } from "../rpc.ts";
 import { choose } from "./choice.ts";
 import type { Edge, Graph } from "./graph.ts";
 import { within } from "./graph.ts";
+import type { Level } from "./level.ts";
 import { MAX_CARDS } from "./model.ts";
+import { withoutShared } from "./names.ts";
 import { pathTimes } from "./pathtimes.ts";
 
 export interface Critical {
@@ -20,7 +22,7 @@ export interface Critical {
 
 const nothing: Critical = { groups: new Set(), edges: new Set(), summary: null };
 
-export function useCritical(id: string, g: Graph, on: boolean, running: boolean): Critical {
+export function useCritical(id: string, level: Level, on: boolean, running: boolean): Critical {
   const read = useLoad(on ? `critical ${id}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, maxCards: MAX_CARDS }, s), running ? 3000 : undefined);
   const answer = on ? read.data : undefined;
   return useMemo((): Critical => {
@@ -28,17 +30,17 @@ export function useCritical(id: string, g: Graph, on: boolean, running: boolean)
     if (read.error) return { ...nothing, summary: <p class="wf-note error" role="alert">{read.error.message}</p> };
     if (!answer) return nothing;
     const steps = answer.steps ?? [];
-    const groups = new Set(steps.map((s) => s.group ?? 0));
-    return { groups, edges: along(g, steps), summary: <Summary steps={steps} more={answer.more ?? false} /> };
-  }, [on, g, answer, read.error]);
+    const cards = steps.map((s) => level.holds.findIndex((groups) => groups.includes(s.group ?? 0))).filter((n) => n >= 0);
+    return { groups: new Set(cards), edges: along(level.graph, cards), summary: <Summary steps={steps} more={answer.more ?? false} /> };
+  }, [on, level, answer, read.error]);
 }
 
 /** The edges that lead from step to step: between the cards, or the boxes around them. */
-function along(g: Graph, steps: readonly PathStep[]): Set<Edge> {
+function along(g: Graph, steps: readonly number[]): Set<Edge> {
   const out = new Set<Edge>();
   const covers = (end: number, card: number): boolean => end === card || within(g, card, end);
   for (let i = 1; i < steps.length; i++) {
-    const [a, b] = [steps[i - 1]!.group ?? 0, steps[i]!.group ?? 0];
+    const [a, b] = [steps[i - 1]!, steps[i]!];
     for (const e of g.edges) if (covers(e.from, a) && covers(e.to, b) && a !== b) out.add(e);
   }
   return out;
@@ -48,14 +50,15 @@ function Summary({ steps, more }: { steps: readonly PathStep[]; more: boolean })
   const all = pathTimes(steps, thisInstant());
   const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
   const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
+  const names = withoutShared([...longest, ...all].map((s) => nodeLabel(s.step)).slice(0, 50));
   if (steps.length === 0) return <p class="wf-note">No job has been released yet, so there is no critical path.</p>;
   return (
     <div class="wf-note wf-critical">
       <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {duration(ran)} · waits and retries {duration(before)}</span>
       {longest.length > 0 ? <span class="muted">longest:</span> : null}
-      {longest.map((s) => (
+      {longest.map((s, i) => (
         <button key={s.step.node} type="button" class="link" onClick={() => choose({ node: s.step.node ?? 0 })}>
-          {nodeLabel(s.step)} <span class="num">{duration(s.ran + s.before)}</span>
+          {names[i]} <span class="num">{duration(s.ran + s.before)}</span>
         </button>
       ))}
     </div>

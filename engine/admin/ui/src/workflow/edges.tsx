@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { short } from "../format.ts";
 import { stateIcons, type StateName } from "../state.ts";
 import { CARD_W, COLUMN, condition, MEMBER, outcomesOf, type Edge, type Graph, type Rect } from "./graph.ts";
-import { headOf, markAt, pathOf, wayBounds, type Level } from "./route.ts";
+import { HEAD, headOf, markAt, pathOf, wayBounds, type Level } from "./route.ts";
 import { touches, type Detail } from "./plane.ts";
 import { measure } from "./text.ts";
 
@@ -72,7 +72,7 @@ function Mark({ edge, way, dim }: { edge: Edge; way: readonly Level[]; dim: bool
   const icons: StateName[] = word.includes(" ") || outcomes.length === 1 ? outcomes : []; // where no single word says it
   const widthOf = (t: string): number => (t ? measure(t, 10.5) + 4 : 0) + icons.length * 13 + 9;
   // What there is room for between the columns: a mark that is wider would lie under the cards.
-  const room = COLUMN - CARD_W - 8;
+  const room = Math.min(COLUMN - CARD_W - 8, way[1]!.from - way[0]!.to + HEAD);
   const name = icons.length > 1 ? "" : word;
   const text = [`${name} ${size}`.trim(), size, name].find((t) => widthOf(t) <= room && (t !== size || icons.length > 0)) ?? (icons.length > 0 ? "" : name);
   const w = widthOf(text);

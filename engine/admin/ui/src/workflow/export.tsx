@@ -55,7 +55,7 @@ function standalone(p: Picture): SVGSVGElement {
     const live = host.querySelector("svg")!;
     for (const minis of p.stage.querySelectorAll("[data-of]")) live.append(minis.cloneNode(true));
     for (const group of p.open.keys()) {
-      const canvas = p.stage.querySelector<HTMLCanvasElement>(`[data-mosaic="${group}"] canvas`);
+      const canvas = p.stage.querySelector<HTMLCanvasElement>(`[data-mosaic="${graph.cards[group]!.first}"] canvas`);
       if (canvas) live.append(mosaicImage(canvas, p.at[group]!, graph.cards[group]!.size));
     }
     const out = live.cloneNode(true) as SVGSVGElement;

@@ -1,7 +1,7 @@
 // The graph as the page draws it: cards and edges with their places in pixels,
 // and the questions one can ask of them. Nothing here knows how its nodes fare.
 import type { GraphResponse, LineageResponse, Target } from "../gen/api.ts";
-import { differences, nowhere, type Difference } from "./names.ts";
+import { differences, nowhere, roughWidth, type Difference } from "./names.ts";
 
 /** Pixels of a column and a row of the engine's layout, and of a card in them. */
 export const COLUMN = 272;
@@ -47,6 +47,12 @@ export interface Card extends Rect {
   last: number;
   /** Nodes it stands for. */
   size: number;
+  /** Its label has two lines, and its state is below them. */
+  compact?: boolean;
+  /** The whole name, if the label may be only a part of it. */
+  fullName?: string;
+  /** Only a fold has this: the names in it besides its label. */
+  others?: string[];
 }
 
 export interface Edge {
@@ -94,7 +100,7 @@ export function graphOf(answer: GraphResponse): Graph {
     if (!c.isBox) Object.assign(c, around(c.x + c.w / 2, c.y + c.h / 2, CARD_W, CARD_H));
   }
   const edges = (answer.edges ?? []).map((e) => ({ from: e.from ?? 0, to: e.to ?? 0, on: e.on || SUCCEEDED, size: e.size ?? 1 }));
-  return finish(cards, edges, answer.merged ?? "", answer.groups ?? cards.length);
+  return finish(compactIfLong(cards), edges, answer.merged ?? "", answer.groups ?? cards.length);
 }
 
 /** Makes a graph of one node's ancestors and descendants; a card's group is its place. */
@@ -115,14 +121,23 @@ export function lineageGraph(answer: LineageResponse): Graph {
     const to = place.get(e.child ?? 0);
     if (from !== undefined && to !== undefined) edges.push({ from, to, on: e.on ?? MEMBER, size: 1 });
   }
-  return finish(cards, edges, "", cards.length);
+  return finish(compactIfLong(cards), edges, "", cards.length);
+}
+
+/** The room that a label has on the first line of a card, beside the icon. */
+const ONE_LINE = CARD_W - 46;
+
+/** If one label needs two lines, all cards get them, so that they look alike. */
+function compactIfLong(cards: Card[]): Card[] {
+  const compact = cards.some((c) => !c.isBox && 1.15 * roughWidth(c.label) > ONE_LINE - (c.size > 1 ? 30 : 0));
+  return compact ? cards.map((c) => ({ ...c, compact })) : cards;
 }
 
 function around(cx: number, cy: number, w: number, h: number): Rect {
   return { x: cx - w / 2, y: cy - h / 2, w, h };
 }
 
-function finish(cards: Card[], edges: Edge[], merged: string, groups: number): Graph {
+export function finish(cards: Card[], edges: Edge[], merged: string, groups: number): Graph {
   const lists = (): number[][] => cards.map(() => []);
   const g: Graph = { cards, edges, out: lists(), into: lists(), inside: lists(), merged, groups };
   edges.forEach((e, i) => {

@@ -8,61 +8,105 @@ import { number } from "../format.ts";
 import { useKeys } from "../keyboard.ts";
 import { param, setQuery } from "../router.ts";
 import { CardView, Patterns } from "./cards.tsx";
-import { cardOf, choiceOf, choose, chosen, numbersIn, toggleNumber, type Choice } from "./choice.ts";
+import { cardOf, choiceOf, choose, chosen, numbersIn, parseChoice, toggleNumber, type Choice } from "./choice.ts";
 import { Edges } from "./edges.tsx";
 import { useCritical } from "./critical.tsx";
 import { saveSvg } from "./export.tsx";
+import { Finder } from "./find.tsx";
+import { closeFold, openFold, Trail, useShown, type Part, type Shown } from "./folds.tsx";
 import { firstLook, readCamera } from "./camera.ts";
 import { useCameraInAddress } from "./cameraaddress.ts";
 import { bounds, reach, walk, within, type Arrow, type Card, type Edge, type Graph, type Rect } from "./graph.ts";
 import { allSucceeded, isOver } from "./look.ts";
 import { Minimap } from "./minimap.tsx";
 import { useLineage, type Model, type Scene } from "./model.ts";
+import { partsOf } from "./names.ts";
 import { FEW, Minis, MosaicPanel, openExtent } from "./opened.tsx";
 import { Plane, touches } from "./plane.ts";
 import { routes } from "./route.ts";
 import { spread, type Size } from "./spread.ts";
 
 export function GraphView({ id, model }: { id: string; model: Model }): JSX.Element {
-  const isolated = Number(param("only")) || 0;
-  const lineage = useLineage(id, isolated, model.running);
-  if (isolated > 0) {
-    return (
-      <div class="wf-view">
-        <div class="wf-note">
-          <Icon name="info" />
-          <span class="grow">Only <b>{lineage.scene?.graph.cards.find((c) => c.node === isolated)?.label ?? `node ${number(isolated)}`}</b> with everything before and after it{lineage.more ? "; more distant nodes are left out" : ""}.</span>
-          <button type="button" class="small" onClick={() => setQuery({ only: null, cam: null })}>Show all</button>
-        </div>
-        {lineage.read.error ? <Failure error={lineage.read.error} retry={lineage.read.reload} /> : null}
-        {lineage.scene ? <Picture key={`only ${isolated}`} id={id} scene={lineage.scene} model={model} lineage /> : <p class="loading" role="status">Loading…</p>}
-      </div>
-    );
-  }
-  if (!model.scene) return <p class="loading" role="status">Loading…</p>;
-  const g = model.scene.graph;
+  const only = parseChoice(param("only"));
+  const node = only?.card === undefined ? only?.node ?? 0 : 0;
+  const lineage = useLineage(id, node, model.running);
+  const whole = node > 0 ? lineage.scene : model.scene;
+  const centre = whole && cardOf(whole.graph, only);
+  const side = param("side");
+  const part = useMemo(() => centre && { cards: sideOf(whole.graph, centre, side, node > 0), kept: centre.group }, [whole, centre, side]);
+  const g = model.scene?.graph;
   return (
     <div class="wf-view">
-      {g.merged !== "" ? (
+      {node > 0 || centre ? <Isolated label={centre?.label ?? `node ${number(node)}`} more={lineage.more} /> : g?.merged ? (
         <div class="wf-note" role="note">
           <Icon name="info" />
           <span>{number(g.groups)} groups are too many to draw: those of the same {g.merged} share a card. Nothing is left out: to see more, open a card or isolate a node.</span>
         </div>
       ) : null}
-      {g.cards.length === 0 ? <Notice>This workflow has no nodes.</Notice> : <Picture key={id} id={id} scene={model.scene} model={model} />}
+      {lineage.read.error ? <Failure error={lineage.read.error} retry={lineage.read.reload} /> : null}
+      {!whole ? <p class="loading" role="status">Loading…</p>
+        : whole.graph.cards.length === 0 ? <Notice>This workflow has no nodes.</Notice>
+        : <Screen id={id} whole={whole} part={part} model={model} lineage={node > 0} />}
     </div>
   );
 }
 
-function Picture({ id, scene, model, lineage = false }: { id: string; scene: Scene; model: Model; lineage?: boolean }): JSX.Element {
+/** A card with what is before it, after it, or both. Undefined stands for all cards. */
+function sideOf(g: Graph, centre: Card, side: string, lineage: boolean): Set<number> | undefined {
+  const ways = side === "before" ? ["up"] as const : side === "after" ? ["down"] as const : ["up", "down"] as const;
+  if (lineage && ways.length === 2) return undefined;
+  return new Set([centre.group, ...ways.flatMap((way) => [...reach(g, centre.group, way)])]);
+}
+
+const sides = [["before", "What leads to it"], ["after", "What follows"], ["", "Both"]] as const;
+
+function Isolated({ label, more }: { label: string; more: boolean }): JSX.Element {
+  const side = param("side");
+  return (
+    <div class="wf-note">
+      <Icon name="info" />
+      <span class="grow">Only <b title={label}>{label.length > 40 ? partsOf(label).at(-1) : label}</b> with everything {side === "before" || side === "after" ? side : "before and after"} it{more ? "; more distant nodes are left out" : ""}.</span>
+      <span class="wf-group wf-states" role="group" aria-label="Side">
+        {sides.map(([value, text]) => <button key={value} type="button" class={side === value ? "small on" : "small"} aria-pressed={side === value} onClick={() => setQuery({ side: value, in: null, cam: null })}>{text}</button>)}
+      </span>
+      <button type="button" class="small" onClick={showAll}>Show all</button>
+    </div>
+  );
+}
+
+function showAll(): void {
+  setQuery({ only: null, side: null, in: null, cam: null });
+}
+
+interface Props {
+  id: string;
+  /** The graph before it is folded. */
+  whole: Scene;
+  model: Model;
+  lineage: boolean;
+}
+
+/** Each screen has a camera of its own. If the focus was on a card of the last one, it goes to the next. */
+function Screen({ part, ...props }: Props & { part: Part | undefined }): JSX.Element | null {
+  const shown = useShown(props.whole, part);
+  const hadFocus = useRef(false);
+  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} canUnfold={!part?.cards} hadFocus={hadFocus} /> : null;
+}
+
+function Picture({ id, whole, shown, model, lineage, canUnfold, hadFocus }: Props & { shown: Shown; canUnfold: boolean; hadFocus: { current: boolean } }): JSX.Element {
+  const { scene, level } = shown;
   const { graph, looks } = scene;
+  /** The card of the whole graph that a card shows. The engine knows only those. */
+  const source = (c: Card): Card => whole.graph.cards[level.holds[c.group]![0]!]!;
+  const holding = (groups: ReadonlySet<number>): Set<number> => new Set([...level.holds.keys()].filter((n) => level.holds[n]!.some((group) => groups.has(group))));
   const stage = useRef<HTMLDivElement>(null);
   const world = useRef<SVGGElement>(null);
   const over = useRef<HTMLDivElement>(null);
   const [plane] = useState(() => new Plane());
 
   const sel = chosen();
-  const selected = cardOf(graph, sel);
+  const chosenCard = cardOf(whole.graph, sel);
+  const selected = graph.cards.find((c) => !c.others && source(c) === chosenCard);
   const openParam = lineage ? "" : param("open");
   const open = useMemo(() => {
     const wanted = new Set(openParam.split(",").map(Number));
@@ -79,13 +123,11 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
   const shownAll = hidden.size === 0 || hidden.size === graph.cards.length ? all : bounds(at.filter((_, n) => !hidden.has(n)));
   const up = param("up") === "1";
   const down = param("down") === "1";
-  const critical = useCritical(id, graph, param("path") === "1" && !lineage, model.running);
+  const critical = useCritical(id, level, param("path") === "1" && !lineage, model.running);
   const lit = useMemo(() => {
     if (!selected || (!up && !down)) return undefined;
-    const s = new Set([selected.group]);
-    if (up) for (const n of reach(graph, selected.group, "up")) s.add(n);
-    if (down) for (const n of reach(graph, selected.group, "down")) s.add(n);
-    return s;
+    const { group } = source(selected);
+    return holding(new Set([group, ...(up ? reach(whole.graph, group, "up") : []), ...(down ? reach(whole.graph, group, "down") : [])]));
   }, [graph, selected, up, down]);
   const bright = (n: number): boolean => {
     if (lit && !lit.has(n)) return false;
@@ -107,7 +149,7 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
     looked.current = true;
     const there = readCamera(camera, plane.screen.value);
     if (there) plane.set(there);
-    else plane.look(shownAll, cardsShown(), selected ? [at[selected.group]!] : front(scene, at));
+    else plane.look(shownAll, cardsShown(), selected ? [at[selected.group]!] : front(scene, at), shown.path === "all" ? undefined : LEGIBLE);
   }, [w, h]);
   useLayoutEffect(() => plane.camera.subscribe(({ x, y, k }) => {
     world.current?.setAttribute("transform", `translate(${x} ${y}) scale(${k})`);
@@ -160,13 +202,21 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
       else requestAnimationFrame(() => find()?.focus({ preventScroll: true }));
     });
   };
+  const focusedFold = (): Card | undefined => graph.cards[Number(document.activeElement?.closest<SVGElement>(".folded")?.dataset["group"])];
+  useEffect(() => {
+    if (hadFocus.current) stage.current?.querySelector<SVGElement>('[data-group][tabindex="0"]')?.focus({ preventScroll: true });
+    hadFocus.current = false;
+  }, []);
   const shownCard = (n: number): boolean => !hidden.has(n);
   const mine = (): boolean => document.activeElement === document.body || document.activeElement === document.getElementById("main") || stage.current?.contains(document.activeElement) === true;
   const go = (key: Arrow) => (): void | boolean => {
     if (!mine()) return false;
-    const to = selected ? walk(graph, selected.group, key, shownCard) : graph.cards.find((c) => shownCard(c.group))?.group;
+    const from = focusedFold() ?? selected;
+    const to = from ? walk(graph, from.group, key, shownCard) : graph.cards.find((c) => shownCard(c.group))?.group;
     if (to === undefined) return undefined;
-    choose(choiceOf(graph.cards[to]!));
+    // A fold only takes the focus, since there is nothing to inspect.
+    choose(graph.cards[to]!.others ? undefined : choiceOf(graph.cards[to]!));
+    if (graph.cards[to]!.others) plane.reveal(at[to]!);
     focus(to);
     return undefined;
   };
@@ -183,6 +233,9 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
     { key: "Enter", label: "Open the card, or show details of the node", run: () => {
       const mini = document.activeElement?.closest<SVGElement>("[data-node]");
       if (mini && stage.current?.contains(mini)) return choose({ ...(selected ? { card: selected.first } : {}), node: Number(mini.dataset["node"]) });
+      const fold = focusedFold();
+      hadFocus.current = fold !== undefined;
+      if (fold) return openFold(shown, fold);
       if (!selected || !mine()) return false;
       openOrClose(selected.group);
       return undefined;
@@ -193,7 +246,10 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
       else if (selected && open.has(selected.group)) toggleNumber("open", selected.first, false);
       else if (sel) choose(undefined, { up: null, down: null });
       else if (numbersIn("open").size > 0 && !lineage) setQuery({ open: null }, { replace: true });
-      else if (lineage) setQuery({ only: null, cam: null });
+      else if (shown.trail.length > 0) {
+        hadFocus.current = true;
+        closeFold(shown);
+      } else if (param("only")) showAll();
       else return false;
       if (selected) focus(selected.group);
       return undefined;
@@ -205,8 +261,11 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
     { key: "f", label: "Show the whole graph", run: () => plane.fit(shownAll) },
   ]);
 
+  const clicked = useRef(false);
   const onClick = (e: MouseEvent): void => {
-    if (!(e.target instanceof Element)) return;
+    // The second half of a double click on a fold would hit a card of the next screen.
+    if (!(e.target instanceof Element) || (e.detail > 1 && !clicked.current)) return;
+    clicked.current = true;
     const mini = e.target.closest<SVGElement>("[data-node]");
     const box = e.target.closest<SVGElement>("[data-group]");
     if (mini) {
@@ -214,13 +273,14 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
       choose({ ...(owner ? { card: owner.first } : {}), node: Number(mini.dataset["node"]) });
     } else if (box) {
       const group = Number(box.dataset["group"]);
+      if (graph.cards[group]!.others) return openFold(shown, graph.cards[group]!);
       choose(choiceOf(graph.cards[group]!));
       box.focus({ preventScroll: true });
     } else if (e.target.closest("[data-still], .wf-open") === null) choose(undefined);
   };
   const onDouble = (e: MouseEvent): void => {
     const box = e.target instanceof Element ? e.target.closest<SVGElement>("[data-group]") : null;
-    if (box) openOrClose(Number(box.dataset["group"]));
+    if (box && clicked.current) openOrClose(Number(box.dataset["group"]));
   };
 
   const befores = useMemo(() => graph.into.map((edges) => edges.map((e) => graph.cards[graph.edges[e]!.from]!.label)), [graph]);
@@ -239,9 +299,10 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
   const opened = graph.cards.filter((c) => open.has(c.group) && !hidden.has(c.group));
   return (
     <div class="wf-picture">
-      <Toolbar plane={plane} all={shownAll} model={model} lineage={lineage} hasChoice={selected !== undefined} anyOpen={open.size > 0}
+      <Toolbar id={id} plane={plane} all={shownAll} model={model} lineage={lineage} hasChoice={selected !== undefined} anyOpen={open.size > 0}
         save={() => saveSvg({ scene, at, ways, all, open, label: model.workflow?.name || id, stage: stage.current! })} />
       {critical.summary}
+      <Trail shown={shown} canUnfold={canUnfold} />
       <div class={`wf-stage ${detail}`} ref={stage} onClick={onClick} onDblClick={onDouble}>
         <svg class="wf-svg" role="group" aria-label={`Graph of ${number(graph.cards.length)} cards. Use the arrow keys to follow its edges. The table lists the same nodes.`}>
           <Patterns />
@@ -249,17 +310,20 @@ function Picture({ id, scene, model, lineage = false }: { id: string; scene: Sce
             {drawn.filter((c) => c.isBox).map(draw)}
             <Edges graph={graph} ways={ways} window={window} detail={detail} shown={shownEdge} lit={litEdge} dim={dimming} critical={(e) => critical.edges.has(e)} />
             {drawn.filter((c) => !c.isBox).map(draw)}
-            {opened.filter((c) => c.size <= FEW).map((c) => <g key={c.first} data-of={c.group}><Minis id={id} card={c} at={at[c.group]!} look={looks[c.group]!} /></g>)}
+            {opened.filter((c) => c.size <= FEW).map((c) => <g key={c.first} data-of={c.group}><Minis id={id} card={source(c)} at={at[c.group]!} look={looks[c.group]!} /></g>)}
           </g>
         </svg>
         <div class="wf-over" ref={over}>
-          {opened.filter((c) => c.size > FEW).map((c) => <MosaicPanel key={c.first} id={id} card={c} at={at[c.group]!} look={looks[c.group]!} plane={plane} />)}
+          {opened.filter((c) => c.size > FEW).map((c) => <MosaicPanel key={c.first} id={id} card={source(c)} at={at[c.group]!} look={looks[c.group]!} plane={plane} />)}
         </div>
         <Minimap scene={scene} at={at} all={all} plane={plane} />
       </div>
     </div>
   );
 }
+
+/** The zoom from which the labels of a screen can be read. */
+const LEGIBLE = 0.72;
 
 const none: ReadonlySet<number> = new Set();
 
@@ -276,7 +340,7 @@ function isDot(card: Card, sel: Choice | undefined, open: ReadonlyMap<number, Si
 /** A card opens if it stands for several nodes and is no box, which is open by nature. */
 export function canOpen(g: Graph, group: number): boolean {
   const c = g.cards[group];
-  return c !== undefined && c.size > 1 && !c.isBox;
+  return c !== undefined && c.size > 1 && !c.isBox && !c.others;
 }
 
 /** Cards of which all succeeded; of boxes those in which nothing else is left. */
@@ -299,7 +363,7 @@ function front({ graph, looks }: Scene, at: readonly Rect[]): Rect[] {
   return first ? [at[first.group]!] : [];
 }
 
-function Toolbar({ plane, all, model, lineage, hasChoice, anyOpen, save }: { plane: Plane; all: Rect; model: Model; lineage: boolean; hasChoice: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
+function Toolbar({ id, plane, all, model, lineage, hasChoice, anyOpen, save }: { id: string; plane: Plane; all: Rect; model: Model; lineage: boolean; hasChoice: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
   const toggle = (name: string, label: string, title: string, icon?: IconName, off = false): JSX.Element => (
     <button
       type="button" class={param(name) === "1" ? "small on" : "small"} aria-pressed={param(name) === "1"} title={title} disabled={off}
@@ -310,21 +374,23 @@ function Toolbar({ plane, all, model, lineage, hasChoice, anyOpen, save }: { pla
     <button type="button" class="small" aria-label={label} title={label} onClick={run}><Icon name={icon} /></button>
   );
   return (
-    <div class="wf-tools" role="toolbar" aria-label="Graph">
-      <span class="wf-group">
-        {press("minus", "Zoom out (−)", () => plane.zoom(1 / 1.4))}
-        <Zoom plane={plane} />
-        {press("plus", "Zoom in (+)", () => plane.zoom(1.4))}
-        {press("fit", "Show all (f)", () => plane.fit(all))}
-      </span>
-      {!lineage && model.running ? toggle("follow", "Follow", "Keep running jobs in view", "target") : null}
-      {toggle("hide", "Hide succeeded", "Hide cards whose jobs have all succeeded")}
-      {lineage ? null : toggle("path", "Critical path", "The chain of nodes that released each other, up to the last one to end")}
-      {toggle("up", "Before", "Highlight everything that the selected card depends on", "left", !hasChoice)}
-      {toggle("down", "After", "Highlight everything that depends on the selected card", "right", !hasChoice)}
-      {anyOpen ? <button type="button" class="small" onClick={() => setQuery({ open: null }, { replace: true })}>Close all</button> : null}
-      <span class="grow" />
-      {press("download", "Save as SVG", save)}
+    <div class="wf-bar">
+      <div class="wf-tools" role="toolbar" aria-label="Graph">
+        <span class="wf-group">
+          {press("minus", "Zoom out (−)", () => plane.zoom(1 / 1.4))}
+          <Zoom plane={plane} />
+          {press("plus", "Zoom in (+)", () => plane.zoom(1.4))}
+          {press("fit", "Show all (f)", () => plane.fit(all))}
+        </span>
+        {!lineage && model.running ? toggle("follow", "Follow", "Keep running jobs in view", "target") : null}
+        {toggle("hide", "Hide succeeded", "Hide cards whose jobs have all succeeded")}
+        {lineage ? null : toggle("path", "Critical path", "The chain of nodes that released each other, up to the last one to end")}
+        {toggle("up", "Before", "Highlight everything that the selected card depends on", "left", !hasChoice)}
+        {toggle("down", "After", "Highlight everything that depends on the selected card", "right", !hasChoice)}
+        {anyOpen ? <button type="button" class="small" onClick={() => setQuery({ open: null }, { replace: true })}>Close all</button> : null}
+        {press("download", "Save as SVG", save)}
+      </div>
+      {model.scene ? <Finder id={id} scene={model.scene} /> : null}
     </div>
   );
 }

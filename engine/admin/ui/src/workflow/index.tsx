@@ -5,23 +5,29 @@ import { LoneFlow } from "../pages/job.tsx";
 import { param, withQuery } from "../router.ts";
 import { chosen } from "./choice.ts";
 import { EventsView } from "./events.tsx";
+import { useCardOfChosen } from "./find.tsx";
 import { GraphView } from "./graphview.tsx";
 import { Header } from "./header.tsx";
+import { History, ScheduleHistory } from "./history.tsx";
 import { Inspector } from "./inspector.tsx";
 import { useModel } from "./model.ts";
 import { NodesView } from "./nodes.tsx";
 import { TimelineView } from "./timeline.tsx";
 
-const views = [["", "Graph"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"]] as const;
+const views = [["", "Graph"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"], ["history", "History"]] as const;
 
-export function Page({ at = "" }: { at?: string | undefined }): JSX.Element {
-  return <WorkflowPage key={at} id={at} />;
+/** The workflow with an id, or else the history of a schedule. */
+export function Page({ at }: { at?: string | undefined }): JSX.Element {
+  return at ? <WorkflowPage key={at} id={at} /> : <ScheduleHistory key={param("name")} schedule={param("name")} />;
 }
 
 /** A workflow: as a graph, over time, as a table and as what happened; one choice in all of them. */
 function WorkflowPage({ id }: { id: string }): JSX.Element {
   const model = useModel(id);
-  const view = views.find(([value]) => value === param("view"))?.[0] ?? "";
+  useCardOfChosen(id, model.workflow?.flow ? undefined : model.scene?.graph);
+  const name = model.workflow?.name;
+  const offered = views.filter(([value]) => value !== "history" || name || !model.workflow); // runs are matched by their name
+  const view = offered.find(([value]) => value === param("view"))?.[0] ?? "";
   if (!model.workflow && model.read.error) {
     return <div class="wf-page"><Failure error={model.read.error} retry={model.read.reload} /></div>;
   }
@@ -32,6 +38,7 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
       {view === "timeline" ? <TimelineView id={id} model={model} />
         : view === "table" ? <NodesView id={id} model={model} />
         : view === "events" ? <EventsView id={id} model={model} />
+        : view === "history" ? name ? <History of={{ name }} current={id} /> : null
         : <GraphView id={id} model={model} />}
       <Inspector id={id} model={model} />
     </div>
@@ -41,7 +48,7 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
     <div class="wf-page">
       <Header id={id} model={model} />
       <nav class="tabs wf-tabs" aria-label="Views">
-        {views.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
+        {offered.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
       </nav>
       {gone}
       {model.workflow && model.read.error ? <Failure error={model.read.error} retry={model.read.reload} /> : null}

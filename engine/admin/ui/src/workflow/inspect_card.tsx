@@ -9,7 +9,7 @@ import { RpcError } from "../rpc.ts";
 import type { MembersResponse, Selection } from "../gen/api.ts";
 import { refreshes } from "../live.ts";
 import { call } from "../rpc.ts";
-import { withQuery } from "../router.ts";
+import { setQuery, withQuery } from "../router.ts";
 import { startBulk } from "../operations.ts";
 import { stateOf, states, type StateName } from "../state.ts";
 import { numbersIn, toggleNumber } from "./choice.ts";
@@ -34,6 +34,7 @@ export function InspectCard({ id, card, scene }: { id: string; card: Card; scene
       </div>
       <div class="row">
         {canOpen(scene.graph, card.group) ? <button type="button" class="small" aria-pressed={open} onClick={() => toggleNumber("open", card.first)}>{open ? "Close the card" : "Open the card"}</button> : null}
+        <button type="button" class="small" title="Show only this card, with everything before and after it" onClick={() => setQuery({ only: `c${card.first}`, view: null, cam: null })}>Isolate</button>
       </div>
       <Part title="By state" count={`${number(endedOf(t))} of ${number(t.total)} ended`}>
         <div class="wf-states" role="group" aria-label="Show only">

@@ -22,6 +22,16 @@ export function lookOfLive(card: Card, c: CardCounts): Look {
   return lookOf(card, c.counts, c.state);
 }
 
+/** The look of a fold, from those of its cards. A card without counts is one node. */
+export function lookOfAll(looks: readonly Look[]): Look {
+  const counts = tally(undefined);
+  for (const look of looks) {
+    for (const s of states) counts[s] += look.counts.total > 0 ? look.counts[s] : Number(s === look.state);
+    counts.total += look.counts.total || 1;
+  }
+  return { state: leading(counts), counts, own: undefined };
+}
+
 /** The state of many: what happens now, then what went wrong, then how it ended. */
 export function leading(t: Record<StateName, number>): StateName {
   for (const s of ["running", "retryable", "available"] as const) if (t[s] > 0) return s;
@@ -56,6 +66,15 @@ export function subtitle(card: Card, look: Look): string {
   return parts.slice(0, 2).join(" · ");
 }
 
+/** The few words that a compact card has room for. */
+export function status(card: Card, look: Look): string {
+  const t = look.counts;
+  if (card.target) return "";
+  if (card.node !== 0 || t.total === 0) return look.own ?? look.state;
+  if (t.failed > 0) return `${short(t.failed)} failed`;
+  return endedOf(t) < t.total ? `${short(endedOf(t))} of ${short(t.total)}` : `${short(t.total)} jobs`;
+}
+
 /** All there is to say of a card, for screen readers and titles. */
 export function describe(card: Card, look: Look, before: readonly string[]): string {
   const what = card.isBatch ? (card.node ? "batch" : "batches") : card.node ? `job, kind ${card.kind}` : "jobs";
@@ -63,7 +82,8 @@ export function describe(card: Card, look: Look, before: readonly string[]): str
     : states.filter((s) => look.counts[s] > 0).map((s) => `${number(look.counts[s])} ${s}`).join(", ") || "nothing in it";
   const own = look.own && card.isBatch ? `${look.own}, ` : "";
   const after = before.length === 0 ? "" : `; after ${before.slice(0, 3).join(", ")}${before.length > 3 ? ` and ${before.length - 3} more` : ""}`;
-  return `${card.label}, ${card.size > 1 ? number(card.size) + " " : ""}${what}: ${own}${counts}${after}`;
+  const name = [card.fullName ?? card.label, ...(card.others ?? []).slice(0, 8)].join(" + ") + ((card.others?.length ?? 0) > 8 ? " + …" : "");
+  return `${name}, ${card.others ? "fold of " : ""}${card.size > 1 ? number(card.size) + " " : ""}${what}: ${own}${counts}${after}`;
 }
 
 /** Whether a card has nothing left to tell: all of it succeeded. */

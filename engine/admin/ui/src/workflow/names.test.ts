@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { differences, shorten } from "./names.ts";
+import { abridged, differences, linesOf, shorten, withoutShared } from "./names.ts";
 
 const upTo = (n: number) => (s: string): boolean => s.length <= n;
 const short = (names: string[], room: number): string[] => differences(names).map((d, i) => shorten(names[i]!, d, upTo(room)));
@@ -38,4 +38,24 @@ test("there is an answer without room", () => {
 
 test("a number does not stand alone", () => {
   assert.deepEqual(short(["RNASEQ.TRIMGALORE_7", "RNASEQ.TRIMGALORE_8", "RNASEQ.SORT_74"], 10), ["TRIMGALO…7", "TRIMGALO…8", "…SORT_74"]);
+});
+
+test("what all names say is left out", () => {
+  assert.deepEqual(withoutShared(["NFCORE_RNASEQ.RNASEQ.ALIGN.SORT", "NFCORE_RNASEQ.RNASEQ.QC"]), ["ALIGN.SORT", "QC"]);
+  assert.deepEqual(withoutShared(["campaign.send", "campaign.report"]), ["campaign.send", "campaign.report"]);
+  assert.deepEqual(withoutShared(["mAdd_ID", "mViewer_ID07", "mFit_ID08", "mFit_ID09"]), ["mAdd", "mViewer", "mFit_ID08", "mFit_ID09"]);
+  assert.deepEqual(withoutShared(["orders.load", "users.load"]), ["orders.load", "users.load"]);
+});
+
+test("a long name keeps what tells it from the others", () => {
+  const names = ["BAM_STATS_SAMTOOLS.IDXSTATS", "COVERAGE_CLIP_TO_BIGWIG_FORWARD", "COVERAGE_CLIP_TO_BIGWIG_REVERSE", "TRIM_READS_WITH_GALORE"];
+  assert.deepEqual(names.map((name) => abridged(name, names, (text) => text.length <= 16)), ["IDXSTATS", "COVERAGE…FORWARD", "COVERAGE…REVERSE", "TRIM_READS_WITH…"]);
+});
+
+test("a label breaks between words before it is cut", () => {
+  const lines = (name: string): string[] => linesOf(name, { word: 0, from: 0 }, (text) => text.length <= 10);
+  assert.deepEqual(lines("campaign.send"), ["campaign.", "send"]);
+  assert.deepEqual(lines("sendWelcomeMail"), ["sendWelcom", "eMail"]);
+  assert.deepEqual(lines("send"), ["send"]);
+  assert.deepEqual(lines("abcdefghijklmnopqrstuvwxyz"), ["abcdefghij", "klmnopqrs…"]);
 });

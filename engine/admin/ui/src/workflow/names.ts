@@ -92,3 +92,90 @@ function most(n: number, holds: (n: number) => boolean): number {
   }
   return lo;
 }
+
+/** The parts of a name between dots, slashes and colons. Each ends with its separator. */
+export function partsOf(name: string): string[] {
+  return name.match(/[^./:]+[./:]*|[./:]+/g) ?? [""];
+}
+
+/** A name without the separators at its end. */
+export function trimmed(name: string): string {
+  return name.replace(/[._\-/:\s…#]+$/, "") || name;
+}
+
+/** What names have in common that differ only in their numbers: "part 7" and "part 12" give "part". */
+export function stemOf(name: string): string {
+  return trimmed(name.replace(/\d+/g, "…"));
+}
+
+/** The same for names that are known: only the numbers that vary among them are left out. */
+export function sharedStem(names: readonly string[]): string {
+  const numbers = names.map((name) => name.match(/\d+/g) ?? []);
+  let count = 0;
+  return trimmed(names[0]!.replace(/\d+/g, (digits) => {
+    const at = count++;
+    return numbers.every((list) => list[at] === digits) ? digits : "…";
+  }));
+}
+
+/** The first word of a name. */
+export function firstWord(name: string): string {
+  return trimmed(name.slice(0, wordsOf(name)[1]));
+}
+
+/** A shared beginning that is shorter than this costs little room, and stays. */
+const LONG_HEAD = 12;
+
+/** The names without what all of them say: a long beginning such as "NFCORE_RNASEQ.", and a serial number such as "_ID0042". */
+export function withoutShared(names: readonly string[]): string[] {
+  const parts = names.map(partsOf);
+  let count = 0;
+  while (parts.length > 1 && parts.every((p) => count < p.length - 1 && p[count] === parts[0]![count])) count++;
+  const head = parts[0]?.slice(0, count).join("") ?? "";
+  return withoutSerials(names.map((name) => (head.length < LONG_HEAD ? name : name.slice(head.length))));
+}
+
+/** Drops a last word that all names have, but for its number. A name that would then be like another keeps it. */
+export function withoutSerials(names: readonly string[]): string[] {
+  const split = names.map((name) => /^(.+?)[._\-/:\s…]+([a-z]+)(\d*)$/i.exec(name));
+  if (!split.every((s) => s && s[2] === split[0]![2]) || !split.some((s) => s![3])) return [...names];
+  return names.map((name, i) => (split.some((s, j) => s![1] === split[i]![1] && names[j] !== name) ? name : split[i]![1]!));
+}
+
+/** A long name as the first of these that tells it from the others: its last part, its first words, or its first word and a later one. */
+export function abridged(name: string, others: readonly string[], fits: (text: string) => boolean): string {
+  const last = partsOf(name).at(-1)!;
+  if (last !== name && /[a-z]{3}/i.test(last) && fits(last) && others.every((other) => other === name || partsOf(other).at(-1) !== last)) return last;
+  const starts = wordsOf(name);
+  const letters = most(starts[3] ?? name.length, (n) => fits(`${trimmed(name.slice(0, n))}…`));
+  const head = trimmed(name.slice(0, starts.slice(2).findLast((start) => start <= letters) ?? letters));
+  const rivals = others.filter((other) => other !== name && other.startsWith(head));
+  const words = (text: string): string[] => text.split(/[._\-/:\s…]+/);
+  const own = words(name);
+  const at = own.findLastIndex((word) => /[a-z]{3}/i.test(word) && rivals.every((rival) => !words(rival).includes(word)));
+  if (rivals.length === 0) return `${head}…`;
+  return at < 1 ? name : `${own[0]}…${own[at]}${at < own.length - 1 ? "…" : ""}`;
+}
+
+/** The ways to put a name on two lines, with the longest first line first. It breaks between words. */
+export function breaksOf(name: string): [string, string][] {
+  const places = [...name.matchAll(/[._\-/:\s…]+|[a-z](?=[A-Z])/g)].map((m) => m.index + m[0].length).filter((at) => at < name.length);
+  return places.reverse().map((at) => [name.slice(0, at).trimEnd(), name.slice(at)]);
+}
+
+/** A name on one line or on two. If it is too long for that, what tells it apart stays. */
+export function linesOf(name: string, differs: Difference, fits: (text: string) => boolean): string[] {
+  const wrap = (text: string): string[] => {
+    if (fits(text)) return [text];
+    const at = most(text.length, (n) => fits(text.slice(0, n)));
+    return breaksOf(text).find((lines) => lines.every(fits)) ?? [text.slice(0, at), text.slice(at)];
+  };
+  return wrap(shorten(name, differs, (text) => wrap(text).every(fits)));
+}
+
+/** About how wide a label is drawn. Measuring it would fold differently with each font. */
+export function roughWidth(text: string): number {
+  let width = 0;
+  for (const c of text) width += /[iljtfrI.:/ ]/.test(c) ? 4.5 : /[mwMW]|[^ -ɏ]/.test(c) ? 11.8 : /[A-Z]/.test(c) ? 8.5 : 7.4;
+  return width;
+}

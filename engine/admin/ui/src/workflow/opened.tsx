@@ -115,7 +115,7 @@ export function MosaicPanel({ id, card, at, look, plane }: { id: string; card: C
     box.current.style.height = `${at.h - CARD_H}px`;
   }, [at]);
   return (
-    <div class="wf-open" ref={box} data-mosaic={card.group}>
+    <div class="wf-open" ref={box} data-mosaic={card.first}>
       <div class="wf-chips" role="group" aria-label={`States of ${card.label}`} data-still="">
         {states.filter((s) => counts[s] > 0).map((s) => (
           <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)} title={`${number(counts[s])} ${s}`}>

@@ -51,8 +51,8 @@ export class Plane {
     this.fly(fit(all, this.screen.peek()));
   }
 
-  look(all: Rect, cards: readonly Rect[], matters: readonly Rect[]): void {
-    this.set(firstLook(all, cards, matters, this.screen.peek()));
+  look(all: Rect, cards: readonly Rect[], matters: readonly Rect[], legible?: number): void {
+    this.set(firstLook(all, cards, matters, this.screen.peek(), legible));
   }
 
   zoom(factor: number): void {

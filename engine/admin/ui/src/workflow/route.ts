@@ -10,7 +10,7 @@ export interface Level {
   y: number;
 }
 
-const CLEAR = 9; // least distance to what is passed by
+const CLEAR = 6; // least distance to what is passed by
 const TITLE = 32; // height of a box's title
 export const HEAD = 7; // length of an arrow's head
 
@@ -43,7 +43,7 @@ export function routes(g: Graph, at: readonly Rect[]): Level[][] {
     const heights = descend(start, end, passed);
     // Edges of one card share a track, those of others run beside it.
     const owner = g.out[e.from]!.length >= g.into[e.to]!.length ? e.from : e.to;
-    const track = ((owner * 7) % 5 - 2) * 2.2;
+    const track = ((owner * 7) % 5 - 2) * 1.5;
     const levels = [start];
     passed.forEach(({ column }, i) => {
       const y = heights[i]! + (heights[i] === start.y || heights[i] === end.y ? 0 : track);

@@ -1,5 +1,5 @@
 // Text in SVG does not break or clip by itself: it is cut to a width here.
-import { nowhere, shorten } from "./names.ts";
+import { linesOf, nowhere, shorten } from "./names.ts";
 
 let pen: CanvasRenderingContext2D | null | undefined;
 let family = "";
@@ -26,6 +26,11 @@ function width(text: string, size: number, weight: number): number {
 /** The text, or as much of it as fits, with an ellipsis; what differs from others stays. */
 export function cut(text: string, room: number, size: number, weight = 400, differs = nowhere): string {
   return shorten(text, differs, (t) => width(t, size, weight) <= room);
+}
+
+/** The same on two lines at most. */
+export function wrap(text: string, room: number, size: number, weight = 400, differs = nowhere): string[] {
+  return linesOf(text, differs, (t) => width(t, size, weight) <= room);
 }
 
 /** Width of a text as it is drawn. */

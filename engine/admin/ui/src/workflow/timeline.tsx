@@ -14,11 +14,12 @@ import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { states, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, toggleNumber, writeChoice } from "./choice.ts";
+import { Finder } from "./find.tsx";
 import { isOver } from "./look.ts";
 import { MAX_CARDS, type Model, type Scene } from "./model.ts";
 import { DIAMOND, paintRows, type Ink } from "./timepaint.ts";
-import { measure } from "./text.ts";
-import { rowAt, rowsOf, stripsOf, type Strips, type TimeRow } from "./timerows.ts";
+import { cut, measure } from "./text.ts";
+import { namesOf, rowAt, rowsOf, stripsOf, type RowName, type Strips, type TimeRow } from "./timerows.ts";
 import { detailOf, panTime, parseSpan, ticks, timeAt, writeSpan, xOf, zoomTime, type Scale, type Span } from "./timescale.ts";
 
 const JOBS = 50;
@@ -60,13 +61,18 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
   const fine = useFine(id, model.running, view, all);
   const whole = useMemo(() => stripsOf(answer.rows ?? [], from, until), [answer]);
   const rows = useMemo(() => rowsOf(g, answer.rows ?? [], fine ?? whole, new Map(open.map((n) => [n, jobs.get(n)?.list ?? []]))), [g, answer, whole, fine, jobs, open]);
+  const names = useMemo(() => namesOf(rows), [g, jobs, open]);
   const box = useRef<HTMLDivElement>(null);
   const canvas = useRef<HTMLCanvasElement>(null);
   const [size, setSize] = useState({ w: 0, h: 0 });
+  const [namesWidth, setNamesWidth] = useState(260);
   useEffect(() => {
     const c = canvas.current!.parentElement!;
     const scroller = box.current!;
-    const watch = new ResizeObserver(() => setSize({ w: c.clientWidth, h: Math.max(60, scroller.clientHeight - HEAD) }));
+    const watch = new ResizeObserver(() => {
+      setSize({ w: c.clientWidth, h: Math.max(60, scroller.clientHeight - HEAD) });
+      setNamesWidth(scroller.clientWidth - c.clientWidth);
+    });
     watch.observe(c);
     watch.observe(scroller);
     return () => watch.disconnect();
@@ -164,24 +170,27 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
   };
   return (
     <div class="wf-time">
-      <div class="wf-tools" role="toolbar" aria-label="Timeline">
-        <span class="wf-group">
-          <button type="button" class="small" aria-label="Zoom out (−)" title="Zoom out (−)" onClick={() => zoom(1 / 1.5)} disabled={!view}><Icon name="minus" /></button>
-          <button type="button" class="small" aria-label="Zoom in (+)" title="Zoom in (+), or hold Ctrl and turn the wheel" onClick={() => zoom(1.5)}><Icon name="plus" /></button>
-          <button type="button" class="small" aria-label="Show the whole time (f)" title="Show the whole time (f)" onClick={() => setView(undefined)} disabled={!view}><Icon name="fit" /></button>
-        </span>
-        <span class="muted num">{dateTime(scale.from)} · {duration(scale.to - scale.from)}</span>
-        <span class="grow" />
-        <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />dismissed</> : null}</span>
+      <div class="wf-bar">
+        <div class="wf-tools" role="toolbar" aria-label="Timeline">
+          <span class="wf-group">
+            <button type="button" class="small" aria-label="Zoom out (−)" title="Zoom out (−)" onClick={() => zoom(1 / 1.5)} disabled={!view}><Icon name="minus" /></button>
+            <button type="button" class="small" aria-label="Zoom in (+)" title="Zoom in (+), or hold Ctrl and turn the wheel" onClick={() => zoom(1.5)}><Icon name="plus" /></button>
+            <button type="button" class="small" aria-label="Show the whole time (f)" title="Show the whole time (f)" onClick={() => setView(undefined)} disabled={!view}><Icon name="fit" /></button>
+          </span>
+          <span class="muted num">{dateTime(scale.from)} · {duration(scale.to - scale.from)}</span>
+          <span class="grow" />
+          <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />dismissed</> : null}</span>
+        </div>
+        <Finder id={id} scene={scene} />
       </div>
       {open.map((n) => <JobsOf key={n} id={id} group={n} over={isOver(scene.looks[n]!.value)} set={(list, next) => setJobs((m) => new Map(m).set(n, { list, next }))} wanted={jobs.get(n)?.list.length ?? 0} />)}
-      <div class="wf-rows" ref={box} tabIndex={0} role="group" aria-label="Rows of the timeline" onScroll={() => latest.current()}>
+      <div class={names.some((n) => n.text.length > 24) ? "wf-rows long" : "wf-rows"} ref={box} tabIndex={0} role="group" aria-label="Rows of the timeline" onScroll={() => latest.current()}>
         <div class="wf-axis" aria-hidden="true">
           <span class="wf-axis-name" />
           <Axis marks={marks} scale={scale} />
         </div>
         <ul class="wf-names" aria-label="Nodes">
-          {rows.map((r) => <Name key={r.key} row={r} scene={scene} open={open.includes(r.group)} on={r.key === chosenKey} />)}
+          {rows.map((r, i) => <Name key={r.key} row={r} name={names[i]!} room={namesWidth} scene={scene} open={open.includes(r.group)} on={r.key === chosenKey} />)}
           {open.map((n) => jobs.get(n)?.next ? <li key={`more ${n}`} class="wf-more"><MoreJobs label={g.cards[n]!.label} more={() => more(n)} /></li> : null)}
         </ul>
         <div class="wf-track">
@@ -280,18 +289,21 @@ function JobsOf({ id, group, over, set, wanted }: { id: string; group: number; o
   return null;
 }
 
-function Name({ row, scene, open, on }: { row: TimeRow; scene: Scene; open: boolean; on: boolean }): JSX.Element {
+function Name({ row, name, room, scene, open, on }: { row: TimeRow; name: RowName; room: number; scene: Scene; open: boolean; on: boolean }): JSX.Element {
   const card = scene.graph.cards[row.group]!;
   const look = scene.looks[row.group]!.value;
   const sel = row.node === 0 ? choiceOf(card) : card.node === row.node ? { node: row.node } : { card: card.first, node: row.node };
+  const count = row.node === 0 && card.size > 1 ? `×${number(card.size)}` : "";
+  // The button, the icon, the indent and the count take the rest.
+  const free = room - 64 - 14 * Math.min(row.depth, 5) - (count ? measure(count, 12) + 6 : 0);
   return (
     <li class={`${on ? "on" : ""} ${row.node ? "job" : ""}`} data-depth={Math.min(row.depth, 5)}>
       {row.opens
         ? <button type="button" class="quiet wf-twist" aria-expanded={open} aria-label={`${open ? "Close" : "Open"} ${row.label}`} onClick={() => toggleNumber("open", card.first)}><Icon name={open ? "down" : "right"} /></button>
         : <span class="wf-twist" />}
       <StateIcon state={row.state ?? look.own ?? look.state} />
-      <a class="clip" href={withQuery({ fold: null, sel: writeChoice(sel) })} title={row.label} aria-current={on ? "true" : undefined}>{row.label}</a>
-      {row.node === 0 && card.size > 1 ? <span class="muted num">×{number(card.size)}</span> : null}
+      <a class="clip" href={withQuery({ fold: null, sel: writeChoice(sel) })} title={row.label} aria-current={on ? "true" : undefined}>{cut(name.text, free, row.node ? 12.5 : 13, 400, name.differs)}</a>
+      {count ? <span class="muted num">{count}</span> : null}
     </li>
   );
 }

@@ -4,6 +4,7 @@ import type { Span, TimelineJob, TimelineRow } from "../gen/api.ts";
 import { millis, nodeLabel } from "../format.ts";
 import { stateName, states, type StateName } from "../state.ts";
 import type { Graph } from "./graph.ts";
+import { differences, withoutShared, type Difference } from "./names.ts";
 
 export interface Piece {
   from: number;
@@ -109,6 +110,23 @@ export function rowsOf(g: Graph, answer: readonly TimelineRow[], strips: Strips,
     }
   }
   return rows;
+}
+
+export interface RowName {
+  text: string;
+  differs: Difference;
+}
+
+/** The names of rows without what they share. A card's name is told from those of the other cards, and a job's from those on its card. */
+export function namesOf(rows: readonly TimeRow[]): RowName[] {
+  const family = (row: TimeRow): number => (row.node === 0 ? -1 : row.group);
+  const names = new Map<TimeRow, RowName>();
+  for (const key of new Set(rows.map(family))) {
+    const members = rows.filter((row) => family(row) === key);
+    const texts = withoutShared(members.map((row) => row.label));
+    differences(texts).forEach((differs, i) => names.set(members[i]!, { text: texts[i]!, differs }));
+  }
+  return rows.map((row) => names.get(row)!);
 }
 
 function piece(s: Span): Piece | undefined {

@@ -1,0 +1,145 @@
+// Finds a job in a workflow, and the card that it is on.
+import type { JSX } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { me } from "../access.ts";
+import { useSettled } from "../components/field.tsx";
+import { StateIcon } from "../components/state.tsx";
+import { nodeLabel, number } from "../format.ts";
+import type { Job } from "../gen/api.ts";
+import { useKeys } from "../keyboard.ts";
+import { useLoad } from "../load.ts";
+import { call } from "../rpc.ts";
+import { stateName, type StateName } from "../state.ts";
+import { cardOf, choiceOf, choose, chosen, writeChoice, type Choice } from "./choice.ts";
+import type { Graph } from "./graph.ts";
+import { MAX_CARDS, type Scene } from "./model.ts";
+import { mosaicOf } from "./mosaic.ts";
+import { partsOf, trimmed, withoutShared } from "./names.ts";
+
+/** The page reads the names of this many nodes, and finds any part of them. Beyond them, the engine finds whole names. */
+const INDEXED = 2000;
+const LISTED = 10;
+
+interface Match {
+  choice: Choice;
+  name: string;
+  note: string;
+  state: StateName;
+}
+
+export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element {
+  const field = useRef<HTMLInputElement>(null);
+  const [text, setText] = useState("");
+  const [active, setActive] = useState(false);
+  const [place, setPlace] = useState(0);
+  const [entered, setEntered] = useState(false);
+  const sought = active ? text.trim() : "";
+  const { matches, pending, partial, error } = useMatches(id, scene, sought, active);
+  const listed = matches.slice(0, LISTED);
+  const pick = (match: Match): void => {
+    choose(match.choice, { only: null, side: null, hide: null }, {});
+    setText("");
+    field.current?.blur();
+  };
+  // Enter may come before the answers do.
+  useEffect(() => {
+    if (!entered || (pending && listed[place]?.name.toLowerCase() !== sought.toLowerCase())) return;
+    setEntered(false);
+    if (listed[place]) pick(listed[place]);
+  });
+  useKeys([{ key: "s", label: "Find a job in this workflow", run: () => field.current?.focus() }]);
+  const onKey = (e: KeyboardEvent): void => {
+    if (e.key === "ArrowDown" || e.key === "ArrowUp") setPlace((place + (e.key === "ArrowDown" ? 1 : listed.length - 1)) % Math.max(1, listed.length));
+    else if (e.key === "Enter") setEntered(true);
+    else if (e.key === "Escape") field.current?.blur();
+    else return;
+    e.preventDefault();
+  };
+  const names = withoutShared([...listed.map((m) => m.name), ...scene.graph.cards.map((c) => c.label)]);
+  const footer = error ?? (pending ? "Searching…"
+    : matches.length > LISTED ? "There are more. Add a word to narrow them down."
+    : partial ? "In a workflow of this size, type a whole name or a text from the arguments. Jobs searches further."
+    : matches.length === 0 ? "No job matches." : "");
+  return (
+    <div class="wf-find">
+      <input
+        ref={field} type="text" role="combobox" placeholder="Find a job (s)" aria-label="Find a job in this workflow" autocomplete="off" spellcheck={false} value={text}
+        aria-expanded={listed.length > 0} aria-controls="wf-matches" aria-autocomplete="list" aria-activedescendant={listed[place] ? `wf-match-${place}` : undefined}
+        onInput={(e) => { setText(e.currentTarget.value); setPlace(0); setEntered(false); }} onFocus={() => setActive(true)} onBlur={() => setActive(false)} onKeyDown={onKey}
+      />
+      <div class="wf-matches" hidden={sought === ""} onMouseDown={(e) => e.preventDefault()}>
+        <ul id="wf-matches" role="listbox" aria-label="Jobs that match" hidden={listed.length === 0}>
+          {listed.map((m, i) => (
+            <li key={writeChoice(m.choice)} id={`wf-match-${i}`} role="option" aria-selected={i === place} title={m.name} onClick={() => pick(m)}>
+              <StateIcon state={m.state} /><Name text={names[i]!} /><span class="muted num clip">{m.note}</span>
+            </li>
+          ))}
+        </ul>
+        <p class="muted" role="status">{footer}</p>
+      </div>
+    </div>
+  );
+}
+
+/** A long name begins with its last part, which says the most. */
+function Name({ text }: { text: string }): JSX.Element {
+  const last = text.length > 40 ? partsOf(text).at(-1)! : text;
+  return <span class="grow clip">{last}{last === text ? null : <span class="muted"> in {trimmed(text.slice(0, -last.length))}</span>}</span>;
+}
+
+/** The cards and jobs that have all words of a text in their name or kind, or the text in their arguments. An exact name comes first. */
+function useMatches(id: string, scene: Scene, sought: string, active: boolean): { matches: Match[]; pending: boolean; partial: boolean; error: string | undefined } {
+  const index = useLoad(active ? `names ${id}` : "", async (signal) => {
+    const jobs: Job[] = [];
+    let pageToken = "";
+    for (let read = 0; read < INDEXED && (read === 0 || pageToken); read += 500) {
+      const page = await call("WorkflowService/Nodes", { workflowId: id, pageSize: 500, pageToken }, signal);
+      jobs.push(...(page.jobs ?? []));
+      pageToken = page.nextPageToken ?? "";
+    }
+    return { jobs, partial: pageToken !== "" };
+  });
+  const partial = index.data?.partial ?? false;
+  const settled = useSettled(sought);
+  const searched = useLoad(settled && index.data ? `search ${id} ${settled}` : "", async (signal) => {
+    const filters = [...(partial ? [{ name: settled }] : []), ...(me.peek()?.payloadsHidden ? [] : [{ args: settled }])];
+    const pages = await Promise.all(filters.map((filter) => call("JobService/List", { filter: { workflowId: id, ...filter }, pageSize: LISTED + 1 }, signal)));
+    return { text: settled, jobs: pages.flatMap((page) => page.jobs ?? []) };
+  });
+  const error = (index.error ?? searched.error)?.message;
+  if (sought === "") return { matches: [], pending: false, partial, error };
+
+  const words = sought.toLowerCase().split(/\s+/);
+  const has = (...texts: (string | undefined)[]): boolean => words.every((word) => texts.some((text) => text?.toLowerCase().includes(word)));
+  const ofJob = (job: Job, note: string): Match => ({ choice: { node: job.node ?? 0 }, name: nodeLabel(job), note, state: stateName(job.state) });
+  const answered = searched.data?.text === sought ? searched.data.jobs : undefined;
+  const all = [
+    ...scene.graph.cards.filter((c) => has(c.label, c.kind)).map((c): Match => (
+      { choice: choiceOf(c), name: c.label, note: c.size > 1 ? `×${number(c.size)}` : c.isBatch ? "batch" : "", state: scene.looks[c.group]!.value.state })),
+    ...(index.data?.jobs ?? []).filter((job) => has(nodeLabel(job), job.kind)).map((job) => ofJob(job, "")),
+    ...(answered ?? []).map((job) => ofJob(job, job.name === sought ? "" : job.argsStart ?? "")),
+  ];
+  const seen = new Set<string | null>();
+  const matches = all.filter((m) => !seen.has(writeChoice(m.choice)) && seen.add(writeChoice(m.choice)));
+  const rank = (m: Match): number => (m.name.toLowerCase() === sought.toLowerCase() ? 0 : m.name.toLowerCase().endsWith(sought.toLowerCase()) ? 1 : 2);
+  return { matches: matches.sort((a, b) => rank(a) - rank(b)), pending: !answered && !error, partial, error };
+}
+
+/** Adds the card to a selected node. The numbers of the nodes on different cards may alternate, and then only the engine knows it. */
+export function useCardOfChosen(id: string, g: Graph | undefined): void {
+  const sel = chosen();
+  const node = g && sel?.card === undefined && !cardOf(g, sel) ? sel?.node : undefined;
+  const found = useLoad(node ? `card of ${id} ${node}` : "", async (signal) => {
+    const { job } = await call("JobService/Get", { id: `${id}/${node}` }, signal);
+    const candidates = g!.cards.filter((c) => c.node === 0 && !c.isBox && c.first <= node! && node! <= c.last && (c.kind === "" || c.kind === job?.kind));
+    const isLikely = (label: string): number => Number(job?.name?.startsWith(label.split("…")[0]!) ?? false);
+    for (const card of candidates.sort((a, b) => isLikely(b.label) - isLikely(a.label))) {
+      const members = await call("WorkflowService/Mosaic", { workflowId: id, maxCards: MAX_CARDS, group: card.group }, signal);
+      if (mosaicOf(members).place(node!) >= 0) return { card: card.first, node: node! };
+    }
+    return undefined;
+  }).data;
+  useEffect(() => {
+    if (found && found.node === node) choose(found);
+  }, [found, node]);
+}

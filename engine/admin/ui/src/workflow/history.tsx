@@ -1,0 +1,186 @@
+// The recent runs of a workflow's name or of a schedule as a grid: a column for each run, a row for each card.
+import type { JSX } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { Failure, Notice } from "../components/notice.tsx";
+import { StateIcon } from "../components/state.tsx";
+import { clock, dateTime, day, duration, millis, number, plural } from "../format.ts";
+import { useSubject } from "../frame.tsx";
+import { useLoad } from "../load.ts";
+import { href } from "../router.ts";
+import { call, RpcError } from "../rpc.ts";
+import { ended, stateName, type StateName } from "../state.ts";
+import { MAX_CARDS } from "./model.ts";
+import { withoutShared } from "./names.ts";
+import { cellsOf, changeOf, rowsOfRuns, tookOf, type Cell, type Change } from "./runs.ts";
+
+const RUNS = 20;
+
+type Source = { name: string } | { schedule: string };
+
+interface Run {
+  id: string;
+  at: number;
+  state: StateName;
+  /** It is another one after a retry. */
+  version: string;
+  /** These two are set once the run has been read. */
+  cells?: Cell[];
+  took?: number;
+}
+
+export function ScheduleHistory({ schedule }: { schedule: string }): JSX.Element {
+  useSubject(`History of ${schedule}`);
+  return (
+    <div class="wf-page">
+      <nav aria-label="Breadcrumbs">
+        <ol class="crumbs"><li><a href={href("/recurring")}>Schedules</a></li><li><a href={href("/recurring/schedule", { name: schedule })}>{schedule}</a></li><li>History</li></ol>
+      </nav>
+      <h1 class="clip">History of {schedule}</h1>
+      <History of={{ schedule }} />
+    </div>
+  );
+}
+
+/** The run current is marked. */
+export function History({ of, current }: { of: Source; current?: string }): JSX.Element {
+  const known = useRef(new Map<string, Run>());
+  const read = useLoad<Run[]>(`history ${JSON.stringify(of)}`, (signal, show) => readRuns(of, known.current, signal, show), 15_000);
+  const runs = read.stale ? undefined : read.data;
+  return (
+    <div class="wf-view">
+      {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
+      {runs?.length ? <Grid runs={runs} current={current} />
+        : runs ? <Notice>There is no run to show: none has started yet, or they are no longer kept.</Notice>
+        : read.error ? null : <p class="loading" role="status">Loading…</p>}
+    </div>
+  );
+}
+
+/** The last runs, the newest first. */
+async function listRuns(of: Source, signal: AbortSignal): Promise<Run[]> {
+  if ("name" in of) {
+    const { workflows = [] } = await call("WorkflowService/List", { name: of.name, pageSize: RUNS }, signal);
+    return workflows.map((w) => ({ id: w.id ?? "", at: millis(w.createdAt) ?? 0, state: stateName(w.state), version: `${w.state} ${w.finishedAt}` }));
+  }
+  const { fires = [] } = await call("ScheduleService/Runs", { name: of.schedule, fates: ["FATE_STARTED"], pageSize: RUNS }, signal);
+  return fires.filter((f) => f.workflowId && f.state).map((f) => ({ id: f.workflowId!, at: millis(f.at) ?? 0, state: stateName(f.state), version: f.state! }));
+}
+
+/** Reads the runs one after the other, which spares the engine if they are large. One that has ended is read only once. */
+async function readRuns(of: Source, known: Map<string, Run>, signal: AbortSignal, show: (soFar: Run[]) => void): Promise<Run[]> {
+  const listed = await listRuns(of, signal);
+  const soFar = (): Run[] => listed.map((run) => known.get(run.id) ?? run).reverse();
+  for (const run of listed) {
+    if (ended(run.state) && known.get(run.id)?.version === run.version) continue;
+    show(soFar());
+    const request = { workflowId: run.id, maxCards: MAX_CARDS };
+    try {
+      const [graph, timeline] = await Promise.all([call("WorkflowService/Graph", request, signal), call("WorkflowService/Timeline", { ...request, buckets: 10 }, signal)]);
+      known.set(run.id, { ...run, cells: cellsOf(graph, timeline), took: (millis(timeline.to) ?? 0) - (millis(timeline.from) ?? 0) });
+    } catch (e) {
+      // The run has been deleted since, or is out of the caller's reach.
+      if (!(e instanceof RpcError) || (e.code !== "not_found" && e.code !== "permission_denied")) throw e;
+      known.set(run.id, { ...run, cells: [] });
+    }
+  }
+  return soFar();
+}
+
+/** What the grid shows of a card, or of a whole run, in one run. */
+interface Mark {
+  state: StateName | undefined;
+  took: number | undefined;
+  /** The same in words. */
+  text: string;
+  sel?: string | null;
+}
+
+function markOf(cell: Cell | undefined, run: Run): Mark {
+  if (!cell) return { state: undefined, took: undefined, text: run.cells ? "not in this run" : "loading" };
+  const { state, counts } = cell.look;
+  const took = tookOf(cell);
+  const outcome = counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : state;
+  return { state, took, text: took === undefined ? outcome : `${outcome}, ${duration(took)}`, sel: cell.sel };
+}
+
+const moves: Record<string, [rows: number, columns: number]> = { ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1], Home: [0, -RUNS], End: [0, RUNS] };
+
+function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): JSX.Element {
+  const rows = useMemo(() => {
+    const cards = rowsOfRuns(runs.map((run) => run.cells ?? []));
+    const labels = withoutShared(cards.map((row) => row.name));
+    const whole = runs.map((run): Mark => ({ state: run.state, took: run.took, text: run.took === undefined ? run.state : `${run.state}, ${duration(run.took)}` }));
+    return [
+      { name: "Whole run", label: "Whole run", marks: whole },
+      ...cards.map((row, i) => ({ name: row.name, label: labels[i]!, marks: row.cells.map((cell, at) => markOf(cell, runs[at]!)) })),
+    ];
+  }, [runs]);
+  const box = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => { box.current!.scrollLeft = box.current!.scrollWidth; }, []); // on a narrow screen, the newest runs
+  const [place, setPlace] = useState<[number, number]>([0, RUNS]);
+  const [pointed, setPointed] = useState("");
+  const within = (row: number, column: number): [number, number] => [Math.max(0, Math.min(rows.length - 1, row)), Math.max(0, Math.min(runs.length - 1, column))];
+  const [tabRow, tabColumn] = within(...place);
+  const onKey = (e: KeyboardEvent): void => {
+    const move = moves[e.key];
+    if (!move || e.altKey || e.ctrlKey || e.metaKey) return;
+    e.preventDefault();
+    box.current!.querySelector<HTMLElement>(`[data-place="${within(tabRow + move[0], tabColumn + move[1]).join()}"]`)?.focus();
+  };
+  const loading = runs.some((run) => !run.cells);
+  return (
+    <>
+      <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. A higher bar took longer.`}</p>
+      <div class="wf-history" ref={box} aria-busy={loading} onKeyDown={onKey} onPointerLeave={() => setPointed("")}>
+        <table aria-label="Cards by run. Use the arrow keys to move between them.">
+          <thead>
+            <tr>
+              <th scope="col">Card</th>
+              {runs.map((run, i) => (
+                <th key={run.id} scope="col" class={run.id === current ? "run on" : "run"} title={dateTime(run.at)}>
+                  <span class="num">{i === 0 || day(run.at) !== day(runs[i - 1]!.at) ? day(run.at).slice(5) : ""}</span>
+                  <span class="num">{clock(run.at).slice(0, 5)}</span>
+                </th>
+              ))}
+              <th scope="col" class="last">Last took</th>
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((row, r) => {
+              const longest = Math.max(1, ...row.marks.map((mark) => mark.took ?? 0));
+              const last = row.marks.findLast((mark) => mark.took !== undefined)?.took;
+              return (
+                <tr key={`${r === 0} ${row.name}`}>
+                  <th scope="row" title={row.name}>{row.label}{loading ? null : <Verdict change={changeOf(row.marks)} runs={runs} />}</th>
+                  {row.marks.map((mark, c) => {
+                    const text = `${row.label}, ${dateTime(runs[c]!.at)}: ${mark.text}`;
+                    return (
+                      <td key={runs[c]!.id} class={runs[c]!.id === current ? "on" : ""}>
+                        <a
+                          href={href(`/workflows/${runs[c]!.id}`, { sel: mark.sel })} title={text} aria-label={text} data-place={`${r},${c}`} data-state={mark.state}
+                          tabIndex={r === tabRow && c === tabColumn ? 0 : -1} onFocus={() => { setPlace([r, c]); setPointed(text); }} onPointerEnter={() => setPointed(text)}
+                        >
+                          {mark.took === undefined ? null : <i style={{ height: `${Math.max(8, (100 * mark.took) / longest)}%` }} />}
+                          {mark.state && (mark.state !== "succeeded" || mark.took === undefined) ? <StateIcon state={mark.state} /> : null}
+                        </a>
+                      </td>
+                    );
+                  })}
+                  <td class="last num muted">{last === undefined ? "" : duration(last)}</td>
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      </div>
+    </>
+  );
+}
+
+function Verdict({ change, runs }: { change: Change | undefined; runs: readonly Run[] }): JSX.Element | null {
+  if (!change) return null;
+  const { at } = runs[change.since]!;
+  const since = `since ${day(at).slice(5)} ${clock(at).slice(0, 5)}`;
+  if (change.what === "slower") return <small class="slower">{change.factor.toFixed(1)}× slower {since}</small>;
+  return <small class="fails">{change.always ? "has not succeeded in these runs" : `fails ${since}`}</small>;
+}

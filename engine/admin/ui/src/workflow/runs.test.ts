@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tally, type StateName } from "../state.ts";
+import { changeOf, rowsOfRuns, type Cell } from "./runs.ts";
+
+const cell = (name: string): Cell => ({ name, look: { state: "succeeded", counts: tally(undefined), own: undefined }, from: 0, to: 1, sel: null });
+
+test("cards of several runs are matched by name, and by numbers only where those stay", () => {
+  const rows = rowsOfRuns([["step 1", "step 2", "load 01", "old"], ["step 1", "step 2", "load 02"], ["step 1", "step 2", "load 03", "new 4"]].map((run) => run.map(cell)));
+  assert.deepEqual(rows.map((row) => [row.name, row.cells.map((c) => (c ? "x" : "-")).join("")]), [["step 1", "xxx"], ["step 2", "xxx"], ["load", "xxx"], ["new 4", "--x"], ["old", "x--"]]);
+});
+
+test("a change is dated by its first run", () => {
+  const change = (...runs: (number | StateName)[]): unknown => changeOf(runs.map((run) => (typeof run === "number" ? { state: "succeeded", took: run } : { state: run, took: undefined })));
+  assert.deepEqual(change(1000, "failed", 1000, "failed", "skipped", "failed", "running"), { what: "fails", since: 3, always: false });
+  assert.deepEqual(change("failed", "failed"), { what: "fails", since: 0, always: true });
+  assert.deepEqual(change(1000, 900, 1100, 1000, 3000, "cancelled", 3000), { what: "slower", since: 4, factor: 3 });
+  assert.equal(change(1000, "failed", 1000), undefined);
+  assert.equal(change(1000, 1000, 1000, 1000, 9000), undefined); // one slow run
+  assert.equal(change(1000, 1000, 1000, 9000, 9000, 1000), undefined); // it is over
+  assert.equal(change(10, 10, 10, 90, 90), undefined); // nobody would notice
+});

@@ -1,0 +1,106 @@
+// The same cards in several runs: the rows of the history, and what has changed in each.
+import { millis } from "../format.ts";
+import type { GraphResponse, TimelineResponse } from "../gen/api.ts";
+import { ended, type StateName } from "../state.ts";
+import { choiceOf, writeChoice } from "./choice.ts";
+import { graphOf } from "./graph.ts";
+import { lookOf, lookOfAll, type Look } from "./look.ts";
+import { stemOf } from "./names.ts";
+import { order } from "./timerows.ts";
+
+/** A card in one run. */
+export interface Cell {
+  /** Its label, after those of the batches around it. */
+  name: string;
+  look: Look;
+  /** From the first start of its jobs to their last end. Undefined: they have not run, or have not ended. */
+  from: number | undefined;
+  to: number | undefined;
+  /** What selects it on the page of its run. */
+  sel: string | null;
+}
+
+export function cellsOf(answer: GraphResponse, timeline: TimelineResponse): Cell[] {
+  const g = graphOf(answer);
+  const times = new Map((timeline.rows ?? []).map((row) => [row.group ?? 0, row]));
+  const nameOf = (n: number): string => (g.cards[n]!.box < 0 ? "" : `${nameOf(g.cards[n]!.box)} / `) + g.cards[n]!.label;
+  return order(g).filter(({ group }) => !g.cards[group]!.isBox).map(({ group }) => ({
+    name: nameOf(group),
+    look: lookOf(g.cards[group]!, answer.cards?.[group]?.counts, answer.cards?.[group]?.state),
+    from: millis(times.get(group)?.firstStart),
+    to: millis(times.get(group)?.lastEnd),
+    sel: writeChoice(choiceOf(g.cards[group]!)),
+  }));
+}
+
+export function tookOf(cell: Cell | undefined): number | undefined {
+  return cell?.from === undefined || cell.to === undefined || !ended(cell.look.state) ? undefined : cell.to - cell.from;
+}
+
+export interface Row {
+  name: string;
+  /** One for each run. Undefined: that run has no such card. */
+  cells: (Cell | undefined)[];
+}
+
+/**
+ * Matches the cards of runs, the oldest first, by their names. Numbers in a name count if most runs have that name, so
+ * "step 1" and "step 2" are two rows, and "load 2026-03-01" and "load 2026-03-02" are one. The newest run gives the order.
+ */
+export function rowsOfRuns(runs: readonly (readonly Cell[])[]): Row[] {
+  const runsWith = new Map<string, number>();
+  for (const run of runs) for (const name of new Set(run.map((cell) => cell.name))) runsWith.set(name, (runsWith.get(name) ?? 0) + 1);
+  const known = runs.filter((run) => run.length > 0).length;
+  const rows = new Map<string, Cell[][]>();
+  for (let at = runs.length - 1; at >= 0; at--) {
+    for (const cell of runs[at]!) {
+      const key = runsWith.get(cell.name)! > known / 2 ? cell.name : stemOf(cell.name);
+      if (!rows.has(key)) rows.set(key, runs.map(() => []));
+      rows.get(key)![at]!.push(cell);
+    }
+  }
+  return [...rows].map(([key, cells]) => {
+    const names = new Set(cells.flat().map((cell) => cell.name));
+    return { name: names.size === 1 ? [...names][0]! : key, cells: cells.map(together) };
+  });
+}
+
+/** Several cards of one name as one cell. It leads to one that has failed, if any has. */
+function together(cells: readonly Cell[]): Cell | undefined {
+  if (cells.length <= 1) return cells[0];
+  const starts = cells.flatMap((cell) => cell.from ?? []);
+  const ends = cells.flatMap((cell) => cell.to ?? []);
+  return {
+    ...(cells.find((cell) => cell.look.state === "failed") ?? cells[0]!),
+    look: lookOfAll(cells.map((cell) => cell.look)),
+    from: starts.length > 0 ? Math.min(...starts) : undefined,
+    to: ends.length > 0 ? Math.max(...ends) : undefined,
+  };
+}
+
+/** A run counts as slower from this factor on, if that is also so many milliseconds. */
+const SLOWER = 1.5;
+const NOTICEABLE = 250;
+
+export type Change = { what: "fails"; since: number; always: boolean } | { what: "slower"; since: number; factor: number };
+
+/** From which run on a card fails or takes longer, up to the last one in which it ran. */
+export function changeOf(runs: readonly { state: StateName | undefined; took: number | undefined }[]): Change | undefined {
+  const ran = [...runs.keys()].filter((i) => runs[i]!.state === "succeeded" || runs[i]!.state === "failed");
+  const good = ran.filter((i) => runs[i]!.state === "succeeded");
+  const failing = ran.filter((i) => i > (good.at(-1) ?? -1));
+  if (failing.length > 0) return { what: "fails", since: failing[0]!, always: good.length === 0 };
+  const timed = good.filter((i) => runs[i]!.took !== undefined);
+  const times = timed.map((i) => runs[i]!.took!);
+  // One slow run is no change, and fewer than three say too little about what is usual.
+  for (let at = 3; at <= times.length - 2; at++) {
+    const usual = median(times.slice(0, at));
+    const later = times.slice(at);
+    if (Math.min(...later) >= Math.max(SLOWER * usual, usual + NOTICEABLE)) return { what: "slower", since: timed[at]!, factor: median(later) / Math.max(1, usual) };
+  }
+  return undefined;
+}
+
+function median(values: readonly number[]): number {
+  return [...values].sort((a, b) => a - b)[values.length >> 1]!;
+}
