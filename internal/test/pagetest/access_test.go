@@ -237,7 +237,7 @@ func TestNothingThatIsRefused(t *testing.T) {
 	changes := s.count(`select count(*) from heddle.audit`)
 
 	// What an operator is not asked about first is left alone; a viewer is offered none of it.
-	for role, but := range map[engine.Role]string{engine.RoleViewer: "nothing", engine.RoleOperator: "Pause|Resume|Run now|Open now"} {
+	for role, but := range map[engine.Role]string{engine.RoleViewer: "nothing", engine.RoleOperator: "Pause|Resume|Run now|Trigger|Open now"} {
 		p := open(t, s.url, "/login", wide)
 		p.logsIn(secrets[role])
 		p.sees(role.String(), "Overview")

@@ -326,7 +326,7 @@ func TestGoneWhileLookedAt(t *testing.T) {
 	looks.picture("workflow-gone")
 	looks.visit("/workflows/" + r.ID())
 	looks.sees("not found", "Live", "1.0.0") // the node's version comes with the stream
-	looks.click("Workflows")
+	looks.click("Runs")
 	looks.sees("No jobs yet", "Live")
 }
 

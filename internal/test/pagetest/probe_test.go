@@ -23,5 +23,5 @@ func TestAHeldPageIsNotDrawn(t *testing.T) {
 		t.Errorf("the held page has changed to %q", got)
 	}
 	ask[chromedp.Void](p, `probe.release()`)
-	p.until(heading + ` === "Workflows"`)
+	p.until(heading + ` === "Runs"`)
 }

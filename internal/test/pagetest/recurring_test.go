@@ -104,8 +104,8 @@ func TestSchedule(t *testing.T) {
 	p.click("Save")
 	p.sees("Saved close-books", "every day at 04:00")
 
-	p.click("Run now")
-	p.agree("Run close-books now?")
+	p.click("Trigger")
+	p.agree("Trigger close-books?")
 	p.sees("Started a run of close-books", "by hand")
 	await.Until(t, "the run has ended", func() bool {
 		return s.count(`select count(*) from heddle.finished_jobs where outcome = 1`) == 1

@@ -166,7 +166,7 @@ func TestNoQuorum(t *testing.T) {
 	p.sees("The cluster has no leader")
 	p.accessible()
 	p.picture("no-quorum")
-	p.click("Workflows")
+	p.click("Runs")
 	p.sees("spring campaign", "The cluster has no leader")
 	p.visit("/cluster?of=here")
 	p.sees("a", "no leader known")

@@ -20,6 +20,8 @@ import { theme, type Theme } from "./theme.ts";
 
 interface Place {
   to: string;
+  /** Other paths that belong to it. */
+  also?: string[];
   name: string;
   icon: IconName;
   key: string;
@@ -33,11 +35,9 @@ const menuGroups: [string, Place[]][] = [
     { to: "/approvals", name: "Waiting for you", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
   ]],
   ["Work", [
-    { to: "/workflows", name: "Workflows", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
-    { to: "/flows", name: "Flows", icon: "flows", key: "f" },
-    { to: "/batches", name: "Batches", icon: "batches", key: "b", count: (t) => ({ text: shortCount(t.batches), title: "running" }) },
+    { to: "/workflows", also: ["/flows", "/batches"], name: "Runs", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
     { to: "/jobs", name: "Jobs", icon: "jobs", key: "j", count: (t) => ({ text: shortCount(t.running), title: "running" }) },
-    { to: "/recurring", name: "Recurring", icon: "recurring", key: "r" },
+    { to: "/recurring", name: "Schedules", icon: "recurring", key: "r" },
   ]],
   ["Capacity", [
     { to: "/queues", name: "Queues", icon: "queues", key: "q", count: (t) => ({ text: short(t.queues ?? 0), title: t.pausedQueues ? `${t.pausedQueues} paused` : "" }) },
@@ -53,6 +53,10 @@ const menuGroups: [string, Place[]][] = [
 ];
 const places = menuGroups.flatMap(([, group]) => group);
 
+function isAt(place: Place, at: string): boolean {
+  return [place.to, ...(place.also ?? [])].some((to) => at === to || at.startsWith(to + "/"));
+}
+
 const drawer = signal(false);
 const subject = signal("");
 const help = signal(false);
@@ -67,6 +71,8 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
     { key: "r", label: "Refresh", run: refresh },
     { key: "Escape", run: () => { if (!drawer.peek()) return false; drawer.value = false; return undefined; } },
     ...places.map((p) => ({ key: `g ${p.key}`, label: `Go to ${p.name}`, run: () => go(p.to) })),
+    { key: "g f", label: "Go to Flows by kind", run: () => go("/flows") },
+    { key: "g b", label: "Go to Batches", run: () => go("/batches") },
   ]);
   const at = path.value;
   useEffect(() => { drawer.value = false; }, [at]);
@@ -121,7 +127,7 @@ function Rail({ at }: { at: string }): JSX.Element {
           {menuGroups.map(([name, group]) => (
             <ul key={name} aria-label={name || undefined} data-group={name || undefined}>
               {group.map((p) => {
-                const here = p.to === "/" ? at === "/" : at === p.to || at.startsWith(p.to + "/");
+                const here = isAt(p, at);
                 const c = t && p.count?.(t);
                 return (
                   <li key={p.to}>
@@ -283,8 +289,7 @@ function Mark(): JSX.Element {
 }
 
 function title(at: string): string {
-  const place = places.find((p) => p.to !== "/" && (at === p.to || at.startsWith(p.to + "/")));
-  return place?.name ?? "Overview";
+  return places.find((p) => isAt(p, at))?.name ?? "Overview";
 }
 
 /** Names the tab after what the page is about, as long as it is: many tabs are told apart by that. */

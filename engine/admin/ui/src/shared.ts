@@ -47,6 +47,7 @@ export { NotFound } from "./pages/notfound.tsx";
 export { planOf } from "./plan.ts";
 export { go, href, param, path, setQuery, withQuery } from "./router.ts";
 export { base, call, explain, RpcError } from "./rpc.ts";
+export { RunsHeading } from "./runviews.tsx";
 export { saveFile } from "./save.ts";
 export { flowKindName, flowState, waitText } from "./standing.ts";
 export { ended, openStates, stateByNumber, stateIcons, stateName, stateOf, states, tally } from "./state.ts";

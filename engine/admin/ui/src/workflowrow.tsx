@@ -50,7 +50,7 @@ function Progress({ of }: { of: Workflow }): JSX.Element | null {
 }
 
 export const workflowColumns: Column<Workflow>[] = [
-  { head: "Workflow", class: "bare whole", cell: (w) => <WorkflowName of={w} /> },
+  { head: "Run", class: "bare whole", cell: (w) => <WorkflowName of={w} /> },
   { head: "State", class: "bare", cell: (w) => <WorkflowState of={w} /> },
   { head: "Jobs", class: "num", cell: (w) => (w.flow ? null : progress(w)) },
   { head: "Progress", class: "bare whole wide", cell: (w) => <Progress of={w} /> },

@@ -13,6 +13,7 @@ import { totals } from "../live.ts";
 import { useList } from "../page.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
+import { RunsHeading } from "../runviews.tsx";
 
 export function BatchesPage(): JSX.Element {
   const [state, name, workflowId] = [param("state"), param("name"), param("workflow")];
@@ -29,7 +30,7 @@ export function BatchesPage(): JSX.Element {
   const filtered = state !== "" || name !== "" || workflowId !== "" || param("page") !== "";
   return (
     <>
-      <h1>Batches</h1>
+      <RunsHeading />
       <Tabs name="state" label="Batches by state" now={state} tabs={tabs} />
       <div class="row"><NameFilter value={name} label="Name of the batch" set={(v) => setQuery({ name: v, page: null })} /><Fresh list={list} word="batch" words="batches" /></div>
       {workflowId ? <div class="row"><Chips tokens={[{ name: "workflow", value: workflowId }]} remove={() => setQuery({ workflow: null, page: null })} /></div> : null}

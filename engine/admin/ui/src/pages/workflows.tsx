@@ -10,6 +10,7 @@ import { totals } from "../live.ts";
 import { useList } from "../page.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
+import { RunsHeading } from "../runviews.tsx";
 import { parseTokens, statesOf } from "../filter.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
 import { FirstJob } from "../first.tsx";
@@ -31,8 +32,8 @@ export function WorkflowsPage(): JSX.Element {
   ];
   return (
     <>
-      <h1>Workflows</h1>
-      <Tabs name="state" label="Workflows by state" now={state} tabs={tabs} />
+      <RunsHeading />
+      <Tabs name="state" label="Runs by state" now={state} tabs={tabs} />
       <div class="row">
         <NameFilter value={name} label="Name, unique:order-7 or tag:urgent" set={(v) => setQuery({ ...asked(v), page: null })} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
@@ -44,7 +45,7 @@ export function WorkflowsPage(): JSX.Element {
           ? filtered || param("page") ? <Nothing state={state} name={name} unique={unique} /> : <FirstJob />
           : (
             <div class="panel">
-              <Table label="Workflows" columns={workflowColumns} rows={list.rows} id={(w) => w.id ?? ""} link={workflowHref} />
+              <Table label="Runs" columns={workflowColumns} rows={list.rows} id={(w) => w.id ?? ""} link={workflowHref} />
               {list.rows.length === 0 ? <p class="body muted">No matches in this period.</p> : null}
               <Pager list={list} csv="workflows" />
             </div>

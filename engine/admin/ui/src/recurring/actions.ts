@@ -13,15 +13,15 @@ export function scheduleActions(v: ScheduleView, backfill: () => void): Action[]
   if (!isOperator.value) return [];
   const name = v.schedule?.name ?? "";
   return [
-    { label: "Run now", run: () => void runNow(name) },
+    { label: "Trigger", run: () => void trigger(name) },
     v.pausedAt ? { label: "Resume", run: () => void resume(name) } : { label: "Pause", run: () => void pause(name) },
     { label: "Backfill", run: backfill },
     { label: "Delete", danger: true, run: () => void remove(name, v.owner ?? "") },
   ];
 }
 
-async function runNow(name: string): Promise<void> {
-  const answer = await confirm({ title: `Run ${name} now?`, text: "A run starts at once, even if the schedule is paused or an earlier run is still going.", action: "Run now" });
+async function trigger(name: string): Promise<void> {
+  const answer = await confirm({ title: `Trigger ${name}?`, text: "A run starts at once, even if the schedule is paused or an earlier run is still going.", action: "Trigger" });
   if (!answer) return;
   const workflowId = uuidv7(thisInstant());
   await perform(

@@ -31,10 +31,10 @@ function Recurring(): JSX.Element {
   return (
     <>
       <div class="heading">
-        <h1>Recurring</h1>
+        <h1>Schedules</h1>
         {steer ? <div class="aside"><a class="button" href={href("/recurring/new")}>New schedule</a></div> : null}
       </div>
-      <Tabs name="view" label="Views" now={calendar ? view : ""} tabs={[{ value: "", label: "Schedules" }, { value: "calendar", label: "Coming week" }]} />
+      <Tabs name="view" label="Views" now={calendar ? view : ""} tabs={[{ value: "", label: "List" }, { value: "calendar", label: "Coming week" }]} />
       <div class="row">
         <NameFilter value={name} label="Part of the name" set={(v) => setQuery({ name: v, page: null, hour: null })} />
         {owner && !calendar ? <Chips tokens={[{ name: "owner", value: owner }]} remove={() => setQuery({ owner: null, page: null })} /> : null}

@@ -72,7 +72,7 @@ function One({ name }: { name: string }): JSX.Element {
 }
 
 export function Crumbs({ name }: { name: string }): JSX.Element {
-  return <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/recurring")}>Recurring</a></li><li>{name}</li></ol></nav>;
+  return <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/recurring")}>Schedules</a></li><li>{name}</li></ol></nav>;
 }
 
 /** Where a schedule does something else than it seems to say. */

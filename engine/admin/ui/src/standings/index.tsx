@@ -9,6 +9,7 @@ import type { Count, FlowKindStandings } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param } from "../router.ts";
 import { call } from "../rpc.ts";
+import { RunsHeading } from "../runviews.tsx";
 import { flowKindName } from "../standing.ts";
 import { KindPage } from "./kind.tsx";
 
@@ -21,7 +22,7 @@ function Kinds(): JSX.Element {
   const read = useLoad("flow kinds", (signal) => call("FlowService/Standings", {}, signal), 5000);
   return (
     <>
-      <h1>Flows</h1>
+      <RunsHeading />
       <Loading of={read}>
         {({ kinds = [] }) => (kinds.length === 0 ? (
           <div class="panel empty">
@@ -30,7 +31,7 @@ function Kinds(): JSX.Element {
           </div>
         ) : (
           <>
-            <p class="muted">Choose a kind to see at which calls its flows stand. Each single flow is under <a href={href("/workflows")}>Workflows</a>.</p>
+            <p class="muted">Choose a kind to see at which calls its flows stand. Each single flow is under <a href={href("/workflows")}>All runs</a>.</p>
             <div class="panel">
               <Table label="Kinds of flows" columns={columns} rows={kinds} id={(k) => k.kind ?? ""} link={(k) => href("/flows", { kind: flowKindName(k.kind) })} />
             </div>

@@ -26,7 +26,7 @@ export function KindPage({ kind }: { kind: string }): JSX.Element {
   useSubject(kind);
   return (
     <>
-      <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/flows")}>Flows</a></li><li>{kind}</li></ol></nav>
+      <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/flows")}>Flows by kind</a></li><li>{kind}</li></ol></nav>
       <div class="heading">
         <h1>{kind}</h1>
         {read.data ? <span class="muted num">{count(read.data.open)} open</span> : null}

@@ -45,7 +45,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   return (
     <header class="wf-head">
       <div class="wf-title">
-        <p class="wf-crumb"><a href={href("/workflows")}>Workflows</a></p>
+        <p class="wf-crumb"><a href={href("/workflows")}>Runs</a></p>
         <div class="row">
           <h1 class="clip" title={w?.unique}>{w?.unique || name}</h1>
           {w?.unique ? <span class="muted clip">{name}</span> : null}
