@@ -84,10 +84,10 @@ func TestFolds(t *testing.T) {
 	p.visit(p.address())
 	shows("ALIGN", "SORT", "INDEX")
 
-	// Escape closes the fold, arrows lead to the next one, and Enter opens it.
+	// Escape closes the fold, an arrow leads to its neighbour, and Enter opens it.
 	p.types(escape)
-	p.until(`document.activeElement === ` + cardNamed("PREPARE_GENOME (1), fold"))
-	p.types(kb.ArrowRight)
+	p.until(`document.activeElement === ` + cardNamed("ALIGN_STAR, fold"))
+	p.types(kb.ArrowLeft)
 	p.until(`document.activeElement === ` + cardNamed("FASTQ_TRIM, fold"))
 	p.types(enter)
 	p.until(cardNamed("FASTQ_TRIM.TRIMGALORE"))

@@ -4,9 +4,7 @@ import type { JSX } from "preact";
 const drawings = {
   overview: "M2.5 13.5V9M6.2 13.5V4M9.8 13.5V7M13.5 13.5v-11",
   jobs: "M2.5 4h11M2.5 8h11M2.5 12h11",
-  batches: "M3 3h10v10H3ZM3 6.5h10M6.5 6.5V13",
   workflows: "M2.5 6h4v4h-4ZM9.5 2.5h4v4h-4ZM9.5 9.5h4v4h-4ZM6.5 8h1.5M9.5 4.5H8v7h1.5",
-  flows: "M4 1.8a1.7 1.7 0 1 0 .01 0ZM4 10.8a1.7 1.7 0 1 0 .01 0ZM4 5.2v5.6M8.5 3.5h5M8.5 8h3M8.5 12.5h5",
   recurring: "M13 8a5 5 0 1 1-1.6-3.7M13.2 2v3h-3",
   queues: "M2.5 3.5h11v3h-11ZM2.5 9.5h11v3h-11Z",
   kinds: "M8 4a5 5 0 1 0 .01 0ZM8 6.5V9l1.8 1M6.3 1.8h3.4",

@@ -56,7 +56,7 @@ export function reveal(c: Camera, r: Rect, screen: Extent, far: { x: number; y: 
  *  around the cards that matter most, at a size one can read. Without any it begins
  *  at the left. Where they do not fit it shows as many as it can. */
 export function firstLook(all: Rect, cards: readonly Rect[], matters: readonly Rect[], screen: Extent, legible = 0.5): Camera {
-  const whole = fit(all, screen, 20);
+  const whole = fit(all, screen, 24);
   if (whole.k >= legible) return whole;
   // A part is shown large enough for long names. Wide and low as a chain is, it may as well be larger.
   const low = Math.max(Math.min(0.9, 1.5 * legible), Math.min(0.85, (screen.h - 64) / Math.max(1, all.h)));

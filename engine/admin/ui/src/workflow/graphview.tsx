@@ -86,14 +86,14 @@ interface Props {
   lineage: boolean;
 }
 
-/** Each screen has a camera of its own. If the focus was on a card of the last one, it goes to the next. */
+/** Each screen has a camera of its own. After a key has led to the next one, the card with the first node toFocus takes the focus. */
 function Screen({ part, ...props }: Props & { part: Part | undefined }): JSX.Element | null {
   const shown = useShown(props.whole, part);
-  const hadFocus = useRef(false);
-  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} canUnfold={!part?.cards} hadFocus={hadFocus} /> : null;
+  const toFocus = useRef(0);
+  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} canUnfold={!part?.cards} toFocus={toFocus} /> : null;
 }
 
-function Picture({ id, whole, shown, model, lineage, canUnfold, hadFocus }: Props & { shown: Shown; canUnfold: boolean; hadFocus: { current: boolean } }): JSX.Element {
+function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props & { shown: Shown; canUnfold: boolean; toFocus: { current: number } }): JSX.Element {
   const { scene, level } = shown;
   const { graph, looks } = scene;
   /** The card of the whole graph that a card shows. The engine knows only those. */
@@ -204,8 +204,11 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, hadFocus }: Prop
   };
   const focusedFold = (): Card | undefined => graph.cards[Number(document.activeElement?.closest<SVGElement>(".folded")?.dataset["group"])];
   useEffect(() => {
-    if (hadFocus.current) stage.current?.querySelector<SVGElement>('[data-group][tabindex="0"]')?.focus({ preventScroll: true });
-    hadFocus.current = false;
+    const card = graph.cards.find((c) => c.first === toFocus.current);
+    toFocus.current = 0;
+    if (!card) return;
+    plane.reveal(at[card.group]!);
+    focus(card.group);
   }, []);
   const shownCard = (n: number): boolean => !hidden.has(n);
   const mine = (): boolean => document.activeElement === document.body || document.activeElement === document.getElementById("main") || stage.current?.contains(document.activeElement) === true;
@@ -234,7 +237,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, hadFocus }: Prop
       const mini = document.activeElement?.closest<SVGElement>("[data-node]");
       if (mini && stage.current?.contains(mini)) return choose({ ...(selected ? { card: selected.first } : {}), node: Number(mini.dataset["node"]) });
       const fold = focusedFold();
-      hadFocus.current = fold !== undefined;
+      toFocus.current = fold?.first ?? 0;
       if (fold) return openFold(shown, fold);
       if (!selected || !mine()) return false;
       openOrClose(selected.group);
@@ -247,7 +250,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, hadFocus }: Prop
       else if (sel) choose(undefined, { up: null, down: null });
       else if (numbersIn("open").size > 0 && !lineage) setQuery({ open: null }, { replace: true });
       else if (shown.trail.length > 0) {
-        hadFocus.current = true;
+        toFocus.current = shown.trail.at(-1)!.first;
         closeFold(shown);
       } else if (param("only")) showAll();
       else return false;
