@@ -48,15 +48,19 @@ type replyRecord struct {
 	witnesses map[string]bool // who got it since the last accepted mail; at most witnessesNeeded
 	// general says that the reply has proved to be about the account, or that a mail which got it was accepted later.
 	general bool
-	// passed says that a mail which got the reply was accepted later. So it is a quota, whatever its code and words.
+	// passed says that a mail which got the reply was accepted later, or that the reply has stopped new mails in two
+	// spells. So it is a quota, whatever its code and words.
 	passed bool
-	spell  *spell // the latest
+	// stops counts the spells in which witnessesNeeded mails have got the reply for their first time.
+	stops int
+	spell *spell // the latest
 }
 
 // spell says who has got a reply between two accepted mails.
 type spell struct {
 	firstJob string
 	shared   bool // another job has got it too
+	newJobs  int  // that had not got it before
 }
 
 // refusalRecord is the last refusal of a job that was put off for it.
@@ -67,7 +71,7 @@ type refusalRecord struct {
 	spell *spell
 	// lonely counts the refusals in a row that no other mail has shared.
 	lonely int
-	// doubted is when the mail was first refused again although others had been accepted meanwhile.
+	// doubted is when the mail was last refused again although others had been accepted meanwhile.
 	doubted time.Time
 }
 
@@ -118,12 +122,12 @@ func (e *evidence) accepted(mail applicant, began time.Time, r addressPair) {
 	delete(e.refused, mail.job)
 }
 
-// hasPassed reports whether a mail that got a reply was accepted later.
-func (e *evidence) hasPassed(reply string) bool {
+// isGeneral reports whether a reply has proved to be about the account, or to pass.
+func (e *evidence) isGeneral(reply string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	record := e.replies[reply]
-	return record != nil && record.passed && time.Since(record.given) <= replyKeptFor
+	return record != nil && record.general && time.Since(record.given) <= replyKeptFor
 }
 
 // lastAccepted returns addresses that the server has taken. ok is false if it has taken none from this worker.
@@ -162,6 +166,9 @@ func (e *evidence) weigh(r refusal) ruling {
 	}
 	proved := len(reply.witnesses) == witnessesNeeded
 	reply.general = reply.general || proved
+	if before.at.IsZero() && !r.othersTaken {
+		reply.noteNewJob()
+	}
 	// A quota or a throttle lets some mails through, so those do not speak against it.
 	isLimit := reply.general && (r.accountSuspected || r.temporary)
 
@@ -172,11 +179,13 @@ func (e *evidence) weigh(r refusal) ruling {
 	case f.times == 1 && !disproved:
 		// Only a throttle by the second follows an accepted mail at once and ends soon, but that is worth a try.
 		mayBeThrottle := time.Since(e.acceptedAt) < pacePause && (r.accountSuspected || proved)
-		f.slowDown = r.temporary && r.accountSuspected || isLimit || reply.passed || mayBeThrottle
+		f.slowDown = r.temporary && (r.accountSuspected || isLimit) || reply.passed || mayBeThrottle
 		f.slowDown, f.holdAll = f.slowDown && !r.othersTaken, proved && !r.othersTaken
 	case isLimit:
 	case reply.passed: // A server may give a dead address the same reply as it gives for its quota.
 		f.charged = record.lonely >= lonelyPassed
+	case r.othersTaken:
+		f.charged = record.lonely >= lonelyUnproved
 	case disproved && (!reply.general || !e.beganByOrigin[r.origin].After(before.at)):
 		f.charged = true
 	case !record.doubted.IsZero(): // The same letter has gone to others, so a quota may have opened and closed again.
@@ -193,6 +202,15 @@ func (e *evidence) weigh(r refusal) ruling {
 	return f
 }
 
+// noteNewJob notes that a job has got the reply for the first time.
+func (reply *replyRecord) noteNewJob() {
+	reply.spell.newJobs++
+	if reply.spell.newJobs == witnessesNeeded {
+		reply.stops++
+		reply.passed = reply.passed || reply.general && reply.stops > 1
+	}
+}
+
 // followedBy returns the record for the job's next refusal. disproved says that a mail was accepted between the two.
 func (before *refusalRecord) followedBy(r refusal, now *spell, disproved bool) *refusalRecord {
 	next := &refusalRecord{reply: r.reply, at: time.Now(), times: before.times + 1, spell: now, lonely: before.lonely, doubted: before.doubted}
@@ -202,7 +220,7 @@ func (before *refusalRecord) followedBy(r refusal, now *spell, disproved bool) *
 	case disproved:
 		next.lonely = 0
 	}
-	if disproved && next.doubted.IsZero() {
+	if disproved {
 		next.doubted = next.at
 	}
 	return next

@@ -45,7 +45,7 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 	blamed = m.crossCheck(ctx, s, d, back, blamed)
 	r.accountSuspected, r.othersTaken = blamed == theAccount, blamed == theMail
 	// A quota may have opened between the refusal and the check.
-	if r.othersTaken && (r.temporary || !m.evidence.hasPassed(r.reply)) {
+	if r.othersTaken && (r.temporary || !m.evidence.isGeneral(r.reply)) {
 		return m.charge(ctx, d, err)
 	}
 	if !r.temporary && !r.accountSuspected && !d.trial {
@@ -111,6 +111,8 @@ func (m mailer) crossCheck(ctx context.Context, s *seat, d *handover, back *setb
 		return theAccount
 	case other.step == atRecipient && other.essence("") != back.essence(""): // the server tells recipients apart
 		return theMail
+	case other.step == atRecipient && d.known.proven && good.recipient != d.Rcpts[0]: // it has taken that recipient before
+		return theAccount
 	}
 	return blamed
 }
