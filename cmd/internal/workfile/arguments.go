@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
@@ -207,4 +208,12 @@ func (r *reader) object(n *yaml.Node, s scope, read func(*yaml.Node) json.RawMes
 		members = append(members, slices.Concat(placeholder.JSON(p.name), []byte(":"), read(p.value)))
 	}
 	return slices.Concat([]byte("{"), bytes.Join(members, []byte(",")), []byte("}"))
+}
+
+// warnOfMisspelledKind warns of a kind such as SMTP, whose jobs would wait for a worker of the user's own.
+func (r *reader) warnOfMisspelledKind(e *Entry, kind *yaml.Node) {
+	meant := strings.Trim(fold(norm.NFKC.String(e.Kind)), " .,;")
+	if meant != e.Kind && shapes[meant] != nil {
+		r.warn(kind, "%s would be a kind of your own, which the ready-made worker does not run; write kind: %s", e.Kind, meant)
+	}
 }

@@ -207,6 +207,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a kind of your own", e.Kind)
 	}
 	r.checkRunKind(e, at)
+	r.warnOfMisspelledKind(e, at["kind"])
 	if at["each"] != nil {
 		e.Each = r.each(at["each"])
 		r.stages(e.Each, at["stages"])

@@ -57,6 +57,9 @@ func TestWarnings(t *testing.T) {
 		jobs("a: {kind: k, after: []}"):                                                         "after is empty, so the job waits for nothing",
 		jobs("a: {kind: k, each: {file: p.csv, id: street, except: }}"):                         "except is empty, so nobody is left out",
 
+		jobs("a: {kind: SMTP}"):  "SMTP would be a kind of your own, which the ready-made worker does not run; write kind: smtp",
+		jobs("a: {kind: http.}"): "write kind: http",
+
 		jobs("s: {sleep: '09:00'}"):                                                    "sleep: 09:00 has passed today, so it means Sat 19 Dec 09:00",
 		jobs("s: {sleep: '1:30'}"):                                                     "1:30 is a time of day, and means Sat 19 Dec 01:30; for a duration, write 1h30m",
 		jobs("s: {sleep: 2025-12-24}"):                                                 "Wed 24 Dec 2025 00:00 has passed, so s does not wait",
