@@ -4,6 +4,14 @@
 SELECT (r.id)::uuid AS id, heddle_first_run(r.id)::uuid AS first_run, heddle_last_run(r.id)::uuid AS live_run
   FROM (SELECT unnest(@ids::uuid[]) AS id) r;
 
+-- name: CorrectChainCodes :many
+-- The codes of the chains that some stored runs are in, unless they are the ones that were guessed.
+SELECT c.ord, c.code
+  FROM (SELECT (r.ord)::int4 AS ord, r.guess,
+               heddle_chain_code(coalesce((SELECT f.origin FROM flows f WHERE f.workflow_id = r.id AND f.node = 1), r.id))::int8 AS code
+          FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@guesses::int8[]) AS guess) r OFFSET 0) c
+ WHERE c.code <> c.guess;
+
 -- name: PreviousRun :many
 -- The run that Again has continued with this one. It is next to it in the order of ids, unless several runs began in one
 -- millisecond, or it is the first run, whose id a client has chosen.

@@ -175,11 +175,14 @@ func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R,
 	}
 	var zero R
 	body, err := readResult[json.RawMessage](ctx, run, "")
-	if _, continued := flow.ContinuedBy(body); continued {
-		run, err = run.liveRun(ctx)
-		if err == nil {
-			return k.kind.ResultOf(ctx, run, "")
+	_, continued := flow.ContinuedBy(body)
+	mayBeDropped := errors.Is(err, ErrNotFound) && run.c != nil // the flow can outlive retention
+	if continued || mayBeDropped {
+		live, err := run.liveRun(ctx)
+		if err != nil {
+			return zero, err
 		}
+		return k.kind.ResultOf(ctx, live, "")
 	}
 	if err != nil {
 		return zero, err

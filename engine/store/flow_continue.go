@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
@@ -19,6 +20,28 @@ import (
 // A flow that was submitted alone can be followed by a next run, in the transaction that ends it. There are two causes:
 // its function has returned Again, or an unread message of PostOrStart asks for a start. A flow inside a larger graph
 // cannot get a new run, since other nodes refer to it. After Again, it continues in its place.
+
+// queueChainCodeReads sets chainCode of the items whose flows may continue as new runs. The code is nearly always in the id of the
+// run, or follows from it, so the transaction need not wait for the answer.
+func (f *flush) queueChainCodeReads(tx *pipelinedTx, plan *roundsPlan) {
+	var p db.CorrectChainCodesParams
+	for k := range plan.items {
+		item := &f.items[plan.items[k].index]
+		if item.Round == nil || item.Round.ContinueArgs == nil || dag.ID(item.Job.Node) != topLevelFlowNode {
+			continue
+		}
+		guess := flows.GuessChainCode(item.Job.Workflow)
+		plan.items[k].chainCode = guess
+		p.Ords = append(p.Ords, int32(k))
+		p.Ids = append(p.Ids, item.Job.Workflow)
+		p.Guesses = append(p.Guesses, int64(guess))
+	}
+	if len(p.Ords) > 0 {
+		queueQuery(tx, db.CorrectChainCodesQuery, p.Ords, p.Ids, p.Guesses).expect(noRows).forEach(func(row db.CorrectChainCodesView) {
+			plan.items[row.Ord()].chainCode = flows.ChainCode(row.Code())
+		})
+	}
+}
 
 // planNextRun starts the run that follows a flow which was submitted alone, if there is a cause for one.
 func (p *roundPlanner) planNextRun(action flow.Action) error {
@@ -37,8 +60,8 @@ func (p *roundPlanner) continueAsNewRun() error {
 	if err != nil {
 		return err
 	}
-	next, err := p.rounds.nextRuns.add(p.flush.now, p.graph, &nextRun{args: p.item.Round.ContinueArgs, settings: settings})
-	if err != nil {
+	next := p.found.chainCode.NextRunID(p.graph.id, p.flush.now)
+	if err := p.rounds.nextRuns.add(p.flush.now, p.graph, &nextRun{id: next, args: p.item.Round.ContinueArgs, settings: settings}); err != nil {
 		return err
 	}
 	p.item.Result = flow.Continued(next.String())
@@ -47,7 +70,12 @@ func (p *roundPlanner) continueAsNewRun() error {
 
 // startRunForMessage plans the run that an unread message asks for, with the settings that its sender has chosen.
 func (p *roundPlanner) startRunForMessage(start *startRequest) error {
+	id, err := newRunID(p.flush.now)
+	if err != nil {
+		return err
+	}
 	run := nextRun{
+		id:                id,
 		args:              start.args,
 		settings:          p.currentSettings(),
 		startingMessage:   start.message,
@@ -56,8 +84,7 @@ func (p *roundPlanner) startRunForMessage(start *startRequest) error {
 	if start.senderSettings != nil {
 		run.settings = *start.senderSettings
 	}
-	_, err := p.rounds.nextRuns.add(p.flush.now, p.graph, &run)
-	return err
+	return p.rounds.nextRuns.add(p.flush.now, p.graph, &run)
 }
 
 // continueInPlace lets a flow inside a larger graph forget its calls, and begin a new lap with the arguments of Again.
@@ -85,6 +112,7 @@ func (p *roundPlanner) continueInPlace() error {
 
 // nextRun describes a run that follows another.
 type nextRun struct {
+	id       uid.Workflow
 	args     []byte
 	settings flowSettings
 	// startingMessage is the number of the unread message that starts it. It is 0 if Again starts it.
@@ -103,17 +131,14 @@ type nextRuns struct {
 	startingMessages db.SpendStartsParams // each of them starts only one run
 }
 
-// add plans a run that follows the flow of g, and returns the id of that run. now is the time of the database.
-func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, error) {
-	next, err := newRunID(now)
-	if err != nil {
-		return uid.Workflow{}, err
-	}
+// add plans a run that follows the flow of g. now is the time of the database.
+func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) error {
+	next := run.id
 	byAgain := run.startingMessage == 0
 	settings := &run.settings
 	opts, err := g.nextRunOptions(next, settings.opts, byAgain)
 	if err != nil {
-		return uid.Workflow{}, fmt.Errorf("encode the options of the next run: %w", err)
+		return fmt.Errorf("encode the options of the next run: %w", err)
 	}
 	flags := tables.FlagFlow | (g.rows[topLevelFlowNode].flags & tables.FlagUnique)
 	args := run.args
@@ -151,7 +176,7 @@ func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) (uid.Workflow, err
 	p.RunAts = append(p.RunAts, create.TimestampOfMicros(runAt))
 	p.ExpiresAts = append(p.ExpiresAts, create.TimestampOfMicros(expiresAt))
 	p.DeadlineAts = append(p.DeadlineAts, create.TimestampOfMicros(deadlineAt))
-	return next, nil
+	return nil
 }
 
 // newRunID returns a random id that has the time now. The engine's own clock might be in a day that has no partitions.

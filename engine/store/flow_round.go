@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -28,6 +29,8 @@ type flowItem struct {
 	receivesDroppedMail bool
 	// start is nil unless an unread message asks for a new run.
 	start *startRequest
+	// chainCode is set if the flow was submitted alone, and has returned Again.
+	chainCode flows.ChainCode
 
 	// conflicts are the stored calls against which the calls of the round are checked.
 	conflicts conflictingCalls
@@ -86,21 +89,22 @@ type roundsPlan struct {
 
 // queueRoundReads queues the reads of the flows, of the batches around them, and of their calls and mailboxes.
 func (f *flush) queueRoundReads(tx *pipelinedTx, graphs *graphSet, plan *roundsPlan) {
-	var flows, batches jobList
+	var flowJobs, batches jobList
 	for k := range plan.items {
 		item := &f.items[plan.items[k].index]
-		flows.add(item.Job.Workflow, dag.ID(item.Job.Node))
+		flowJobs.add(item.Job.Workflow, dag.ID(item.Job.Node))
 		if item.Batch > 0 {
 			batches.add(item.Job.Workflow, dag.ID(item.Batch))
 		}
 	}
-	graphs.queueFlowReads(tx, flows)
+	graphs.queueFlowReads(tx, flowJobs)
 	f.queueCallKeyReads(tx, graphs, plan)
 	f.queueConflictReads(tx, plan)
 	f.queueCallsToStandAt(tx, plan)
 	graphs.queueBatchReads(tx, batches)
 	f.queueMailReads(tx, plan)
 	f.queueDeliveryReads(tx, plan)
+	f.queueChainCodeReads(tx, plan)
 }
 
 // queueMailReads queues the reads that set hasAwaitedMail, receivesDroppedMail and start of the items.

@@ -29,6 +29,7 @@ var views = []view{
 	{name: "CallsToStandAt"},
 	{name: "Cascades"},
 	{name: "CloseMarks"},
+	{name: "CorrectChainCodes"},
 	{name: "DroppedMessages"},
 	{name: "EarlierGraphs"},
 	{name: "FindAddressees"},

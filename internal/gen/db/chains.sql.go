@@ -84,6 +84,46 @@ func (q *Queries) ContinuedAmong(ctx context.Context, ids []uid.Workflow) ([]uid
 	return items, nil
 }
 
+const correctChainCodes = `-- name: CorrectChainCodes :many
+SELECT c.ord, c.code
+  FROM (SELECT (r.ord)::int4 AS ord, r.guess,
+               heddle_chain_code(coalesce((SELECT f.origin FROM flows f WHERE f.workflow_id = r.id AND f.node = 1), r.id))::int8 AS code
+          FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int8[]) AS guess) r OFFSET 0) c
+ WHERE c.code <> c.guess
+`
+
+type CorrectChainCodesParams struct {
+	Ords    []int32
+	Ids     []uid.Workflow
+	Guesses []int64
+}
+
+type CorrectChainCodesRow struct {
+	Ord  int32
+	Code int64
+}
+
+// The codes of the chains that some stored runs are in, unless they are the ones that were guessed.
+func (q *Queries) CorrectChainCodes(ctx context.Context, arg CorrectChainCodesParams) ([]CorrectChainCodesRow, error) {
+	rows, err := q.db.Query(ctx, correctChainCodes, arg.Ords, arg.Ids, arg.Guesses)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CorrectChainCodesRow
+	for rows.Next() {
+		var i CorrectChainCodesRow
+		if err := rows.Scan(&i.Ord, &i.Code); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const countOpenLoneFlows = `-- name: CountOpenLoneFlows :one
 SELECT count(*) FROM (SELECT FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT $1) x
 `

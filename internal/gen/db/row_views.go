@@ -455,6 +455,16 @@ func (v CloseMarksView) WorkflowIDIsNull() bool   { return v.raw[0] == nil }
 func (v CloseMarksView) Node() int32              { return v.raw.int4(1) }
 func (v CloseMarksView) NodeIsNull() bool         { return v.raw[1] == nil }
 
+// CorrectChainCodesView is a row of the queries below it.
+type CorrectChainCodesView struct{ raw rawRow }
+
+const CorrectChainCodesQuery Query[CorrectChainCodesView] = correctChainCodes
+
+func (v CorrectChainCodesView) Ord() int32       { return v.raw.int4(0) }
+func (v CorrectChainCodesView) OrdIsNull() bool  { return v.raw[0] == nil }
+func (v CorrectChainCodesView) Code() int64      { return v.raw.int8(1) }
+func (v CorrectChainCodesView) CodeIsNull() bool { return v.raw[1] == nil }
+
 // DroppedMessagesView is a row of the queries below it.
 type DroppedMessagesView struct{ raw rawRow }
 

@@ -5,6 +5,7 @@ import {
   AlreadyExistsError, type ClientMiddleware, createClient, errorType, flow, job, newRunId, NoResultError, noRetry, NotFoundError,
   OutcomeError, RefusedError, RejectedError, signal, type SubmitManyError, TimeoutError,
 } from "../src/index.js";
+import { WorkflowService } from "../src/gen/heddle/v1/workflow_pb.js";
 import { sharedEngine, uniqueName } from "./support/engine.js";
 import { startWorker } from "./support/worker.js";
 
@@ -120,6 +121,8 @@ test("messages, replies and published state follow a flow that begins anew", asy
   }
   assert.deepEqual([states, await run.result(), await Sum.resultOf(run), await run.published()], [[3, 103], 103, 103, 103]);
   await assert.rejects(Add.post(run, 1), RefusedError);
+  await client.connection.ask("delete", WorkflowService.method.delete, { workflowId: run.id }, {}); // The first run goes, as by retention.
+  assert.equal(await Sum.resultOf(run), 103);
 });
 
 test("middleware sees each submission and message once, the first one outermost", async (t) => {

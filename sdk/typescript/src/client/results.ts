@@ -45,19 +45,32 @@ export function sourceOfRun(run: Run, options: CallOptions | undefined): ResultS
 
 /** Returns the plain payload of the result of one job that has succeeded. For a flow that has begun anew, it is that of the last run. */
 export async function readOneResult(source: ResultSource, path: string): Promise<Uint8Array> {
-  const { client, runId, signal } = source;
-  const result = await findResult(source, path);
+  let result: Result | undefined;
+  try {
+    result = await findResult(source, path);
+  } catch (error) {
+    // A flow can outlive the retention of the run that names it.
+    const live = path === "" && error instanceof NotFoundError && (await sourceOfLaterRun(source));
+    if (live) return readOneResult(live, path);
+    throw error;
+  }
   if (!result?.outcome) throw new NoResultError(`result of "${path}": it has not ended`);
   if (result.outcome !== OutcomeProto.SUCCEEDED) {
     const end = `the job ended as ${outcomeOf(result.outcome)}${result.error && `: ${result.error}`}`;
     throw new NoResultError(`result of "${path}": ${end}`, { codes: result.errorCodes });
   }
   if (path === "" && startsWith(result.result, '{"heddle_continued_by":')) {
-    const request = { workflowId: runId, timeout: durationProto(0.001) };
-    const { continuedBy } = await client.connection.ask("result", WorkflowService.method.wait, request, { signal });
-    if (continuedBy) return readOneResult({ client, runId: continuedBy, node: 0, signal }, path);
+    const live = await sourceOfLaterRun(source);
+    if (live) return readOneResult(live, path);
   }
-  return client.codecs.decode(result.result);
+  return source.client.codecs.decode(result.result);
+}
+
+/** Returns the source for the live run of a flow, if that is another run than the source's. */
+async function sourceOfLaterRun({ client, runId, signal }: ResultSource): Promise<ResultSource | undefined> {
+  const request = { workflowId: runId, timeout: durationProto(0.001) };
+  const { continuedBy } = await client.connection.ask("result", WorkflowService.method.wait, request, { signal });
+  return continuedBy ? { client, runId: continuedBy, node: 0, signal } : undefined;
 }
 
 async function findResult(source: ResultSource, path: string): Promise<Result | undefined> {
