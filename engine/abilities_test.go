@@ -70,3 +70,15 @@ func ringWithMemberBelow(t *testing.T, level uint64) *ring {
 	r.known("a", "b", "c")
 	return r
 }
+
+// An engine of an earlier release would end such an operation as if it were done.
+func TestOperationsOnTaggedWorkflowsWithAnOldMember(t *testing.T) {
+	rounds.Long(t)
+	t.Parallel()
+	r := ringWithMemberBelow(t, fsm.AbilitiesOperations)
+	start := `{"id": "` + enginetest.NewID() + `", "action": "ACTION_DELETE", "selection": {"filter": {"tag": "customer-42"}, "taggedWorkflows": true}}`
+	answer := fmt.Sprint(say(t, "http://"+r.engines["a"].Addr(), "OperationService/Start", start))
+	if !strings.Contains(answer, "engine b (version 0.9) does not support operations under a scope, or on workflows by their tag") {
+		t.Error(answer)
+	}
+}

@@ -132,7 +132,7 @@ func TestOldEngineLeadsAfterGoingBack(t *testing.T) {
 
 // Only taking a migration back lowers the level in use, so a level without one would leave no way back.
 func TestEachLevelHasAMigration(t *testing.T) {
-	firstMigration := map[uint64]int{2: 25, 3: 29, 4: 34, 5: 37, 6: 41, 7: 44, 8: 45, 9: 49}
+	firstMigration := map[uint64]int{2: 25, 3: 29, 4: 34, 5: 37, 6: 41, 7: 44, 8: 45, 9: 49, 10: 50}
 	all, err := schema.Migrations()
 	if err != nil {
 		t.Fatal(err)

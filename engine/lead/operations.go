@@ -67,6 +67,12 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	// An earlier release would end these without having done them.
+	if access.From(ctx).Scope.String() != "" || req.GetSelection().GetTaggedWorkflows() {
+		if err := o.leader.requireLevel(ctx, fsm.AbilitiesOperations, "operations under a scope, or on workflows by their tag"); err != nil {
+			return nil, err
+		}
+	}
 	if err := o.leader.requireFeaturesOfFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}

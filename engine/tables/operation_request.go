@@ -9,7 +9,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// A leader of an earlier release knows no scopes of operations. It would either ignore the scope, or fail on it at every try.
+// An earlier release may lead again after going back, and knows no scopes of operations. It would either ignore the scope, or fail on it at every try.
 // So the column request shows it a selection without jobs, and it ends the operation. The real selection, with the scope in
 // its filter, is in a field that no message declares.
 const scopedSelectionField = protowire.MaxValidNumber

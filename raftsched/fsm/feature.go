@@ -31,7 +31,8 @@ const (
 	// keys that a failure frees. 2: flows. 3: tags of workflows, and the index of tags. 4: the notes of flows.
 	// 5: mailboxes that belong to a chain, and operations by where flows stand. 6: jobs that are left out.
 	// 7: the owners of runs. 8: runs that follow each other, and flows that work together. 9: stored defaults of kinds.
-	AbilitiesNow   = AbilitiesLanguages
+	// 10: operations under a scope, and on workflows by their tag.
+	AbilitiesNow   = AbilitiesOperations
 	AbilitiesFlows = 2
 	AbilitiesTags  = 3
 	// AbilitiesJSON reads what the function heddle_submit of the schema has written.
@@ -50,6 +51,8 @@ const (
 	AbilitiesTogether = 8
 	// AbilitiesLanguages keeps the rules that programs in other languages rely on, such as the stored defaults of kinds.
 	AbilitiesLanguages = 9
+	// AbilitiesOperations finishes an operation that has a scope, or that takes workflows by their tag.
+	AbilitiesOperations = 10
 )
 
 // Features this build understands, each up to a level. What changes the meaning
