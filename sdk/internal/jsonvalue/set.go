@@ -5,7 +5,7 @@ import (
 	"reflect"
 )
 
-// maxSetDepth ends the search in a value with a cycle, which its own MarshalJSON may have hidden from encoding/json.
+// maxSetDepth ends the search in a value with a cycle through a field that encoding/json leaves out.
 const maxSetDepth = 32
 
 // FindSet returns the path of a set with members in the arguments of a job, such as "args.Items" for a map[string]struct{}, or ""
@@ -35,8 +35,9 @@ func isEncoded(field reflect.StructField) bool {
 
 func isSetMember(t reflect.Type) bool { return t.Kind() == reflect.Struct && t.NumField() == 0 }
 
+// findSet does not look into a value that encodes itself, since its method may hold a lock or hide a cycle.
 func findSet(v reflect.Value, depth int) (fields string, found bool) {
-	if depth == maxSetDepth {
+	if depth == maxSetDepth || !v.IsValid() || encodesItself(v.Type(), v.CanAddr()) {
 		return "", false
 	}
 	switch v.Kind() {
@@ -56,6 +57,9 @@ func findSet(v reflect.Value, depth int) (fields string, found bool) {
 		if v.Kind() == reflect.Map && isSetMember(v.Type().Elem()) {
 			return "", v.Len() > 0
 		}
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			break
+		}
 		for _, item := range v.Seq2() {
 			if fields, found := findSet(item, depth+1); found {
 				return "[]" + fields, true
@@ -66,7 +70,7 @@ func findSet(v reflect.Value, depth int) (fields string, found bool) {
 }
 
 func findSetInType(t reflect.Type, seen map[reflect.Type]bool) (fields string, found bool) {
-	if seen[t] {
+	if seen[t] || encodesItself(t, true) {
 		return "", false
 	}
 	seen[t] = true
