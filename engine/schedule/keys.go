@@ -89,12 +89,15 @@ func (k *Keeper) KeysOfTimes(ctx context.Context, now time.Time, filter *heddlev
 	return page, nil
 }
 
-// timesWithoutRun returns the first times of a schedule that are waiting, or that lie between since and now and have
+// timesWithoutRun returns the first times of a schedule that are waiting, or that were due between since and now and have
 // no run. It leaves out those before from. A schedule that cannot be read starts nothing, and so has none.
 func (k *Keeper) timesWithoutRun(ctx context.Context, schedule *lockedSchedule, since, from, now time.Time, limit int) ([]time.Time, *recur.Rules, error) {
 	rules, fault := schedule.parseRules()
 	if fault != nil {
 		return nil, nil, nil
+	}
+	if at := rules.FirstDueFrom(since); !at.IsZero() && at.Before(since) {
+		since = at
 	}
 	first := slices.MaxFunc([]time.Time{since, from, schedule.created}, time.Time.Compare)
 	decided, err := k.queries.FatesOfTimes(ctx, db.FatesOfTimesParams{Schedule: schedule.id, First: tables.TimeParam(first), Last: tables.TimeParam(now)})

@@ -9,6 +9,8 @@ import "time"
 type Progress struct {
 	// Ran is the newest time that has started or joined a run.
 	Ran time.Time
+	// RanByTrigger is true if Ran is the instant of a trigger, and no time of the schedule.
+	RanByTrigger bool
 	// Waiting is the newest time that waits, and Lost the newest that was skipped, missed or failed. Both ignore times
 	// that are later than the one asked about.
 	Waiting, Lost time.Time
@@ -42,7 +44,7 @@ func (r *Rules) PeriodAt(at time.Time, p Progress) (period Period, latest time.T
 
 // isOnlyOfNewExpression reports whether a time has no run only because the schedule had another expression then.
 func (r *Rules) isOnlyOfNewExpression(latest time.Time, p Progress) bool {
-	ranOnOldTime := !r.Next(p.Ran.Add(-time.Second)).Equal(p.Ran)
+	ranOnOldTime := !p.RanByTrigger && !r.Next(p.Ran.Add(-time.Second)).Equal(p.Ran)
 	isFirstSince := r.Next(p.Ran).Equal(latest)
 	return ranOnOldTime && isFirstSince && !latest.After(p.ChangedAt) && !p.Lost.After(p.Ran) && !p.IsPaused
 }

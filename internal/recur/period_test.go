@@ -27,4 +27,8 @@ func TestPeriodOfATimeWithoutFate(t *testing.T) {
 			t.Errorf("%s: the period is %d, want %d", name, got, c.want)
 		}
 	}
+	triggered := Progress{Ran: hour(-12), RanByTrigger: true, ChangedAt: hour(4), DecidedTo: hour(5)}
+	if got, _ := rules.PeriodAt(hour(6), triggered); got != PeriodLost {
+		t.Errorf("a trigger, and a change of the work in a pause: the period is %d, want %d", got, PeriodLost)
+	}
 }

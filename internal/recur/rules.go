@@ -225,6 +225,15 @@ func (r *Rules) Due(at time.Time) time.Time {
 	return at.Add(time.Duration(h.Sum64() % uint64(most)).Truncate(time.Millisecond))
 }
 
+// FirstDueFrom is the first time that starts at an instant or later. With jitter, that time may lie before the instant.
+func (r *Rules) FirstDueFrom(instant time.Time) time.Time {
+	justBefore := instant.Add(-time.Nanosecond)
+	if at := r.Last(instant.Add(-r.jitter-time.Second), justBefore); r.Due(at).After(justBefore) {
+		return at
+	}
+	return r.Next(justBefore)
+}
+
 // lastDue is the newest time after an instant that is due by now.
 func (r *Rules) lastDue(after, now time.Time) time.Time {
 	at := r.Last(after, now)

@@ -16,13 +16,13 @@ import (
 // wait needs the run for its own period, which need not be the newest one with the key, and may not exist.
 func followPeriods(ctx context.Context, q *db.Queries, waits []Wait, withResults bool) error {
 	var params db.ProgressOfTargetSchedulesParams
-	var asked []*Wait
+	var asked []int // indexes in waits
 	for i := range waits {
 		if w := &waits[i]; w.hasUnresolvedKey() && w.hasStoredTarget() && w.Other.Live != w.WorkflowID {
 			params.Ids = append(params.Ids, w.WorkflowID)
 			params.Targets = append(params.Targets, w.Other.Live)
 			params.UniqueKeys = append(params.UniqueKeys, w.UniqueKey)
-			asked = append(asked, w)
+			asked = append(asked, i)
 		}
 	}
 	if len(asked) == 0 {
@@ -32,13 +32,19 @@ func followPeriods(ctx context.Context, q *db.Queries, waits []Wait, withResults
 	if err != nil {
 		return fmt.Errorf("read the periods of %d runs that others wait for: %w", len(asked), err)
 	}
+	denied, err := findDenied(ctx, q, waits)
+	if err != nil {
+		return err
+	}
 	var redirected []*Wait
 	var addresses []address
 	for i := range rows {
 		row := &rows[i]
-		w := asked[row.Ord-1]
+		index := asked[row.Ord-1]
+		w := &waits[index]
 		period, latest := periodOf(row)
 		switch {
+		case denied[index] != nil: // Decide refuses the wait, which must learn nothing of that schedule.
 		case period == recur.PeriodPending:
 			w.Other = &State{Phase: Missing, HasEarlierRun: true, IsScheduled: !row.IsPaused}
 		case period == recur.PeriodLost:
@@ -69,7 +75,7 @@ func periodOf(row *db.ProgressOfTargetSchedulesRow) (period recur.Period, latest
 		return recur.PeriodRan, time.Time{}
 	}
 	return rules.PeriodAt(row.OwnTime.Time, recur.Progress{
-		Ran: row.RanTime.Time, Waiting: row.WaitingTime.Time, Lost: row.LostTime.Time,
+		Ran: row.RanTime.Time, RanByTrigger: row.RanByTrigger, Waiting: row.WaitingTime.Time, Lost: row.LostTime.Time,
 		DecidedTo: row.DecidedTo.Time, ChangedAt: row.ChangedAt.Time, IsPaused: row.IsPaused,
 	})
 }

@@ -197,7 +197,7 @@ func (q *Queries) OpenRunWaits(ctx context.Context, arg OpenRunWaitsParams) ([]O
 
 const progressOfTargetSchedules = `-- name: ProgressOfTargetSchedules :many
 SELECT r.ord::int4 AS ord, own.fire_at AS own_time, s.spec, s.created_at, s.changed_at, s.decided_to, (s.paused_at IS NOT NULL)::bool AS is_paused,
-       ran.fire_at AS ran_time, heddle_last_run(ran.run)::uuid AS ran_run,
+       ran.fire_at AS ran_time, (ran.times = 0)::bool AS ran_by_trigger, heddle_last_run(ran.run)::uuid AS ran_run,
        (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 2 AND f.fire_at <= own.fire_at)::timestamptz AS waiting_time,
        (SELECT max(least(f.fire_at, own.fire_at)) FROM schedule_fires f
          WHERE f.schedule = s.id AND f.fate IN (3, 5, 6) AND f.fire_at > ran.fire_at AND coalesce(f.since, f.fire_at) <= own.fire_at)::timestamptz AS lost_time
@@ -205,7 +205,7 @@ SELECT r.ord::int4 AS ord, own.fire_at AS own_time, s.spec, s.created_at, s.chan
  CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
  CROSS JOIN LATERAL (SELECT f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
   JOIN schedules s ON s.id = other.schedule
- CROSS JOIN LATERAL (SELECT f.fire_at, f.run FROM schedule_fires f
+ CROSS JOIN LATERAL (SELECT f.fire_at, f.times, f.run FROM schedule_fires f
                       WHERE f.schedule = s.id AND f.fate IN (1, 4)
                         AND (f.run = r.target OR EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
                                                             AND d.key = r.unique_key COLLATE "C" OFFSET 0))
@@ -219,17 +219,18 @@ type ProgressOfTargetSchedulesParams struct {
 }
 
 type ProgressOfTargetSchedulesRow struct {
-	Ord         int32
-	OwnTime     pgtype.Timestamptz
-	Spec        []byte
-	CreatedAt   pgtype.Timestamptz
-	ChangedAt   pgtype.Timestamptz
-	DecidedTo   pgtype.Timestamptz
-	IsPaused    bool
-	RanTime     pgtype.Timestamptz
-	RanRun      uid.Workflow
-	WaitingTime pgtype.Timestamptz
-	LostTime    pgtype.Timestamptz
+	Ord          int32
+	OwnTime      pgtype.Timestamptz
+	Spec         []byte
+	CreatedAt    pgtype.Timestamptz
+	ChangedAt    pgtype.Timestamptz
+	DecidedTo    pgtype.Timestamptz
+	IsPaused     bool
+	RanTime      pgtype.Timestamptz
+	RanByTrigger bool
+	RanRun       uid.Workflow
+	WaitingTime  pgtype.Timestamptz
+	LostTime     pgtype.Timestamptz
 }
 
 // Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
@@ -252,6 +253,7 @@ func (q *Queries) ProgressOfTargetSchedules(ctx context.Context, arg ProgressOfT
 			&i.DecidedTo,
 			&i.IsPaused,
 			&i.RanTime,
+			&i.RanByTrigger,
 			&i.RanRun,
 			&i.WaitingTime,
 			&i.LostTime,

@@ -233,3 +233,19 @@ func TestKeysOfManyTimes(t *testing.T) {
 		t.Errorf("%d jobs are listed with %d keys, want %d", len(listed), len(keys), want)
 	}
 }
+
+// A time that has passed at the backup, but whose jitter has not, has no run in the backup.
+func TestKeysOfATimeInItsJitter(t *testing.T) {
+	t.Parallel()
+	var dsn string
+	p := openWith(t, func(c *engine.Config) { dsn = c.Postgres })
+	billing, jobsPerTime := timedWorkflow()
+	schedule := heddle.Schedule{Name: "billing", Cron: "0 0 1 1 *", Jitter: time.Hour, Work: billing}
+	p.ok(p.c.PutSchedule(p.ctx, schedule))
+	p.ok(p.c.PauseSchedule(p.ctx, schedule.Name))
+	must(connectTo(t, dsn).Exec(p.ctx, `UPDATE heddle.schedules SET created_at = '2024-06-01'`))
+	newYear := time.Date(2025, time.January, 1, 0, 0, 0, 0, time.UTC)
+	inJitter := p.keysOpenAt(newYear.Add(time.Second))
+	afterJitter := p.keysOpenAt(newYear.Add(time.Hour))
+	shownAs(t, "the time is listed", len(inJitter)-len(afterJitter) == jobsPerTime, "true")
+}
