@@ -178,6 +178,34 @@ func (m *team) cancelsTaggedWorkflowsInScope(other *team) {
 	unlimited.lacks(unlimited.call("WorkflowService/Cancel", `{"workflowId": %q}`, shared), `"code"`)
 }
 
+// A wait is in no queue, but a team that could not see it would leave the job behind it undone.
+func (m *team) repairsOwnWaits(other *team) {
+	continueFailure := func(of *team) (failed, continuation string) {
+		defer of.isDown.Store(of.isDown.Swap(true))
+		imports := heddle.NewKind[int, int](of.team+"-import", heddle.JobOptions{Queue: of.team, Retry: &heddle.Retry{Attempts: 1}})
+		first, err := of.client.Submit(m.t.Context(), imports.Job(0))
+		noError(m.t, err)
+		failed = first.ID()
+		job := heddle.NewKind[int, int]("thank").Job(0, heddle.JobOptions{Queue: of.team + "-idle"})
+		run, err := of.client.SubmitAfter(m.t.Context(), job, failed)
+		noError(m.t, err)
+		of.sees("JobService/Get", fmt.Sprintf(`{"id": "%s/2"}`, run.ID()), "FAILED") // the wait
+		return failed, run.ID()
+	}
+	failed, own := continueFailure(m)
+	_, foreign := continueFailure(other)
+	for method, request := range map[string]string{
+		"JobService/List":       `{"filter": {"kind": "heddle.ended"}}`,
+		"StatsService/Failures": `{}`,
+	} {
+		m.lacks(m.gets(own, method, "%s", request), foreign)
+	}
+	m.lacks(m.call("WorkflowService/Retry", `{"workflowId": %q}`, failed), `"code"`)
+	m.awaitOperation(m.startOperation(`"action": "ACTION_RETRY", "selection": {"filter": {"kind": "heddle.ended"}}`), `"total":"1"`, `"changed":"1"`)
+	other.gets("FAILED", "JobService/Get", `{"id": "%s/2"}`, foreign)
+	m.sees("JobService/Get", fmt.Sprintf(`{"id": "%s/1"}`, own), "AVAILABLE")
+}
+
 func (m *team) operatesByNoPattern() {
 	for _, h := range []holder{m.holder, m.as("legacy")} {
 		for _, filter := range []string{`"queue": "*"`, `"queue": "` + m.team + `*"`, `"uses": "queue/*"`} {

@@ -277,6 +277,7 @@ func TestATeamGetsThroughADay(t *testing.T) {
 	shop.operatesByIDsInScope(rival, dsn)
 	shop.cancelsTaggedWorkflowsInScope(rival)
 	shop.operatesByNoPattern()
+	shop.repairsOwnWaits(rival)
 
 	// A run with jobs of both teams is neither's to change.
 	both := holder{t, url, "both"}

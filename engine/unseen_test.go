@@ -155,7 +155,13 @@ var unseenScenes = map[string]func(s *unseenScene){
 		if outcome, err := lone.Wait(s.t.Context()); outcome != heddle.Failed {
 			s.t.Errorf("after it was given up, the job has ended as %v: %v", outcome, err)
 		}
-		_, err := lone.Retry(s.t.Context(), heddle.RetryOptions{})
+		s.ok(s.client.PutSchedule(s.t.Context(), heddle.Schedule{Name: s.name, Cron: inHalfADay, Work: s.job.Job("down")}))
+		night, err := s.client.TriggerSchedule(s.t.Context(), s.name)
+		s.ok(err)
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS, s.name)
+		s.ok(night.GiveUp(s.t.Context(), ""))
+		s.showsNothing(s.name)
+		_, err = lone.Retry(s.t.Context(), heddle.RetryOptions{})
 		s.ok(err)
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, s.name)
 	},

@@ -174,6 +174,9 @@ func (graphs *graphSet) decideDroppingRefused(ctx context.Context, tx *pipelined
 	}
 }
 
+// errCoveredByEarlierEvent replaces a refusal that only the operation's own work has caused, as for the call of a flow that it has retried.
+var errCoveredByEarlierEvent = model.Explain(model.ErrRefused, "it goes along with another job of its run, such as its flow")
+
 // dropFirstRefusedEvent removes the first event of a graph that the rules refuse, and returns its job with the reason.
 // It finds the event by a binary search for the shortest prefix of the events that is refused.
 // refusal is the error with which the rules have refused all the events together.
@@ -192,6 +195,15 @@ func dropFirstRefusedEvent(ctx context.Context, tx *pipelinedTx, g *graph, casca
 		refusal = cmp.Or(refused[g.id], refusal)
 		return len(refused) > 0
 	})
+	if first > 0 && decideErr == nil {
+		g.events = events[first : first+1]
+		g.decided = false
+		var refused map[uid.Workflow]error
+		refused, decideErr = onlyGraph.decide(ctx, tx, leasesOf)
+		if len(refused) == 0 {
+			refusal = errCoveredByEarlierEvent
+		}
+	}
 	g.events = slices.Delete(slices.Clone(events), first, first+1)
 	g.decision = dag.Decision{}
 	g.decided = false

@@ -43,7 +43,7 @@ func (v *Views) Failures(ctx context.Context, req *heddlev1.StatsServiceFailures
 	if err != nil {
 		return nil, err
 	}
-	f := jobFilter{anyRoute: true, top: paging.LastKey}
+	f := jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey}
 	if err := f.narrowToRoutes(ctx, v, routeNames{queue: req.GetQueue(), kind: req.GetKind()}); err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ type failures struct {
 // both in one snapshot, each with a budget of its own.
 func (v *Views) readFailures(ctx context.Context, f *jobFilter) (*failures, error) {
 	found := &failures{}
-	return found, v.inSnapshot(ctx, func(q *db.Queries) error {
+	err := v.inSnapshot(ctx, func(q *db.Queries) error {
 		if err := found.addFailed(ctx, q, f); err != nil {
 			return err
 		}
@@ -117,6 +117,11 @@ func (v *Views) readFailures(ctx context.Context, f *jobFilter) (*failures, erro
 		}
 		return found.addRetrying(ctx, q, f)
 	})
+	if err != nil {
+		return nil, err
+	}
+	found.all, err = withoutForeignWaits(ctx, v, found.all, func(f *failure) (uid.Workflow, int32) { return f.job.Workflow, f.route })
+	return found, err
 }
 
 func (fs *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) error {
@@ -218,7 +223,7 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 		if err != nil {
 			return nil, err
 		}
-		if !scopeOf(ctx).HasQueue(route.Queue) {
+		if !isWaitRoute(f.route) && !scopeOf(ctx).HasQueue(route.Queue) {
 			continue
 		}
 		key := causeKey{kind: route.Kind, error: tables.ErrorGroup(f.error)}

@@ -31,6 +31,8 @@ type jobFilter struct {
 	routes   []int32
 	// queuePattern is the condition on the queue, if its * stands for any text.
 	queuePattern string
+	// takesWaitsInScope lets waits match for a caller with a scope. Whoever sets it must pass the rows through withoutForeignWaits.
+	takesWaitsInScope bool
 
 	workflow  *uid.Workflow // nil if jobs of any workflow match
 	node      int32         // the node of the one job that is asked for, or 0
@@ -81,25 +83,26 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 		return nil, err
 	}
 	f := &jobFilter{
-		deadline:       time.Now().Add(paging.Budget),
-		states:         tables.NewStateSet(req.GetStates()).And(tables.NewStateSet(asked.GetStates())),
-		anyRoute:       true,
-		batch:          anyBatch,
-		name:           asked.GetName(),
-		tag:            asked.GetTag(),
-		uniqueKey:      asked.GetUnique(),
-		errorWords:     strings.Fields(strings.ToLower(asked.GetError())),
-		errorGroup:     asked.GetErrorGroup(),
-		errorPatterns:  []string{},
-		laneFilter:     newLaneFilter(asked),
-		argsFilter:     newArgsFilter(asked.GetArgs()),
-		troubleFilter:  newTroubleFilter(asked),
-		standingFilter: newStandingFilter(asked),
-		top:            paging.LastKey,
-		endedFrom:      timeOrNil(asked.GetEndedFrom()),
-		endedTo:        timeOrNil(asked.GetEndedTo()),
-		openAt:         timeOrNil(asked.GetOpenAt()),
-		cutOff:         asked.GetCutOff(),
+		deadline:          time.Now().Add(paging.Budget),
+		states:            tables.NewStateSet(req.GetStates()).And(tables.NewStateSet(asked.GetStates())),
+		anyRoute:          true,
+		takesWaitsInScope: true,
+		batch:             anyBatch,
+		name:              asked.GetName(),
+		tag:               asked.GetTag(),
+		uniqueKey:         asked.GetUnique(),
+		errorWords:        strings.Fields(strings.ToLower(asked.GetError())),
+		errorGroup:        asked.GetErrorGroup(),
+		errorPatterns:     []string{},
+		laneFilter:        newLaneFilter(asked),
+		argsFilter:        newArgsFilter(asked.GetArgs()),
+		troubleFilter:     newTroubleFilter(asked),
+		standingFilter:    newStandingFilter(asked),
+		top:               paging.LastKey,
+		endedFrom:         timeOrNil(asked.GetEndedFrom()),
+		endedTo:           timeOrNil(asked.GetEndedTo()),
+		openAt:            timeOrNil(asked.GetOpenAt()),
+		cutOff:            asked.GetCutOff(),
 	}
 	if asked != nil && asked.Batch != nil {
 		f.batch = asked.GetBatch()

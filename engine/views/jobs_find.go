@@ -41,10 +41,10 @@ func (found *foundJobs) truncate(f *jobFilter, size int) {
 	}
 }
 
-// findJobs returns the next jobs that match a filter. A search by tag or by arguments may yield
+// findJobs returns the next jobs that match a filter. A search by tag, by arguments or under a scope may yield
 // fewer rows than it was asked for, so it is repeated until the page is full or the time is over.
 func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.matchesNothing || f.tag == "" && f.args == "" {
+	if f.matchesNothing || f.tag == "" && f.args == "" && scopeOf(ctx).IsZero() {
 		return v.findRows(ctx, f, token, size)
 	}
 	found := &foundJobs{token: token}
@@ -56,6 +56,9 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 		part, err := v.findTagged(ctx, f, found.token, want)
 		if err == nil && part == nil {
 			part, err = v.findRows(ctx, f, found.token, want)
+		}
+		if err == nil {
+			part.rows, err = withoutForeignWaits(ctx, v, part.rows, placeOfJobRow)
 		}
 		if err == nil && f.args != "" {
 			part.rows, err = v.filterByArgs(ctx, f, part.rows)

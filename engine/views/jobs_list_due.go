@@ -68,10 +68,14 @@ func (v *Views) findByDue(ctx context.Context, f *jobFilter, token string, size 
 		keys[i] = k.Key
 	}
 	rows, err := f.readCandidates(ctx, v.readDB, keys)
+	if err != nil {
+		return nil, err
+	}
 	for _, k := range keys {
 		if row := rows[k]; row != nil && f.matches(v, row) {
 			found.rows = append(found.rows, *row)
 		}
 	}
+	found.rows, err = withoutForeignWaits(ctx, v, found.rows, placeOfJobRow)
 	return found, err
 }

@@ -52,7 +52,8 @@ func (v *Views) pageWithWaitsLast(ctx context.Context, op *RunningOperation) (*m
 
 // trialJobsLeft is how many more jobs an operation tries before it looks at their outcomes.
 func (op *RunningOperation) trialJobsLeft() int {
-	if op.trialPassed || strings.HasPrefix(op.Cursor, atWaitsPrefix) {
+	hasTriedOtherJobs := strings.HasPrefix(op.Cursor, atWaitsPrefix) && len(op.tried.Ids) > 0
+	if op.trialPassed || hasTriedOtherJobs {
 		return 0
 	}
 	return max(int(op.Request.GetTryFirst())-len(op.tried.Ids), 0)

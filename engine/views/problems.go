@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -77,8 +78,8 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 
 // addFailureProblems adds a problem for each cause of failures. Stuck flows are a problem of their own.
 func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	own, err := v.filterOfScope(ctx)
-	if err != nil {
+	own := &jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey}
+	if err := own.narrowToScope(ctx, v); err != nil {
 		return err
 	}
 	failed, err := v.readFailures(ctx, own)

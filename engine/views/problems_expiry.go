@@ -33,14 +33,16 @@ func (v *Views) addExpiryProblems(ctx context.Context, search model.ProblemSearc
 			}
 		}
 		title := e.What + " expires soon"
+		validity := "it is valid until"
 		if !found.At.Before(e.At) {
 			title = e.What + " has expired"
+			validity = "it was valid until"
 		}
 		found.All = append(found.All, &heddlev1.Problem{
 			Type:    heddlev1.ProblemType_PROBLEM_TYPE_EXPIRY,
 			Subject: e.Subject,
 			Title:   title,
-			Cause:   fmt.Sprintf("it is valid until %s; %s", e.At.UTC().Format(time.RFC3339), e.WayOut),
+			Cause:   fmt.Sprintf("%s %s; %s", validity, e.At.UTC().Format(time.RFC3339), e.WayOut),
 			First:   tables.ProtoTime(e.WarnFrom),
 			Ongoing: true,
 			Path:    "/?problems=all",

@@ -89,8 +89,19 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 		return nil, nil, err
 	}
 	states := make(map[uid.Workflow]heddlev1.State, len(ends))
+	var failed []uid.Workflow
 	for _, r := range ends {
 		states[r.ID] = tables.BatchState(r.State, r.Outcome)
+		if states[r.ID] == heddlev1.State_STATE_FAILED {
+			failed = append(failed, r.ID)
+		}
+	}
+	givenUp, err := v.readDB.GivenUpNodes(ctx, failed)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, node := range givenUp { // somebody has seen the failure, so it counts as little as a cancel
+		states[node.WorkflowID] = heddlev1.State_STATE_CANCELLED
 	}
 	for _, s := range all {
 		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {

@@ -84,7 +84,7 @@ func searchInScope[R, K any](ctx context.Context, v *Views, search paging.Search
 }
 
 // narrowToScope narrows a filter to the jobs in the caller's scope. If the filter names a run that lies wholly in that
-// scope, it stays as it is, so that it also finds the waits of that run.
+// scope, it stays as it is.
 func (f *jobFilter) narrowToScope(ctx context.Context, v *Views) error {
 	scope := scopeOf(ctx)
 	if scope.IsZero() {
@@ -103,12 +103,44 @@ func (f *jobFilter) narrowToScope(ctx context.Context, v *Views) error {
 			f.laneHint = ofTenant.laneHint
 		}
 	}
-	routes, err := v.routesWhere(ctx, func(r dispatch.Route) bool { return scope.HasQueue(r.Queue) })
+	takesWaits := f.takesWaitsInScope && scope.Tenant() == "" // a wait has no tenant, so the condition above leaves it out
+	routes, err := v.routesWhere(ctx, func(r dispatch.Route) bool {
+		if isWaitRoute(r.ID) {
+			return takesWaits
+		}
+		return scope.HasQueue(r.Queue)
+	})
 	f.keepRoutes(routes)
 	return err
 }
 
-// routesWhere returns the routes of jobs that meet a condition. Those of waits are in no queue, and are left out.
+func isWaitRoute(route int32) bool { return route < 0 }
+
+// maxRunsOfWaits bounds the runs that withoutForeignWaits compares with a scope, since each costs a read.
+const maxRunsOfWaits = 1000
+
+// withoutForeignWaits leaves out the waits that are not in the caller's scope. A wait is in no queue, so it is in a scope if its whole run is.
+// placeOf returns the run and the route of a row.
+func withoutForeignWaits[R any](ctx context.Context, v *Views, rows []R, placeOf func(*R) (uid.Workflow, int32)) ([]R, error) {
+	if scopeOf(ctx).IsZero() {
+		return rows, nil
+	}
+	runs := runSet{}
+	for i := range rows {
+		if run, route := placeOf(&rows[i]); isWaitRoute(route) && len(runs) < maxRunsOfWaits {
+			runs[run] = true
+		}
+	}
+	isInScope, err := v.runsInScope(ctx, runs.sorted())
+	return slices.DeleteFunc(rows, func(row R) bool {
+		run, route := placeOf(&row)
+		return isWaitRoute(route) && !isInScope[run]
+	}), err
+}
+
+func placeOfJobRow(r *jobRow) (uid.Workflow, int32) { return r.WorkflowID, r.Route }
+
+// routesWhere returns the routes of jobs and waits that meet a condition.
 func (v *Views) routesWhere(ctx context.Context, matches func(dispatch.Route) bool) ([]int32, error) {
 	all, err := v.readDB.ListRoutes(ctx)
 	if err != nil {
@@ -116,7 +148,7 @@ func (v *Views) routesWhere(ctx context.Context, matches func(dispatch.Route) bo
 	}
 	routes := []int32{}
 	for _, r := range all {
-		if r.ID > 0 && matches(dispatch.Route{ID: r.ID, Queue: r.Queue, Kind: r.Kind}) {
+		if matches(dispatch.Route{ID: r.ID, Queue: r.Queue, Kind: r.Kind}) {
 			routes = append(routes, r.ID)
 		}
 	}
@@ -129,7 +161,7 @@ func (v *Views) routesOfPattern(ctx context.Context, c routeNames) ([]int32, err
 	isName := false
 	routes, err := v.routesWhere(ctx, func(r dispatch.Route) bool {
 		isName = isName || r.Queue == c.queue
-		return strings.HasPrefix(r.Queue, strings.TrimSuffix(c.queue, "*")) && (c.kind == "" || r.Kind == c.kind)
+		return !isWaitRoute(r.ID) && strings.HasPrefix(r.Queue, strings.TrimSuffix(c.queue, "*")) && (c.kind == "" || r.Kind == c.kind)
 	})
 	if isName {
 		return nil, err

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// maxStartedRuns is how many started runs an answer names.
-	maxStartedRuns = 200
+	// maxStartedRuns is how many started runs an answer names. Nothing leads to the others once their starters are deleted.
+	maxStartedRuns = 10_000
 	// maxStarters bounds the runs for which one step of the search asks what they have started.
 	maxStarters = 10_000
 	// startedRunsBudget is how long that search may go on to further steps.

@@ -21,6 +21,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -296,6 +297,17 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 		"a retry repeats a step":        failsAfter(true, false, ""),
 		"a retry repeats no used child": failsAfter(false, true, `retry with --from "ship"`),
 		"a retry repeats no used step":  failsAfter(true, true, `retry with --from "ship"`),
+		"a retry of a flow and its child advises no cancel": func(s *scene) {
+			s.breaks("ship")
+			run := s.start(func(f *heddle.Flow) error { return s.do(f, "ship") })
+			s.ends(run, heddle.Failed)
+			count := must(s.operationAPI().Count(s.ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
+				Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
+			}))).Msg
+			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "goes along") {
+				s.t.Errorf("the dry run says %s", said)
+			}
+		},
 		"a retry takes back a cancel": func(s *scene) {
 			run := s.submit(s.job.Job("a"))
 			s.ok(run.Cancel(s.ctx))
@@ -370,6 +382,25 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 		"one retry repairs runs and the runs behind them": repairsRunsAndWaits(0, false),
 		"so it does with a trial":                         repairsRunsAndWaits(10, true),
 		"so it does with a trial that has room for more":  repairsRunsAndWaits(25, false),
+		"a retry of nothing but waits keeps its trial": func(s *scene) {
+			s.inJob = func(context.Context, string) error { return heddle.NoRetry(errors.New("down")) }
+			s.serveJobs()
+			target := s.submit(s.job.Job(""))
+			var waits []string
+			for range 3 {
+				waiter := s.submitWait(heddle.Ended(target.ID(), asOther))
+				s.waitEnds(waiter, heddle.Failed, "down")
+				waits = append(waits, waiter.ID()+"/1")
+			}
+			id := target.ID()
+			must(s.operationAPI().Start(s.ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
+				Id: id, Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Ids: waits}, TryFirst: 1,
+			})))
+			s.until("the operation", func() bool {
+				return s.count(`SELECT count(*) FROM operations WHERE id = $1 AND finished_at IS NOT NULL`, id) == 1
+			})
+			shownAs(s.t, "the retried waits", s.count(`SELECT changed FROM operations WHERE id = $1`, id), "1")
+		},
 		"a limit replaces the grace": func(s *scene) {
 			s.serveJobs()
 			waiter := s.submitWait(heddle.EndedKey(s.name, heddle.EndedOptions{Name: "other", Within: time.Hour}))
@@ -542,6 +573,16 @@ func TestScheduledWaitsFollowEveryFate(t *testing.T) {
 			s.timeGets(s.newYear, heddlev1.Fate_FATE_MISSED)
 			must(s.db.Exec(s.ctx, `UPDATE schedule_fires SET fate = 6 WHERE fate = 5 AND schedule = (SELECT id FROM schedules WHERE name = $1)`, s.name))
 			s.waitEnds(s.startReport(), heddle.Failed, lost)
+		},
+		"a schedule of another team": func(host *scene) {
+			s := beginImports(host, heddle.Schedule{})
+			s.timeGets(s.newYear, heddlev1.Fate_FATE_SKIPPED)
+			report := s.startReport()
+			s.waitEnds(report, heddle.Failed, lost)
+			reach := must(proto.Marshal(&heddlev1.TargetReach{Caller: "team", Queues: []string{"team"}, SeesScope: true}))
+			must(s.db.Exec(s.ctx, `UPDATE run_waits SET reach = $2 WHERE workflow_id = $1`, report.ID(), reach))
+			s.retry(report, heddle.RetryOptions{})
+			s.waitEnds(report, heddle.Failed, "out of the reach of team")
 		},
 		"a pause": func(host *scene) {
 			s := beginImports(host, heddle.Schedule{})
