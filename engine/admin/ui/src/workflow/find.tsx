@@ -41,9 +41,9 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
     setText("");
     field.current?.blur();
   };
-  // Enter may come before the answers do.
+  // Enter may come before the answers do. It waits for them, unless the choice is clear.
   useEffect(() => {
-    if (!entered || (pending && listed[place]?.name.toLowerCase() !== sought.toLowerCase())) return;
+    if (!entered || (pending && place === 0 && listed[0]?.name.toLowerCase() !== sought.toLowerCase())) return;
     setEntered(false);
     if (listed[place]) pick(listed[place]);
   });
@@ -58,7 +58,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   const names = withoutShared([...listed.map((m) => m.name), ...scene.graph.cards.map((c) => c.label)]);
   const footer = error ?? (pending ? "Searching…"
     : matches.length > LISTED ? "There are more. Add a word to narrow them down."
-    : partial ? "In a workflow of this size, type a whole name or a text from the arguments. Jobs searches further."
+    : partial ? `${matches.length === 0 ? "No job matches. " : ""}Beyond the first ${number(INDEXED)} nodes, only whole names and texts in arguments are found.`
     : matches.length === 0 ? "No job matches." : "");
   return (
     <div class="wf-find">
@@ -101,10 +101,19 @@ function useMatches(id: string, scene: Scene, sought: string, active: boolean): 
   });
   const partial = index.data?.partial ?? false;
   const settled = useSettled(sought);
-  const searched = useLoad(settled && index.data ? `search ${id} ${settled}` : "", async (signal) => {
-    const filters = [...(partial ? [{ name: settled }] : []), ...(me.peek()?.payloadsHidden ? [] : [{ args: settled }])];
-    const pages = await Promise.all(filters.map((filter) => call("JobService/List", { filter: { workflowId: id, ...filter }, pageSize: LISTED + 1 }, signal)));
-    return { text: settled, jobs: pages.flatMap((page) => page.jobs ?? []) };
+  const searched = useLoad<{ text: string; jobs: Job[]; done: boolean }>(settled && index.data ? `search ${id} ${settled}` : "", async (signal, show) => {
+    const jobs: Job[] = [];
+    for (const filter of [...(partial ? [{ name: settled }] : []), ...(me.peek()?.payloadsHidden ? [] : [{ args: settled }])]) {
+      // One call reads only a part of a large workflow.
+      let pageToken = "";
+      do {
+        const page = await call("JobService/List", { filter: { workflowId: id, ...filter }, pageSize: LISTED + 1, pageToken }, signal);
+        jobs.push(...(page.jobs ?? []));
+        pageToken = page.nextPageToken ?? "";
+        show({ text: settled, jobs: [...jobs], done: false });
+      } while (pageToken && jobs.length <= LISTED);
+    }
+    return { text: settled, jobs, done: true };
   });
   const error = (index.error ?? searched.error)?.message;
   if (sought === "") return { matches: [], pending: false, partial, error };
@@ -112,17 +121,17 @@ function useMatches(id: string, scene: Scene, sought: string, active: boolean): 
   const words = sought.toLowerCase().split(/\s+/);
   const has = (...texts: (string | undefined)[]): boolean => words.every((word) => texts.some((text) => text?.toLowerCase().includes(word)));
   const ofJob = (job: Job, note: string): Match => ({ choice: { node: job.node ?? 0 }, name: nodeLabel(job), note, state: stateName(job.state) });
-  const answered = searched.data?.text === sought ? searched.data.jobs : undefined;
+  const answered = searched.data?.text === sought ? searched.data : undefined;
   const all = [
     ...scene.graph.cards.filter((c) => has(c.label, c.kind)).map((c): Match => (
       { choice: choiceOf(c), name: c.label, note: c.size > 1 ? `×${number(c.size)}` : c.isBatch ? "batch" : "", state: scene.looks[c.group]!.value.state })),
     ...(index.data?.jobs ?? []).filter((job) => has(nodeLabel(job), job.kind)).map((job) => ofJob(job, "")),
-    ...(answered ?? []).map((job) => ofJob(job, job.name === sought ? "" : job.argsStart ?? "")),
+    ...(answered?.jobs ?? []).map((job) => ofJob(job, job.name === sought ? "" : job.argsStart ?? "")),
   ];
   const seen = new Set<string | null>();
   const matches = all.filter((m) => !seen.has(writeChoice(m.choice)) && seen.add(writeChoice(m.choice)));
   const rank = (m: Match): number => (m.name.toLowerCase() === sought.toLowerCase() ? 0 : m.name.toLowerCase().endsWith(sought.toLowerCase()) ? 1 : 2);
-  return { matches: matches.sort((a, b) => rank(a) - rank(b)), pending: !answered && !error, partial, error };
+  return { matches: matches.sort((a, b) => rank(a) - rank(b)), pending: !answered?.done && !error, partial, error };
 }
 
 /** Adds the card to a selected node. The numbers of the nodes on different cards may alternate, and then only the engine knows it. */

@@ -249,15 +249,21 @@ function narrowed(units: readonly Unit[], links: Links): Unit[] {
   const byDepth = new Map(groupBy(onLongest, (i) => depth[i]).map((list) => [depth[list[0]!]!, list]));
   const pairs = Array.from({ length: last }, (_, d) => [...byDepth.get(d)!, ...byDepth.get(d + 1)!]);
   const costs = pairs.map((pair) => pair.reduce((sum, i) => sum + (units[i]!.kept ? Infinity : units[i]!.names.length), 0));
-  const pair = pairs[costs.indexOf(Math.min(...costs))]!;
-  const team = new Map(pair.map((i) => [i, i]));
-  for (const from of pair) {
+  // A very long graph loses several columns at once, since one at a time would take too long.
+  const chosen = new Set<number>();
+  for (const d of [...pairs.keys()].filter((i) => costs[i]! < Infinity).sort((a, b) => costs[a]! - costs[b]!)) {
+    if (chosen.size < Math.max(1, (last - 12) / 4) && !chosen.has(d - 1) && !chosen.has(d + 1)) chosen.add(d);
+  }
+  const folding = [...chosen].flatMap((d) => pairs[d]!);
+  const team = new Map(folding.map((i) => [i, i]));
+  for (const from of folding) {
     for (const to of after[from]!) {
+      if (!chosen.has(depth[from]!) || depth[to] !== depth[from]! + 1) continue;
       const [winner, loser] = [team.get(from)!, team.get(to)];
       for (const [i, t] of team) if (t === loser) team.set(i, winner);
     }
   }
-  const teams = groupBy(pair, (i) => team.get(i)).map((list) => joined(list.map((i) => units[i]!)));
+  const teams = groupBy(folding, (i) => team.get(i)).map((list) => joined(list.map((i) => units[i]!)));
   return [...units.filter((_, i) => !team.has(i)), ...teams];
 }
 

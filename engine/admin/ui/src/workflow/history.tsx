@@ -14,6 +14,8 @@ import { withoutShared } from "./names.ts";
 import { cellsOf, changeOf, rowsOfRuns, tookOf, type Cell, type Change } from "./runs.ts";
 
 const RUNS = 20;
+/** With more rows than this, those that have changed are also named above the grid. */
+const ON_ONE_SCREEN = 10;
 
 type Source = { name: string } | { schedule: string };
 
@@ -121,15 +123,25 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
   const [pointed, setPointed] = useState("");
   const within = (row: number, column: number): [number, number] => [Math.max(0, Math.min(rows.length - 1, row)), Math.max(0, Math.min(runs.length - 1, column))];
   const [tabRow, tabColumn] = within(...place);
+  const focus = (row: number, column: number): void => box.current!.querySelector<HTMLElement>(`[data-place="${within(row, column).join()}"]`)?.focus();
   const onKey = (e: KeyboardEvent): void => {
     const move = moves[e.key];
     if (!move || e.altKey || e.ctrlKey || e.metaKey) return;
     e.preventDefault();
-    box.current!.querySelector<HTMLElement>(`[data-place="${within(tabRow + move[0], tabColumn + move[1]).join()}"]`)?.focus();
+    focus(tabRow + move[0], tabColumn + move[1]);
   };
   const loading = runs.some((run) => !run.cells);
+  const changes = rows.map((row) => (loading ? undefined : changeOf(row.marks)));
+  const changed = [...rows.keys()].filter((r) => r > 0 && changes[r]);
   return (
     <>
+      {rows.length > ON_ONE_SCREEN && changed.length > 0 ? (
+        <p class="wf-note">
+          <b>Failing or slower:</b>
+          {changed.slice(0, 5).map((r) => <button key={r} type="button" class="link" onClick={() => focus(r, changes[r]!.since)}><span class="clip">{rows[r]!.label}</span></button>)}
+          {changed.length > 5 ? <span class="muted">and {number(changed.length - 5)} more</span> : null}
+        </p>
+      ) : null}
       <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. A higher bar took longer.`}</p>
       <div class="wf-history" ref={box} aria-busy={loading} onKeyDown={onKey} onPointerLeave={() => setPointed("")}>
         <table aria-label="Cards by run. Use the arrow keys to move between them.">
@@ -151,7 +163,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
               const last = row.marks.findLast((mark) => mark.took !== undefined)?.took;
               return (
                 <tr key={`${r === 0} ${row.name}`}>
-                  <th scope="row" title={row.name}>{row.label}{loading ? null : <Verdict change={changeOf(row.marks)} runs={runs} />}</th>
+                  <th scope="row" title={row.name}>{row.label.split(/(?<=[._/])/).map((piece) => <>{piece}<wbr /></>)}<Verdict change={changes[r]} runs={runs} /></th>
                   {row.marks.map((mark, c) => {
                     const text = `${row.label}, ${dateTime(runs[c]!.at)}: ${mark.text}`;
                     return (
