@@ -142,10 +142,15 @@ export function withoutSerials(names: readonly string[]): string[] {
   return names.map((name, i) => (split.some((s, j) => s![1] === split[i]![1] && names[j] !== name) ? name : split[i]![1]!));
 }
 
+/** A first word with so many letters says enough by itself. */
+const TELLING = 8;
+
 /** A long name as the first of these that tells it from the others: its last part, its first words, or its first word and a later one. */
 export function abridged(name: string, others: readonly string[], fits: (text: string) => boolean): string {
   const last = partsOf(name).at(-1)!;
   if (last !== name && /[a-z]{3}/i.test(last) && fits(last) && others.every((other) => other === name || partsOf(other).at(-1) !== last)) return last;
+  const first = firstWord(name);
+  if (first.length >= TELLING && first !== name && others.every((other) => other === name || firstWord(other) !== first)) return `${first}…`;
   const starts = wordsOf(name);
   const letters = most(starts[3] ?? name.length, (n) => fits(`${trimmed(name.slice(0, n))}…`));
   const head = trimmed(name.slice(0, starts.slice(2).findLast((start) => start <= letters) ?? letters));
