@@ -100,7 +100,7 @@ func TestViewsOfRuns(t *testing.T) {
 	p := open(t, newSite(t).url, "/batches", wide)
 	for _, view := range []struct{ name, path string }{{"Flows by kind", "/flows"}, {"All runs", "/workflows"}, {"Batches", "/batches"}} {
 		p.click(view.name)
-		p.until(fmt.Sprintf(`location.pathname === %q && document.querySelector(".switch [aria-current]")?.innerText === %q`, view.path, view.name))
+		p.until(fmt.Sprintf(`location.pathname === %q && document.querySelector(".heading .segments [aria-current]")?.innerText === %q`, view.path, view.name))
 		p.until(`document.querySelector(".rail nav [aria-current]").innerText === "Runs"`)
 	}
 	p.accessible()

@@ -8,7 +8,7 @@ export function RunsHeading(): JSX.Element {
   return (
     <div class="heading">
       <h1>Runs</h1>
-      <nav class="switch" aria-label="Views of runs">
+      <nav class="segments" aria-label="Views of runs">
         {views.map(([to, label]) => <a key={to} href={href(to)} aria-current={path.value === to ? "page" : undefined}>{label}</a>)}
       </nav>
     </div>
