@@ -160,10 +160,10 @@ func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error
 	}
 	worker := d.worker(url, c.addr)
 	worker.Args, worker.Logger = append(worker.Args, "--name="+name), log
-	d.greet(url, c.page)
-	if d.value("allow-run") == "" {
+	if d.value("allow-run") == "" { // After the greeting, nothing may delay the worker.
 		d.warnOfUnreadFiles(ctx, url)
 	}
+	d.greet(url, c.page)
 	if d.mail.caught() {
 		if err := c.report(d.p.out, url); err != nil {
 			return err
