@@ -260,6 +260,7 @@ func (r *auditedRing) changeRuns(t *testing.T, call func(method, body string, ar
 	onGraph("WorkflowService/Pause", "")
 	onGraph("WorkflowService/Resume", "")
 	onGraph("WorkflowService/LeaveOut", `, "nodes": [1], "reason": "asked"`)
+	call("WorkflowService/HoldRows", `{"name": "welcome", "rows": ["0123456789abcdef01234567"]}`)
 	onGraph("WorkflowService/Signal", `, "path": "paid", "signal": "paid", "reject": "no"`)
 	onGraph("WorkflowService/GiveUp", `, "path": "paid"`)
 	onGraph("WorkflowService/Dismiss", `, "path": "paid"`)

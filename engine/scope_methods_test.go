@@ -215,7 +215,7 @@ func passesForForeignWork(method string, caller access.Caller) bool {
 	}
 	// TestATeamGetsThroughADay names the schedules, kinds and workers of another team.
 	namesNoWork := []string{"AccessService/", "WorkerService/", "ApprovalService/Open", "ApprovalService/Answer", "ClusterService/Status", "LimitService/List",
-		"ScheduleService/", "KindService/", "SessionService/"}
+		"ScheduleService/", "KindService/", "SessionService/", "WorkflowService/FindRows", "WorkflowService/HoldRows"}
 	return slices.ContainsFunc(namesNoWork, func(prefix string) bool { return strings.HasPrefix(method, prefix) })
 }
 

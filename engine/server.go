@@ -137,6 +137,7 @@ func (s *server) openAPI() error {
 		Audit:      e.audit,
 		Claims:     e.store,
 		Parts:      e.store,
+		Series:     e.store.Keys,
 		Ends:       e.leader.Ends(),
 		Backlogs:   backlogReader{e.views, e.pages, e.node},
 		Flows:      flowReader{flows.New(e.pg.Main), e.store, e.leader},

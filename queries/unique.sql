@@ -150,8 +150,8 @@ SELECT w.* FROM keyed d JOIN workflows w ON w.id = d.workflow_id
  ORDER BY d.workflow_id DESC LIMIT @max_rows;
 
 -- name: ForgetKeys :execrows
--- Somebody deletes the runs, or what is left of them.
-DELETE FROM unique_keys WHERE workflow_id = ANY(@ids::uuid[]);
+-- Somebody deletes the runs, or what is left of them. The key of a series' row stays, or the next reading would start it again.
+DELETE FROM unique_keys WHERE workflow_id = ANY(@ids::uuid[]) AND key !~ '^heddle-row-[0-9a-f]{16}-[0-9a-f]{24}$';
 
 -- name: ForgetKeyed :exec
 DELETE FROM keyed WHERE run = ANY(@ids::uuid[]);

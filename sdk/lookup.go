@@ -2,21 +2,34 @@ package heddle
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/batchlist"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// getWorkflow reads a workflow.
+// getWorkflow reads a workflow with all its batches. A submitter may not list them, and gets only the first.
 func (c *Client) getWorkflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
 	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
 		return messageOf(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
 	})
-	return res.GetWorkflow(), err
+	if err != nil {
+		return nil, err
+	}
+	err = batchlist.Complete(func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
+		return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.BatchServiceListResponse, error) {
+			return messageOf(rpc.API(e).Batches.List(ctx, connect.NewRequest(req)))
+		})
+	}, res.GetWorkflow())
+	if err != nil && !errors.Is(err, ErrDenied) {
+		return nil, err
+	}
+	return res.GetWorkflow(), nil
 }
 
 // listJobs reads a page of jobs.

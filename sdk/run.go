@@ -98,7 +98,7 @@ type Status struct {
 // Outcome is zero until the workflow has ended.
 func (s *Status) Outcome() Outcome { return s.State.Outcome() }
 
-// Batch finds a batch by its path; nil if there is none.
+// Batch finds a batch by its path; nil if it is not among [Status.Batches], which has at most 1,000.
 func (s *Status) Batch(path string) *BatchStatus {
 	for i := range s.Batches {
 		if s.Batches[i].Path == path {

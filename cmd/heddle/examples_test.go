@@ -81,11 +81,11 @@ func exampleWork(t *testing.T, c *Client, address string) func(example string) s
 	}
 }
 
-// refusedExample reports whether an example needs more engines, or a worker or an operation, than the test has.
+// refusedExample reports whether an example needs more engines, or a worker, an operation or a series, than the test has.
 // The engine then has to refuse it.
 func refusedExample(example string) bool {
 	return beginsWithOne(example, "heddle cluster transfer", "heddle cluster remove", "heddle cluster adopt", "heddle worker drain", "heddle operation stop",
-		"heddle -e prod login")
+		"heddle -e prod login", "heddle free")
 }
 
 func beginsWithOne(text string, beginnings ...string) bool {

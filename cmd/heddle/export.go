@@ -28,7 +28,8 @@ func (p *program) export() *cobra.Command {
 		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
 heddle_doubt, heddle_job and heddle_list. Rows that were left out are there too. If the workflow has no lists, it
 prints a row for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet
-would take for a formula begins with '.
+would take for a formula begins with '. With the name of a series in place of ID, it prints a line for each row and
+letter, and adds them up.
 
 With --results, the fields of each job's result follow, in columns such as result.status and result.json.code.
 The table can be the list of the next file.
@@ -78,6 +79,9 @@ heddle export --keys attempt:cutoff created:2d`,
 			e, err := p.open()
 			if err != nil {
 				return err
+			}
+			if namesSeries(cmd.Context(), e, args[0]) {
+				return p.exportSeries(cmd.Context(), e, args[0], bom, results)
 			}
 			n, err := p.lookUp(cmd.Context(), e, args[0])
 			if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/batchlist"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
@@ -219,7 +220,24 @@ func lookAtWorkflow(ctx context.Context, e *dial.Engine, id string, wait time.Du
 	if !isOneJob(w) {
 		s.counts = w.GetJobs()
 	}
+	if len(w.GetBatches()) < batchlist.MaxShown || s.ended {
+		return s, nil
+	}
+	s.workflow = proto.CloneOf(w) // Any failed batch may hold the run back. The answer stays as it came.
+	if err := batchlist.Complete(batchLister(ctx, e), s.workflow, heddlev1.State_STATE_FAILED); err != nil && !isDenied(err) {
+		return sight{}, err
+	}
 	return s, nil
+}
+
+func batchLister(ctx context.Context, e *dial.Engine) batchlist.Lister {
+	return func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
+		res, err := e.Batches.List(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		return res.Msg, nil
+	}
 }
 
 // jobOrBatch reads a node of a workflow. One of the two results is nil.

@@ -93,7 +93,7 @@ func (p *program) leaveOut() *cobra.Command {
 		Short: "keep a run from mailing somebody, for good",
 		Long: `Takes addresses, or ids of rows, out of all that a run has not sent. That includes lists that the run reads later.
 Such rows cost no tolerance, and no retry sends them. It cannot be undone.
-ID may be a path such as RUN/remind. With --all, there is no ID. "-" reads the addresses from standard input.
+ID may be a path such as RUN/remind, or the name of a series. With --all, there is no ID. "-" reads the addresses from standard input.
 Other open runs that would still mail them are named. Runs that are submitted later know nothing of it,
 so also add the addresses to your except file.`,
 		Example: `heddle leave-out 01a28975-77c2 bob@example.com
@@ -139,7 +139,7 @@ func (l *leaving) start(ctx context.Context, e *dial.Engine, args []string) erro
 		}
 	}
 	if !l.all {
-		if err := l.warnOfOtherRuns(ctx, targets[0].workflow); err != nil {
+		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
 			l.say("warning: cannot tell whether other runs will mail them: " + l.engine.Explain(err).Error())
 		}
 	}
@@ -189,6 +189,9 @@ func (l *leaving) readPeople(args []string) error {
 
 // findRuns returns what an id names or, with --all, the runs that could still send a mail.
 func (l *leaving) findRuns(ctx context.Context, id string) ([]node, error) {
+	if !l.all && namesSeries(ctx, l.e, id) {
+		return l.runsInSeries(ctx, id)
+	}
 	if !l.all {
 		target, err := find(ctx, l.e, id)
 		if isUnknownRun(err) && strings.Contains(id, "@") {
@@ -213,7 +216,7 @@ func (l *leaving) runsWithMails(ctx context.Context, states []heddlev1.State, en
 				return nil, err
 			}
 			for _, job := range jobs {
-				if run := job.GetWorkflowId(); !seen[run] && !job.GetLeftOut() {
+				if run := job.GetWorkflowId(); !seen[run] && !job.GetLeftOut() && !isOfOthersInSeries(job, l.typed) {
 					seen[run], runs = true, append(runs, node{run, -1})
 				}
 			}

@@ -28,8 +28,8 @@ func (l *leaving) preview(people []string) *leaving {
 	return dry
 }
 
-// warnOfOtherRuns names the open runs beside the given one that would still mail the addresses.
-func (l *leaving) warnOfOtherRuns(ctx context.Context, given string) error {
+// warnOfOtherRuns names the open runs beside the given ones that would still mail the addresses.
+func (l *leaving) warnOfOtherRuns(ctx context.Context, given []node) error {
 	addresses := slices.DeleteFunc(slices.Clone(l.people), func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) })
 	if len(addresses) == 0 {
 		return nil
@@ -45,7 +45,7 @@ func (l *leaving) warnOfOtherRuns(ctx context.Context, given string) error {
 	}
 	others := l.preview(addresses)
 	for _, run := range runs {
-		if run.workflow == given {
+		if slices.ContainsFunc(given, func(n node) bool { return n.workflow == run.workflow }) {
 			continue
 		}
 		if err := others.leaveOutOf(ctx, run); err != nil && connect.CodeOf(err) != connect.CodeNotFound {

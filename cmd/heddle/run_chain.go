@@ -95,9 +95,12 @@ func (p *program) fileLines(file account.File) []string {
 	}
 	lines := []string{fmt.Sprintf("%s: read %s at %s", file.Entry, file.Name, when.Show(file.ReadAt, p.now))}
 	for _, note := range file.Notes {
-		if strings.HasPrefix(note, "warning") { // The lines of each list say the rest.
+		if strings.HasPrefix(note, "warning") || file.Series != "" { // The lines of each list say the rest.
 			lines = append(lines, "  "+note)
 		}
+	}
+	if file.Series != "" {
+		lines = append(lines, "each row has a run of its own; for the account of all: "+p.command("export", output.ShellWord(file.Series))+" > account.csv")
 	}
 	return lines
 }

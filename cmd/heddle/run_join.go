@@ -33,7 +33,7 @@ func (r *fileRun) holder(ctx context.Context) (string, error) {
 func (p *program) loadRun(ctx context.Context, e *dial.Engine, id string) (*account.Run, error) {
 	var o outage
 	line := p.progressLine()
-	run := &account.Run{Workflows: bulkClient(e), Jobs: e.Jobs, ID: id, Again: func(err error) bool { return o.again(ctx, line, err) }}
+	run := &account.Run{Workflows: bulkClient(e), Jobs: e.Jobs, Batches: e.Batches, ID: id, Again: func(err error) bool { return o.again(ctx, line, err) }}
 	return run, run.Load(ctx)
 }
 
@@ -95,7 +95,7 @@ func (r *fileRun) tellAll(lines []string) {
 func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *workfile.Outline) error {
 	f := r.file
 	if len(f.Lists()) == 0 {
-		return usage("%s has no each, so it has no rows to add", f.Path)
+		return usage("%s has no each in its jobs, so it has no rows to add; %s", f.Path, seriesAdvice)
 	}
 	newcomers := f.Newcomers()
 	newcomers.Follow(outline)
@@ -108,12 +108,10 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *wor
 			return usageError{err}
 		}
 	}
-	if err := newcomers.CheckRoom(len(run.Workflow.GetBatches())); err != nil {
-		return usageError{err}
-	}
 	r.tellAll(r.laterForNewcomers(run, newcomers))
+	late := r.lateRows(ctx, run, known)
 	if r.dry {
-		return nil
+		return late
 	}
 	if err := r.offerLimits(ctx, f.Limits); err != nil {
 		return err
@@ -121,28 +119,34 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *wor
 	if err := r.createLimits(ctx, r.e, f.Limits); err != nil {
 		return err
 	}
+	if newcomers.AskOnce() {
+		r.tell("%s", seriesAdvice)
+	}
 	for _, e := range newcomers.Lists() {
 		if err := r.appendRows(ctx, run, newcomers, e); err != nil {
 			return err
 		}
 	}
-	return nil
+	if question := newcomers.Question(); question != "" && (r.noWait || !r.asks || late != nil) {
+		r.tell("none of the added rows is sent before somebody says yes: %s", r.command("approve", r.short(run.ID)+"/"+question))
+	}
+	return late
 }
 
-// knownRows returns the rows of a run, by the name of their entry. It also tells the newcomers where they are.
+// knownRows returns the rows of a run, by the path of their entry. It also tells the newcomers where they are.
 func knownRows(ctx context.Context, run *account.Run, newcomers *workfile.Newcomers) (map[string]*workfile.Known, error) {
 	known, paths := map[string]*workfile.Known{}, map[int32]string{}
 	for _, b := range run.Workflow.GetBatches() {
 		paths[b.GetNode()] = b.GetPath()
 	}
 	for _, l := range run.Lists {
+		known[l.Name()] = &workfile.Known{}
 		if l.Batch.GetParent() == 0 { // else a job has read it from another file
-			known[l.Name()] = &workfile.Known{}
 			newcomers.HasList(l.Batch, l.List)
 		}
 	}
 	return known, run.Each(ctx, false, func(l account.Line) error {
-		if l.List == nil || l.List.Batch.GetParent() != 0 {
+		if l.List == nil {
 			return nil
 		}
 		current, err := run.CurrentRow(ctx, l)
@@ -153,7 +157,7 @@ func knownRows(ctx context.Context, run *account.Run, newcomers *workfile.Newcom
 		if current.ID != l.Row.ID { // The list may have got the same correction.
 			known[l.List.Name()].Add(current)
 		}
-		if l.Job != nil {
+		if l.Job != nil && l.List.Batch.GetParent() == 0 {
 			newcomers.HasRow(l.List.List, paths[l.Job.GetBatch()], l.Row)
 		}
 		return nil
@@ -173,7 +177,7 @@ func (r *fileRun) laterForNewcomers(run *account.Run, newcomers *workfile.Newcom
 	}
 	for _, e := range newcomers.Lists() {
 		if earlier := earlierLists(e.Name); earlier != "" && e.Rows.Jobs > 0 {
-			lines = append(lines, fmt.Sprintf("%s: a row that is new in %s too waits for its own job there, and for the sleeps in between; none goes before the first rows of %[1]s, and Heddle asks when those start", e.Name, earlier))
+			lines = append(lines, fmt.Sprintf("%s: a row that is new in %s too waits for its own job there, and for the sleeps in between; none goes before the first rows of %[1]s", e.Name, earlier))
 		}
 	}
 	for _, reader := range run.Readers {
@@ -183,7 +187,7 @@ func (r *fileRun) laterForNewcomers(run *account.Run, newcomers *workfile.Newcom
 		case reader.Job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			lines = append(lines, fmt.Sprintf("warning: %s has read %s already, so it does nothing for rows that were not in its lists then", entry, file))
 		default:
-			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows that are added to %s; those that the lists of %s have when it starts are treated like the first rows, however short a time they have had; to spare them, list them in its except", entry, earlier, file))
+			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows that are added to %s; those that the lists of %s have when it starts are treated like the first rows, however short a time they have had; to spare them, list them in its except; %s", entry, earlier, file, seriesAdvice))
 		}
 	}
 	return lines

@@ -30,14 +30,13 @@ func TestAddedRowsFollowTheChain(t *testing.T) {
 	// Bob is new in both lists, and Cy only in the second.
 	o.write("people.csv", people("ada", "bob"))
 	o.write("later.csv", people("ada", "bob", "cy"))
-	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "waits for its own job there", "last does not wait for the rows that are added")
-	approve("reminder.2.ok")
-	watch("reminder.3", exitDone)
-	o.wantMails("cy")
-	o.want(o.heddle("", "show", id+"/reminder.2"), exitDone, "blocked")
+	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "waits for its own job there", "last does not wait for the rows that are added",
+		"is sent before somebody says yes: heddle approve "+id+"/mails.2.ok")
+	o.want(o.heddle("", "show", id+"/reminder.3"), exitDone, "blocked")
 	approve("mails.2.ok")
+	watch("reminder.3", exitDone)
 	watch("reminder.2", exitDone)
-	if mails := o.wantMails("bob", "bob")["bob@example.com"]; !strings.Contains(mails[1], "Subject: Reminder") {
+	if mails := o.wantMails("bob", "bob", "cy")["bob@example.com"]; !strings.Contains(mails[1], "Subject: Reminder") {
 		t.Errorf("the second mail is:\n%s", mails[1])
 	}
 
@@ -50,4 +49,18 @@ func TestAddedRowsFollowTheChain(t *testing.T) {
 	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone)
 	watch("reminder.4", exitFailed)
 	o.wantTable(o.table(id+"/reminder", "email", "heddle_status")[3:], "gone@example.com|skipped")
+}
+
+func TestAddedRowsNameTheLateRowsOfOtherFiles(t *testing.T) {
+	t.Parallel()
+	o := chainOffice(t)
+	o.write("people.csv", people("ada"))
+	o.write("bought.csv", people("ada"))
+	o.write("invoice.yaml", letter("Invoice", "{file: bought.csv, id: email}"))
+	file := o.write("news.yaml", campaign("late", "")+"  bill: {after: mails, run: invoice.yaml}\n")
+	o.want(o.heddle("", "run", file), exitDone)
+	o.want(o.heddle("", "run", file, "--add-rows"), exitDone, "there is no row to add")
+	o.write("bought.csv", people("ada", "bob", "cy"))
+	o.want(o.heddle("", "run", file, "--add-rows"), exitRefused, "bill/mails: bought.csv has 2 new rows", "a series")
+	o.wantMails("ada", "ada")
 }

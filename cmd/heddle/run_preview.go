@@ -33,14 +33,12 @@ type sample struct {
 func (r *fileRun) samples() ([]sample, error) {
 	var all []sample
 	for _, e := range r.file.AllEntries() {
-		rows := []workfile.Row{{}}
 		if e.Wait != nil || e.Run != nil || !e.Checked() {
 			continue
-		} else if e.Each != nil {
-			rows = e.Rows.Samples
 		}
+		rows, areOfList := e.SampleRows()
 		for _, row := range rows {
-			s := sample{title: e.Path(), isRow: e.Each != nil}
+			s := sample{title: e.Path(), isRow: areOfList}
 			if s.isRow {
 				s.title += fmt.Sprintf(", row %d", row.Number)
 			}
@@ -112,6 +110,9 @@ func afterText(e *workfile.Entry) string {
 }
 
 func (r *fileRun) entryText(e *workfile.Entry) string {
+	if e.Run != nil && e.Run.Ahead != nil && e.Run.Ahead.Series != nil {
+		return "reads " + filepath.Base(e.Run.File) + " and its list, and starts a run for each new row"
+	}
 	if e.Run != nil {
 		return "reads " + filepath.Base(e.Run.File) + " and its lists when it starts, and runs it"
 	}

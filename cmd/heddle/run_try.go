@@ -47,6 +47,8 @@ func (r *fileRun) try(ctx context.Context) error {
 	mails = slices.DeleteFunc(mails, func(s sample) bool { return s.job.GetKind() != "smtp" })
 	if slices.ContainsFunc(mails, func(s sample) bool { return s.isRow }) {
 		mails = slices.DeleteFunc(mails, func(s sample) bool { return !s.isRow })
+	} else if len(mails) == 0 && r.file.OnlyReadsSeries() {
+		return usage("--try sends the mails of one row, but %s has no mail, or its list has no good row; add a row for yourself", r.file.Path)
 	} else if len(mails) == 0 {
 		return usage("--try sends mails, but %s has no job of the kind smtp; use --dry-run", r.file.Path)
 	}

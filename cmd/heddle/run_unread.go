@@ -120,6 +120,8 @@ func (r *fileRun) confirmSecondWay(ctx context.Context) error {
 	f := r.file
 	mailsList := slices.ContainsFunc(f.Entries, (*workfile.Entry).MailsList)
 	switch {
+	case f.Schedule != nil && f.OnlyReadsSeries():
+		r.tell("this reads the list once; to install the schedule: %s", r.command("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
 	case f.Schedule != nil:
 		r.tell("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
 		r.tell("  to install it:         %s", r.command("schedule", "apply", "OWNER", output.ShellWord(f.Path)))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
+	"github.com/heddle-io/heddle/internal/batchlist"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -96,9 +97,26 @@ func jobsIn(ctx context.Context, e *dial.Engine, s sight) ([]*heddlev1.JobFilter
 			return nil, err
 		}
 		all = append(all, &heddlev1.JobFilter{WorkflowId: &n.workflow, Batch: new(open[0])})
+		if len(res.Msg.GetNested()) >= batchlist.MaxShown {
+			return jobsInManyBatches(ctx, e, n)
+		}
 		open = append(open, mapped(res.Msg.GetNested(), (*heddlev1.Batch).GetNode)...)
 	}
 	return all, nil
+}
+
+// jobsInManyBatches is jobsIn for a batch with more batches in it than an engine shows.
+func jobsInManyBatches(ctx context.Context, e *dial.Engine, n node) ([]*heddlev1.JobFilter, error) {
+	batches, err := batchlist.Read(batchLister(ctx, e), n.workflow)
+	var all []*heddlev1.JobFilter
+	isInside := map[int32]bool{}
+	for _, b := range batches { // each comes after the one that it is in
+		isInside[b.GetNode()] = b.GetNode() == n.number || isInside[b.GetParent()]
+		if isInside[b.GetNode()] && b.GetMembers().GetTotal() > 0 {
+			all = append(all, &heddlev1.JobFilter{WorkflowId: &n.workflow, Batch: new(b.GetNode())})
+		}
+	}
+	return all, err
 }
 
 // completeWords completes ids, the names of search words, and the kinds and queues that the engine has.

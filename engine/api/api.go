@@ -106,6 +106,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		commander: deps.Commander,
 		flows:     deps.Flows,
 		ends:      deps.Ends,
+		series:    deps.Series,
 		watcher:   deps.Watcher,
 	}
 	jobs := &jobService{

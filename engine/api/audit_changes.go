@@ -46,6 +46,7 @@ var auditedChanges = map[string]auditedChange{
 	rpc.WorkflowServiceDismissMarkProcedure:  {audit.Change, "dismiss mark", byCommand},
 	rpc.WorkflowServiceGiveUpProcedure:       {audit.Change, "give up", byCommand},
 	rpc.WorkflowServiceLeaveOutProcedure:     {audit.Change, "leave out", byCommand},
+	rpc.WorkflowServiceHoldRowsProcedure:     {audit.Change, "hold rows", byAPI},
 	rpc.WorkflowServiceSealProcedure:         {audit.Change, "seal", byCommand},
 	rpc.WorkflowServicePauseProcedure:        {audit.Change, "pause", byCommand},
 	rpc.WorkflowServiceResumeProcedure:       {audit.Change, "resume", byCommand},
@@ -143,6 +144,9 @@ func (c *auditedCall) recordCommand(request, response proto.Message) {
 	act.Note = subjectOf(request)
 	if cancel, ok := request.(*heddlev1.CancelRequest); ok && cancel.GetForce() {
 		act.Action = "force cancel"
+	}
+	if hold, ok := request.(*heddlev1.HoldRowsRequest); ok && hold.GetFree() {
+		act.Action = "free rows"
 	}
 	if started, ok := response.(*heddlev1.OperationServiceStartResponse); ok {
 		act.Note += " " + started.GetOperation().GetId()

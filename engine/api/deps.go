@@ -51,6 +51,7 @@ type Deps struct {
 	Steps      Steps
 	Flows      Flows
 	Logs       Logs
+	Series     Series
 	// Watcher notifies subscribers when the states of a workflow's nodes change.
 	Watcher Watcher
 	// News notifies subscribers when a workflow's jobs have sent progress or log lines.

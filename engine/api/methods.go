@@ -25,6 +25,8 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byHandler}, // a handler needs a lease; see Append
 	rpc.WorkflowServiceGetProcedure:          {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceFindProcedure:         {forViewersAndSubmitters, needsLeases, brief, liveRun, byHandler},
+	rpc.WorkflowServiceFindRowsProcedure:     {forViewersAndSubmitters, anyNode, brief, noRun, byHandler},
+	rpc.WorkflowServiceHoldRowsProcedure:     {forOperatorsAndSubmitters, anyNode, brief, noRun, byHandler},
 	rpc.WorkflowServiceFindIdsProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byHandler},
 	rpc.WorkflowServiceListProcedure:         {forViewers, needsLeases, brief, allRuns, bySearch},
 	rpc.WorkflowServiceGraphProcedure:        {forViewers, needsLeases, brief, namedRun, byRun},

@@ -33,6 +33,7 @@ func TestEveryMethodHasARow(t *testing.T) {
 // changedAnywhere are the only methods that change something without the leader.
 var changedAnywhere = []string{
 	"WorkflowService/Submit", "WorkflowService/SubmitStream", "WorkflowService/Delete", "ProgressService/CreateToken", "ClusterService/Adopt",
+	"WorkflowService/HoldRows",
 }
 
 func TestChangesGoToTheLeader(t *testing.T) {

@@ -117,7 +117,7 @@ func allowed(code string) bool {
 var (
 	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/Cancel
 		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/DismissMark WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
-		WorkflowService/LeaveOut FlowService/DropMessages FlowService/RedirectMessages
+		WorkflowService/LeaveOut WorkflowService/HoldRows FlowService/DropMessages FlowService/RedirectMessages
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow JobService/RetryWith
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply
 		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill
@@ -130,7 +130,7 @@ var (
 		JobService/List JobService/Explain JobService/Groups JobService/Keys JobService/Relatives SessionService/List OperationService/Count
 		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
 		StatsService/History StatsService/Kinds StatsService/Failures StatsService/Database LiveService/Watch LiveService/Look
-		WorkflowService/Find WorkflowService/FindIds ScheduleService/Get ScheduleService/List ScheduleService/Runs
+		WorkflowService/Find WorkflowService/FindIds WorkflowService/FindRows ScheduleService/Get ScheduleService/List ScheduleService/Runs
 		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources KindService/List ApprovalService/List
 		ProgressService/Get ProgressService/Published ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
@@ -143,7 +143,7 @@ var (
 	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
 	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
 		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/ListResults WorkflowService/Published
-		WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/Published ProgressService/CreateToken`)
+		WorkflowService/FindRows WorkflowService/HoldRows WorkflowService/FindIds BatchService/Get FlowService/Runs JobService/Get JobService/Explain ProgressService/Get ProgressService/Published ProgressService/CreateToken`)
 )
 
 func words(list string) map[string]bool {

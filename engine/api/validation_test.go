@@ -71,6 +71,8 @@ func TestRequestsAreChecked(t *testing.T) {
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Nodes: make([]int32, 2001)}), `nodes: has 2001 jobs, but at most 2000 are allowed; make several calls`},
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Keys: []string{"a b"}}), `keys: has "a b"; a key has 1 to 64 bytes, and no spaces`},
 		{failure(w.LeaveOut, &heddlev1.LeaveOutRequest{WorkflowId: textID, Nodes: []int32{1}, OnlyAsk: true}), `only_ask: is set, but so is nodes; set only one of them`},
+		{failure(w.FindRows, &heddlev1.FindRowsRequest{}), `name: is empty`},
+		{failure(w.HoldRows, &heddlev1.HoldRowsRequest{Name: "n", Rows: []string{"~"}}), `rows: has "~"; the hash of a row has 24 digits and letters from a to f`},
 		{failure(w.Delete, &heddlev1.DeleteRequest{}), `workflow_id: is empty`},
 		{failure(q.Pause, &heddlev1.QueueServicePauseRequest{}), `queue: is empty`},
 		{failure(j.Get, &heddlev1.JobServiceGetRequest{Id: textID + "/x"}), `id: "` + textID + `/x" is not a job id, which has the form <workflow id>/<node>`},

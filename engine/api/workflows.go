@@ -28,6 +28,7 @@ type workflowService struct {
 	commander       Commander
 	flows           Flows
 	ends            Ends
+	series          Series
 	watcher         Watcher
 }
 

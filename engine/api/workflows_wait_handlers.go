@@ -2,12 +2,14 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/batchlist"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -55,6 +57,14 @@ func (s *workflowService) checkHandlerMayWait(ctx context.Context, caller uid.Jo
 		if dag.ID(batch) == node {
 			return refuse("its own batch")
 		}
+		if _, isShown := containerOf[batch]; isShown || len(workflow.GetBatches()) < batchlist.MaxShown {
+			continue
+		}
+		found, err := s.views.Batch(ctx, caller.Workflow, batch)
+		if err != nil && !errors.Is(err, model.ErrNotFound) { // a flow is no batch
+			return err
+		}
+		containerOf[batch] = found.GetBatch().GetBatch().GetParent()
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ type Submission struct {
 	By *Restriction
 	// Owner is the name that will own the run, or empty. The store sets it.
 	Owner string
-	// Origin is set if the engine itself makes the submission, because of other work.
+	// Origin is set if the engine itself makes the submission, because of other work, and for the row of a series.
 	Origin Origin
 }
 

@@ -61,6 +61,10 @@ func OfTime(schedule string, created, at time.Time) Key {
 	return Key{}.derive("time", strconv.FormatInt(created.UnixMicro(), 10), strconv.FormatInt(at.UnixMicro(), 10), schedule)
 }
 
+// OfRow returns the key of the run that a series starts for a row, whichever reading of the list finds it. unique is
+// the run's unique key. timesFreed tells the run from those that the row had before somebody freed it.
+func OfRow(unique, timesFreed string) Key { return Key{}.derive("row", unique, timesFreed) }
+
 // History is what a flow has forgotten.
 type History struct {
 	// Laps counts how often the flow has begun anew in its place, so that all its calls got new keys.

@@ -1,10 +1,11 @@
 // Package ownrun lets a handler of the ready-made worker add graphs to its own run as they are, in the form of
 // messages. The SDK's Then and AddNow build such messages, and can only add to the batch of the job. It also lets
-// such a handler keep payloads from those who may not see them.
+// such a handler keep payloads from those who may not see them, and start the runs of a series.
 package ownrun
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -22,7 +23,20 @@ type Job interface {
 	HidesPayloads() bool
 	// RecordLogLine adds a line to the job's log, without printing it.
 	RecordLogLine(at time.Time, level slog.Level, text []byte)
+	// Series returns the calls that the reading of a series makes with the worker's token.
+	Series() Series
 }
+
+// Series has calls of WorkflowService. They are repeated while no engine answers.
+type Series interface {
+	FindRows(ctx context.Context, req *heddlev1.FindRowsRequest) (*heddlev1.FindRowsResponse, error)
+	HoldRows(ctx context.Context, req *heddlev1.HoldRowsRequest) error
+	// Submit returns a result for each run. The runs must have ids.
+	Submit(ctx context.Context, runs []*heddlev1.Submission) ([]*heddlev1.SubmitResult, error)
+}
+
+// ErrNoSeries is the error of FindRows on an engine of an earlier release.
+var ErrNoSeries = errors.New("the engine does not support series; upgrade all engines")
 
 type key struct{}
 

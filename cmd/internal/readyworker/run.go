@@ -24,9 +24,11 @@ import (
 var runKind = heddle.NewKind[json.RawMessage, runResult](placeholder.RunKind)
 
 // runArgs are the arguments of a job that reads a file or, with Stored, of the one that adds the rows of a large file.
+// With Asked, the job acts on the answer to the question of a series.
 type runArgs struct {
 	workfile.RunArgs
 	Stored *storedRows `json:"stored,omitempty"`
+	Asked  *askedRows  `json:"asked,omitempty"`
 }
 
 type runResult struct{ workfile.RunResult }
@@ -57,6 +59,12 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 	if (job.Batch == 0) != (args.Under == "") {
 		return runResult{}, heddle.NoRetry(fmt.Errorf("under: %q is not the path of the job's batch", args.Under))
 	}
+	if args.Asked != nil {
+		return r.actOnAnswer(ctx, args.RunArgs, *args.Asked)
+	}
+	if args.Entry != "" {
+		return r.addDueJob(ctx, args.RunArgs)
+	}
 	file, err := workfile.ReadForJob(args.RunArgs, r.folders.check, time.Now())
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w; if the file has moved: heddle retry %s --set file=PATH", err, job.ID())
@@ -72,6 +80,9 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 	}
 	if err := r.checkLimits(ctx, file.Limits); err != nil {
 		return runResult{}, err
+	}
+	if file.Series != nil {
+		return r.readSeries(ctx, args.RunArgs, file)
 	}
 	var notes []string
 	check := args.Check(func(line string) {

@@ -2,8 +2,11 @@ package workfile
 
 import (
 	"fmt"
+	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -25,7 +28,7 @@ func (n *Newcomers) Add(e *Entry, lists int, add func(g *heddlev1.Graph, rows in
 	if err != nil {
 		return err
 	}
-	a := addition{Entry: e, run: n, jobs: e.rowJobs(), question: fmt.Sprintf("%s.%d.ok", e.Name, lists+1)}
+	a := addition{Entry: e, run: n, jobs: e.rowJobs(), firstBatch: fmt.Sprintf("%s.%d", e.Name, lists+1)}
 	first := true
 	for _, group := range groups {
 		a.own, a.rest, a.jobs.readRow = group.own, group.count, a.noting(group.rows.reader())
@@ -46,29 +49,33 @@ func (n *Newcomers) Add(e *Entry, lists int, add func(g *heddlev1.Graph, rows in
 	return nil
 }
 
-// batchesShown is how many batches of a run an engine shows. The account cannot count the rows of further ones.
-const batchesShown = 1000
-
-// CheckRoom refuses rows whose files would need more batches than a run with so many has room for.
-func (n *Newcomers) CheckRoom(batches int) error {
-	var bytes int64
+// AskOnce lets the new rows of all lists share one question, if several lists have some. It reports whether they have.
+// Call it when the lists have been read, before Add.
+func (n *Newcomers) AskOnce() bool {
+	var counts []string
 	for _, e := range n.Lists() {
-		bytes += e.Rows.FileBytes
+		if e.Rows.Jobs > 0 {
+			counts = append(counts, fmt.Sprintf("%s: %s", e.Name, Count(e.Rows.Jobs, "new row")))
+		}
 	}
-	const filesInBatch = appendBytes * 3 / 4 // they grow in base64
-	room := int64(max(0, (batchesShown-batches)/2-len(n.Lists()))) * filesInBatch * 9 / 10
-	if bytes > room {
-		return fmt.Errorf("the new rows attach %d MB, but only %d MB can be added to this run; send them with another once, and list the run's rows in except", bytes/1e6, room/1e6)
+	if len(counts) < 2 {
+		return false
 	}
-	return nil
+	const maxTextBytes = 8000
+	n.shared = &heddlev1.Question{Title: fmt.Sprintf("Add the new rows to %d lists?", len(counts)), Text: clip(strings.Join(counts, "\n"), maxTextBytes)}
+	return true
 }
+
+// Question returns the name of the question that the added rows wait for. It is empty until Add has made one.
+func (n *Newcomers) Question() string { return n.question }
 
 // addition is one call of Add.
 type addition struct {
 	*Entry
-	run      *Newcomers
-	jobs     *rowJobs
-	question string
+	run  *Newcomers
+	jobs *rowJobs
+	// firstBatch is the name of the first batch that the call adds.
+	firstBatch string
 
 	// These are about the group that is being added.
 	own   map[string][]string
@@ -87,28 +94,47 @@ func (a *addition) noting(read func(any) error) func(any) error {
 	}
 }
 
+// openingWaits returns the waits that keep the added rows until the first rows of their list have started, and somebody has
+// said yes. A question that several lists share is asked at once, so each list then has another wait for its turn.
+func (a *addition) openingWaits() (waits []*heddlev1.NodeSpec) {
+	waitNode := func(suffix string, wait *heddlev1.WaitSpec) *heddlev1.NodeSpec {
+		waits = append(waits, &heddlev1.NodeSpec{Name: a.firstBatch + suffix, Node: &heddlev1.NodeSpec_Wait{Wait: wait}})
+		return waits[len(waits)-1]
+	}
+	var turn *heddlev1.NodeSpec
+	if a.run.shared == nil {
+		turn = waitNode(".ok", &heddlev1.WaitSpec{Question: &heddlev1.Question{Title: fmt.Sprintf("Add %s to %s?", Count(a.Rows.Jobs, "new row"), a.Name)}})
+		a.run.question = turn.GetName()
+	} else {
+		if a.run.question == "" {
+			a.run.question = waitNode(".ok", &heddlev1.WaitSpec{Question: a.run.shared}).GetName()
+		}
+		turn = waitNode(".turn", &heddlev1.WaitSpec{For: durationpb.New(time.Millisecond)})
+	}
+	if placeholder.Ready(a.Kind) {
+		turn.After = []*heddlev1.ParentRef{{Path: a.Name + "/" + templateName}}
+		return waits
+	}
+	for _, p := range a.run.order[a.Name].After { // they wait for what the first rows waited for
+		turn.After = append(turn.After, p.ref())
+	}
+	turn.Join = a.run.order[a.Name].Need
+	return waits
+}
+
 func (a *addition) graph(name string, first bool) (*heddlev1.Graph, error) {
 	g, size := &heddlev1.Graph{}, 0
 	put := func(in string, n *heddlev1.NodeSpec) {
 		n.In, g.Nodes, size = in, append(g.Nodes, n), size+proto.Size(n)
 	}
-	var after []*heddlev1.ParentRef
-	if placeholder.Ready(a.Kind) {
-		after = append(after, &heddlev1.ParentRef{Path: a.Name + "/" + templateName})
-	} else { // they wait for what the first rows waited for
-		for _, p := range a.run.order[a.Name].After {
-			after = append(after, p.ref())
-		}
-	}
 	if first {
-		q := &heddlev1.Question{Title: fmt.Sprintf("Add %s to %s?", Count(a.Rows.Jobs, "new row"), a.Name)}
-		put("", &heddlev1.NodeSpec{Name: a.question, After: after, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: q}}})
-		if !placeholder.Ready(a.Kind) {
-			g.Nodes[0].Join = a.run.order[a.Name].Need
-		}
+		g.Nodes = a.openingWaits()
 	}
 	w := way{order: a.run.order, own: a.own, batch: name, copies: map[string]string{}}
-	parents := append(w.lead(a.Name), &heddlev1.ParentRef{Path: a.question})
+	parents := append(w.lead(a.Name), &heddlev1.ParentRef{Path: a.run.question})
+	if a.run.shared != nil {
+		parents = append(parents, &heddlev1.ParentRef{Path: a.firstBatch + ".turn"})
+	}
 	g.Nodes = append(g.Nodes, w.nodes...)
 	put("", &heddlev1.NodeSpec{Name: name, After: parents, Node: &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}})
 	record, err := a.record(templateName, nil)

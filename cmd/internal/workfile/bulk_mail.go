@@ -27,7 +27,9 @@ func letterOf(kind string, args []byte) (l compose.Letter) {
 	return l
 }
 
-func (e *Entry) isListOfMails() bool { return e.Kind == "smtp" && e.Each != nil }
+func (e *Entry) isListOfMails() bool {
+	return e.Kind == "smtp" && (e.Each != nil || e.IsReadWhenDue())
+}
 
 // SendsReceipts reports whether an entry mails each row something that the reader is owed, such as an invoice. Its rows
 // have files of their own, or are not people: they have another id than the address, and nobody is excepted.
@@ -35,7 +37,11 @@ func (e *Entry) SendsReceipts() bool {
 	if !e.isListOfMails() || e.letter().Header("List-Unsubscribe") != "" {
 		return false
 	}
-	isOfPeople := e.Each.ID == "" || len(e.Each.except) > 0 || columnAt(e.recipientColumns(), e.Each.ID) >= 0
+	each := e.Each
+	if e.IsReadWhenDue() {
+		each = e.file.Series.list.Each
+	}
+	isOfPeople := each.ID == "" || len(each.except) > 0 || columnAt(e.recipientColumns(), each.ID) >= 0
 	return len(e.rowFiles) > 0 || !isOfPeople
 }
 
@@ -124,7 +130,7 @@ func (e *Entry) MailsList() bool {
 	if e.Run != nil && e.Run.Ahead != nil {
 		return slices.ContainsFunc(e.Run.Ahead.Entries, (*Entry).MailsList)
 	}
-	return e.isListOfMails()
+	return e.isListOfMails() && e.Each != nil // a series mails only its new rows
 }
 
 // unstoppedLetters warns of letters that follow another one whether that was sent or stopped. LookAhead must have read

@@ -48,6 +48,11 @@ type Entry struct {
 	timeout     *durationpb.Duration
 	deadline    *durationpb.Duration
 	first       *placeholder.Template // of the run to which rows are added
+
+	// users is set in the list of a series, and has the entries whose cells it reads.
+	users []*Entry
+	// rowRehearsal checks the rows of a series. It is nil until the first.
+	rowRehearsal *rehearsal
 }
 
 // Parent is an entry that another one waits for.
@@ -78,6 +83,8 @@ type Each struct {
 	count   int32 // the tolerance
 	percent float64
 	at      *yaml.Node
+	// onlyRow is read in place of the file, unless it is nil.
+	onlyRow *Row
 }
 
 var (
@@ -275,7 +282,7 @@ func (r *reader) each(n *yaml.Node) *Each {
 	return each
 }
 
-// maxStages keeps the batches of a run among the 1,000 that the engine shows.
+// maxStages keeps the stages of a list among the batches that the engine shows with its run.
 const maxStages = 100
 
 func (r *reader) stages(each *Each, n *yaml.Node) {

@@ -35,6 +35,8 @@ type File struct {
 	// Schedule has no work yet. If nil, the file has none.
 	Schedule *heddlev1.Schedule
 	Entries  []*Entry
+	// Series is nil unless the file has each at its top, and a job reads it.
+	Series *Series
 	// Page is the address of the admin page, for ${run.url}. The caller sets it.
 	Page string
 	// Under is the path of the batch that gets the file's entries, if a job runs the file.
@@ -55,19 +57,27 @@ type File struct {
 	unchecked bool
 }
 
-var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule"}
+var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule", "each"}
 
 // Read reads the text of a workflow file, and the files that it inserts. Its error is Mistakes. It does not
-// read the lists: see Entry.ReadRows.
+// read the lists: see Entry.ReadRows. For a series, it returns a file that runs the series.
 func Read(path, text string, inputs map[string]string, now time.Time) (*File, error) {
 	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}}
-	return r.read(text, inputs)
+	return r.readForCommand(text, inputs)
 }
 
 // ReadForTrial is Read for a file of which only samples are sent. It needs no key.
 func ReadForTrial(path, text string, inputs map[string]string, now time.Time) (*File, error) {
 	r := &reader{path: path, now: now, file: &File{Path: path, Inputs: map[string]string{}}, isTrial: true}
-	return r.read(text, inputs)
+	return r.readForCommand(text, inputs)
+}
+
+func (r *reader) readForCommand(text string, inputs map[string]string) (*File, error) {
+	file, err := r.read(text, inputs)
+	if err != nil || file.Series == nil {
+		return file, err
+	}
+	return file.reading(inputs)
 }
 
 func (r *reader) read(text string, inputs map[string]string) (*File, error) {
@@ -105,20 +115,24 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	}
 	r.inputs(root, at["inputs"], inputs)
 	f.Limits, f.Schedule = r.limits(at["limits"]), r.schedule(at["schedule"])
+	r.series(at)
 	for _, p := range r.pairs(at["jobs"], "jobs") {
 		f.Entries = append(f.Entries, r.entry(p))
 	}
 	if jobs := at["jobs"]; isNull(jobs) || jobs.Kind == yaml.MappingNode && len(jobs.Content) == 0 {
 		r.fault(root, "the file has no jobs; add at least one below jobs")
 	}
-	r.once(at["once"])
+	r.checkSeriesEntries()
+	if f.Series == nil {
+		r.once(at["once"])
+	}
 	r.checkLinks()
 	r.checkWaitsForOwnRun()
 	r.checkUses()
 	r.warnOfIdleParts(at)
 	r.warnOfOvertakenSleeps()
 	r.warnOfEarlyLists()
-	if r.byJob && at["schedule"] != nil {
+	if r.byJob && at["schedule"] != nil && f.Series == nil {
 		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move it to the file that has the job")
 	}
 }
@@ -225,6 +239,9 @@ func (f *File) Lists() []*Entry { return f.listsIn(f.order()) }
 
 // Close removes the temporary files with the rows.
 func (f *File) Close() {
+	if f.Series != nil {
+		f.Series.list.Rows.close()
+	}
 	for _, e := range f.Entries {
 		e.Rows.close()
 		if e.Run != nil && e.Run.Ahead != nil {

@@ -259,13 +259,15 @@ func TestShortest(t *testing.T) {
 func TestExamplesAreInTheManual(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/files.md")
 	files, _ := filepath.Glob("../../../examples/files/*.yaml")
-	if err != nil || len(files) != 5 {
-		t.Fatal(files, err)
+	ofSeries, seriesErr := os.ReadFile("../../../docs/series.md")
+	if err != nil || seriesErr != nil || len(files) != 7 {
+		t.Fatal(files, err, seriesErr)
 	}
+	manual = append(manual, ofSeries...)
 	for _, path := range files {
 		text, _ := os.ReadFile(path)
 		if _, body, _ := strings.Cut(string(text), "\n"); body == "" || !strings.Contains(string(manual), body) {
-			t.Errorf("%s is not in docs/files.md", path)
+			t.Errorf("%s is neither in docs/files.md nor in docs/series.md", path)
 		}
 	}
 }

@@ -271,11 +271,14 @@ func (j *rowJobs) leftOut() (*heddlev1.NodeSpec, error) {
 	return j.entry.record(fmt.Sprint(LeftOutRecord, j.records), args)
 }
 
+// forever is how long the keys of files are held. From 100 years on, the engine never frees a key.
+const forever = 20 * bounds.Duration
+
 // Header returns the submission of a file, without its graph and its id.
 func (f *File) Header() *heddlev1.Submission {
 	s := &heddlev1.Submission{Name: f.Name, Unique: f.Once}
 	if f.Once != "" {
-		s.UniqueFor = durationpb.New(20 * bounds.Duration) // from 100 years on, for ever
+		s.UniqueFor = durationpb.New(forever)
 	}
 	return s
 }

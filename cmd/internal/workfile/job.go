@@ -19,7 +19,7 @@ import (
 
 // refs returns the placeholders of an entry's arguments, options and question.
 func (e *Entry) refs() []*placeholder.Ref {
-	var all []*placeholder.Ref
+	all := e.cellsOfUsers()
 	if e.args != nil {
 		e.args.Each(func(_ []string, r *placeholder.Ref) {
 			if file, isFile := e.rowFiles[r.FileKey()]; isFile {
@@ -194,13 +194,16 @@ func (e *Entry) Preview(row Row) (*heddlev1.JobSpec, error) {
 }
 
 // Waiting returns the wait of an entry, with its question filled in.
-func (e *Entry) Waiting() (*heddlev1.WaitSpec, error) {
+func (e *Entry) Waiting() (*heddlev1.WaitSpec, error) { return e.waitingFor(e.standInRow()) }
+
+// waitingFor is Waiting for a row of a series.
+func (e *Entry) waitingFor(row Row) (*heddlev1.WaitSpec, error) {
 	wait := proto.CloneOf(e.Wait)
 	q := wait.GetQuestion()
 	if q == nil {
 		return wait, nil
 	}
-	values := e.template().Preview(nil)
+	values := e.template().Preview(row.Used)
 	var noTitle, noText error
 	q.Title, noTitle = e.title.Fill(values)
 	q.Text, noText = e.text.Fill(values)
@@ -233,7 +236,7 @@ func (e *Entry) checkWithoutRows() error {
 	if err != nil {
 		return err
 	}
-	if e.Each != nil {
+	if e.Each != nil || e.file.Series != nil {
 		return worker.check(Row{})
 	}
 	return e.check(worker, Row{})

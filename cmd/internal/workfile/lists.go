@@ -27,6 +27,9 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 	for _, warning := range f.Warnings {
 		c.Tell("warning: " + warning.String())
 	}
+	if f.Series != nil {
+		return c.readSeries(ctx, f)
+	}
 	var faults []error
 	for _, e := range f.Lists() {
 		err := c.Read(ctx, e, &Known{})
@@ -83,7 +86,7 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 // Reasons says why rows were left out, as in "3 by except, 1 bad".
 func Reasons(leftOut map[string]int) string {
 	var parts []string
-	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Marked, "by heddle_status"}, {Dead, "refused before"}, {Bad, "bad"}, {Later, "later"}} {
+	for _, r := range [][2]string{{Hidden, "hidden"}, {Where, "by where"}, {Excepted, "by except"}, {Marked, "by heddle_status"}, {Dead, "refused before"}, {Repeated, "repeated"}, {Bad, "bad"}, {Later, "later"}} {
 		if n := leftOut[r[0]]; n > 0 {
 			parts = append(parts, when.Number(int64(n))+" "+r[1])
 		}

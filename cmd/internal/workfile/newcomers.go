@@ -78,6 +78,10 @@ type Newcomers struct {
 	file  *File
 	order order
 	lists map[string]*listInRun // by the name of the entry
+	// shared is the question for the rows of all lists, or nil if only one list has new rows.
+	shared *heddlev1.Question
+	// question is the name of the last question that was added.
+	question string
 }
 
 // listInRun is the rows of an entry that have a job in a run.

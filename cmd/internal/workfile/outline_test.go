@@ -34,11 +34,11 @@ func TestAnEditOfAnyKeyIsADifference(t *testing.T) {
 	call := func(keys string) string { return args("http", "<<: {url: 'http://x'}, "+keys) }
 	program := func(keys string) string { return args("exec", "<<: {program: p}, "+keys) }
 	field := func(keys string) string { return entry("ask: Go, form: {f: {" + keys + "}}") }
-	const notInTheRun = "" // another once is another run, a schedule excludes once, and limits belong to the engine
+	const notInTheRun = "" // another once is another run, a schedule and a series exclude once, and limits belong to the engine
 	edits := map[string]string{
 		"file name": "{name: «n|m», once: o, jobs: {a: {kind: k}}}", "file jobs": "{name: n, once: o, jobs: {«a|b»: {kind: k}}}",
 		"file inputs": "{name: n, once: o, inputs: {i: «1|2»}, jobs: {a: {kind: k}}}",
-		"file once":   notInTheRun, "file limits": notInTheRun, "file schedule": notInTheRun,
+		"file once":   notInTheRun, "file limits": notInTheRun, "file schedule": notInTheRun, "file each": notInTheRun,
 
 		"entry kind": entry("kind: «k|l»"), "entry args": job(`args: {n: «1|"1"»}`), "entry after": job("after: {y: «failed|always»}"),
 		"entry need": job("after: [y, z]«|, need: 1»"), "entry each": job("«|each: p.csv»"), "entry stages": job("each: p.csv«|, stages: {sizes: 1}»"),

@@ -128,7 +128,7 @@ func LeaveOutKeys(path string, people []string) []string {
 // withLeaveOutKeys adds the keys of a job to its headers. Only jobs that are added to a run need them: the others
 // exist before anybody can be left out.
 func (e *Entry) withLeaveOutKeys(headers map[string]string, t *placeholder.Template, row Row) map[string]string {
-	if e.file.Under == "" && e.first == nil {
+	if e.file.Under == "" && e.first == nil && !e.IsReadWhenDue() {
 		return headers
 	}
 	var people []string

@@ -56,6 +56,8 @@ const (
 	Marked = "marked"
 	// Dead is for an address that the mail server has refused for good, earlier in the run.
 	Dead = "dead"
+	// Repeated is for a row of a series whose id an earlier row has.
+	Repeated = "repeated"
 	// Later is for a row whose job was left out during the run.
 	Later = "later"
 )
@@ -74,6 +76,10 @@ type Row struct {
 	Digest string `json:"digest,omitempty"`
 	// Used has the cells that placeholders name. It is not stored with the row.
 	Used map[string]string `json:"used,omitempty"`
+	// A row of a series has no List. So it has the names of its Columns, and in Shown the cells that are used as a
+	// workbook shows them.
+	Columns []string          `json:"columns,omitempty"`
+	Shown   map[string]string `json:"shown,omitempty"`
 }
 
 // rowHeader holds the row of a job. The engine lists headers with the jobs, which it does not do with arguments,
@@ -155,6 +161,8 @@ func (r Row) content() digest {
 type Known struct {
 	jobs    map[digest][4]byte // by identity: the beginning of the content
 	leftOut map[digest]bool    // by content
+	// hasID, if it is not nil, is asked about each row that has an id.
+	hasID func(id string) bool
 }
 
 // Add adds a row.

@@ -114,7 +114,7 @@ func (e *Entry) filesOf(row Row) (map[string]placeholder.File, error) {
 // checkedFilesOf is filesOf for a row that has passed the check. What was checked is what is submitted.
 func (e *Entry) checkedFilesOf(row Row) (map[string]placeholder.File, error) {
 	files, err := e.filesOf(row)
-	if err == nil && len(files) > 0 && row.digestWith(files) != row.Digest {
+	if err == nil && len(files) > 0 && e.Each != nil && row.digestWith(files) != row.Digest {
 		err = errors.New("an attachment has changed since it was checked; wait until the files are written, and try again")
 	}
 	if err != nil {

@@ -30,9 +30,6 @@ type Rows struct {
 	// first one that is known by its number but has other cells, or 0.
 	Known, Moved int
 
-	// FileBytes is the size of the files that the rows attach.
-	FileBytes int64
-
 	numbers map[digest]int32    // of the rows that have a job
 	results []*placeholder.Ref  // that read the result of a row
 	places  map[digest]rowPlace // nil until rowPlaces is called
@@ -83,7 +80,7 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 	})
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	l.readOptions = l.options()
-	for row, err := range readTable(e.Each.File, l.readOptions) {
+	for row, err := range e.Each.source(l.readOptions) {
 		if err == nil {
 			err = errors.Join(ctx.Err(), l.take(row))
 		}
@@ -100,6 +97,9 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 
 // recipientColumns returns the columns that the entry's mails go to: those in to or, without one, in cc or bcc.
 func (e *Entry) recipientColumns() []string {
+	if e.isSeriesList() {
+		return e.file.recipientsOfSeries()
+	}
 	columns := map[string][]string{}
 	e.args.Each(func(path []string, ref *placeholder.Ref) {
 		if e.Kind == "smtp" && ref.Source == placeholder.Row && !ref.InName {
@@ -171,6 +171,10 @@ func (l *listReader) take(from tableRow) error {
 	excepted, err := l.except.match(from)
 	if err != nil {
 		return err
+	}
+	if l.known.hasID != nil && row.ID != "" && l.known.hasID(row.ID) {
+		rows.Known++
+		return nil
 	}
 	identity := row.identity()
 	if was, ok := l.known.jobs[identity]; ok && (row.ID != "" || l.Each.ID == "") {
@@ -346,15 +350,16 @@ func (l *listReader) judge(from tableRow, row *Row, identity digest, excepted st
 		return Bad, err.Error()
 	}
 	row.Digest = row.digestWith(files)
-	for _, file := range files {
-		l.Rows.FileBytes += int64(len(file.Content))
-	}
 	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.worker, row.withFiles(files))); err != nil {
 		return Bad, err.Error()
 	}
 	if first, ok := l.seen[identity]; ok {
 		place, _, _ := strings.Cut(from.Where(), " ")
-		return Bad, fmt.Sprintf("the id %q is also on %s %d", row.ID, place, first)
+		reason = Bad
+		if l.isSeriesList() { // people sign up twice
+			reason = Repeated
+		}
+		return reason, fmt.Sprintf("the id %q is also on %s %d", row.ID, place, first)
 	}
 	return "", ""
 }

@@ -23,6 +23,8 @@ type Run struct {
 
 	// elsewhere is set if the path was typed as an absolute one, so it may be that of another machine.
 	elsewhere bool
+	// isOwnFile is set in the entry by which the file of a series runs itself.
+	isOwnFile bool
 }
 
 // RunArgs are the arguments of a job of the kind placeholder.RunKind.
@@ -34,6 +36,8 @@ type RunArgs struct {
 	Under string `json:"under,omitempty"`
 	// URL is that of the run on the admin page.
 	URL string `json:"url,omitempty"`
+	// Entry is set in the run of a series' row. The job then adds only that entry, for the row in its headers.
+	Entry string `json:"entry,omitempty"`
 }
 
 // RunResult is the result of a job that has read a file.
@@ -46,6 +50,8 @@ type RunResult struct {
 	Runs []string `json:"runs,omitempty"`
 	// Read says which file was read, and with which inputs.
 	Read *RunArgs `json:"read,omitempty"`
+	// Series is the name of the file if it is a series. Its rows have runs of their own.
+	Series string `json:"series,omitempty"`
 }
 
 // maxRunDepth is how many files may lie between the one that was submitted and a job. It ends files that run each other.

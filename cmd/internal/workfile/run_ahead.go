@@ -1,6 +1,7 @@
 package workfile
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,7 +27,7 @@ func (f *File) LookAhead(ctx context.Context, now time.Time, tell func(line stri
 	if err := f.lookAhead(ctx, now, tell, nil, &filesRead); err != nil {
 		return err
 	}
-	return f.checkLimitsAgree()
+	return cmp.Or(f.checkSeriesAhead(), f.checkLimitsAgree())
 }
 
 // lookAhead is LookAhead for a file that the files at the paths in outer lead to. It counts the files in filesRead.
@@ -40,7 +41,7 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 		if e.Run == nil {
 			continue
 		}
-		if slices.Contains(outer, e.Run.File) {
+		if slices.Contains(outer, e.Run.File) && !e.Run.isOwnFile {
 			return e.mistake("%s runs %s, which leads back to %[1]s; to repeat a file, use a schedule", e.Name, filepath.Base(e.Run.File))
 		}
 		*filesRead++
@@ -92,7 +93,11 @@ func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line str
 	case err != nil:
 		return e.mistake("%s: %v", e.Name, err)
 	}
-	tell(fmt.Sprintf("%s: reads %s when it starts", e.Path(), filepath.Base(args.File)))
+	if e.Run.Ahead.Series != nil {
+		tell(fmt.Sprintf("%s: each reading starts the series for the rows that are new to it", filepath.Base(args.File)))
+	} else {
+		tell(fmt.Sprintf("%s: reads %s when it starts", e.Path(), filepath.Base(args.File)))
+	}
 	check := args.Check(func(line string) { tell("  as of now, " + line) })
 	if err := check.ReadAll(ctx, e.Run.Ahead); err != nil {
 		e.Run.Ahead.unchecked = true

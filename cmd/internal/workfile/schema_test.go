@@ -77,7 +77,7 @@ func TestSchemaAndReaderAcceptTheSameFiles(t *testing.T) {
 		job("kind: smtp, args: {to: a@b.c}"), job("kind: exec, args: {program: p, shell: sh}"),
 	}
 	t.Chdir("../../../examples/files")
-	for _, name := range []string{"spring-news.yaml", "close-day.yaml", "offer.yaml"} {
+	for _, name := range []string{"spring-news.yaml", "close-day.yaml", "offer.yaml", "welcome.yaml", "orders.yaml"} {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

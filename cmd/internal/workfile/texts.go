@@ -167,7 +167,7 @@ func (r *reader) problem(u use) string {
 	}
 	switch ref.Source {
 	case placeholder.Row:
-		if u.entry.Each == nil {
+		if u.entry.Each == nil && f.Series == nil {
 			return u.entry.Name + " has no each, so there is no row"
 		}
 		return ""

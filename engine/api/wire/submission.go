@@ -6,6 +6,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/series"
 	"github.com/heddle-io/heddle/internal/submission"
 )
 
@@ -58,6 +60,10 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 	sub.Unique, err = convertUnique(s, id.String())
 	if err != nil {
 		return sub, jobDefaults{}, err
+	}
+	if series.IsKey(s.GetUnique()) {
+		root := idempotency.OfRow(s.GetUnique(), s.GetHeaders()[series.FreedHeader])
+		sub.Origin.Key = &root
 	}
 	defaults, err := newJobDefaults(s.GetHeaders())
 	if err != nil {

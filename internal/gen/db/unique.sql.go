@@ -36,10 +36,10 @@ func (q *Queries) ForgetKeyedOfDay(ctx context.Context, arg ForgetKeyedOfDayPara
 }
 
 const forgetKeys = `-- name: ForgetKeys :execrows
-DELETE FROM unique_keys WHERE workflow_id = ANY($1::uuid[])
+DELETE FROM unique_keys WHERE workflow_id = ANY($1::uuid[]) AND key !~ '^heddle-row-[0-9a-f]{16}-[0-9a-f]{24}$'
 `
 
-// Somebody deletes the runs, or what is left of them.
+// Somebody deletes the runs, or what is left of them. The key of a series' row stays, or the next reading would start it again.
 func (q *Queries) ForgetKeys(ctx context.Context, ids []uid.Workflow) (int64, error) {
 	result, err := q.db.Exec(ctx, forgetKeys, ids)
 	if err != nil {

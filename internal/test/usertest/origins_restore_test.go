@@ -103,6 +103,9 @@ func TestARestoreRepeatsEffectsWithTheirKeys(t *testing.T) {
 	}
 	backupAt := copyDatabase(t, dsn, restoredDSN)
 	serve(p, &before, lateQueue)
+	joinedSince := customerOrder{Customer: "joined since the backup", Origin: rowOrigin}
+	submitRow(p, joinedSince)
+	await.Until(t, "the row's effect", func() bool { return len(before.with(joinedSince.Customer)) == 1 })
 	timesSinceBackup := func(l *effectLedger) map[string]string {
 		keys := l.with("time ")
 		maps.DeleteFunc(keys, func(effect, _ string) bool { return effect <= fmt.Sprint("time ", backupAt.UnixMicro()) })
@@ -145,6 +148,8 @@ func TestARestoreRepeatsEffectsWithTheirKeys(t *testing.T) {
 	}
 	restored.ends(must(restored.c.TriggerSchedule(restored.ctx, "report")), heddle.Succeeded)
 	submitOrders(restored, customerOrder{Customer: "newcomer"})
+	submitRow(restored, joinedSince)
+	await.Until(t, "the row's effect is repeated", func() bool { return len(after.with(joinedSince.Customer)) == 1 })
 	await.Until(t, "the effects are repeated", func() bool {
 		repeated := after.with("time ")
 		lacksTime := slices.ContainsFunc(slices.Collect(maps.Keys(timed)), func(effect string) bool { return repeated[effect] == "" })
@@ -169,7 +174,8 @@ func TestARestoreRepeatsEffectsWithTheirKeys(t *testing.T) {
 		if first[effect] != "" && first[effect] != key && !getsNewKey {
 			t.Errorf("%q had the key %s, and has %s after the restore", effect, first[effect], key)
 		}
-		if strings.HasPrefix(effect, "newcomer") && listsKey(listed, key) {
+		// Nothing tells the engine whether the list had a row before the restore, so it names all of them.
+		if strings.HasPrefix(effect, "newcomer") && way != rowOrigin && listsKey(listed, key) {
 			t.Errorf("the list has %q, which is new work", effect)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/series"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -39,6 +40,8 @@ var origins = []origin{
 		wf.Batch("mails").Add(orderEffect.Job(o, heddle.JobOptions{Queue: o.Queue, Tenant: o.Customer, Delay: o.delay()}))
 		p.submit(wf)
 	}},
+	// The ready-made worker submits these, but any client may. After a restore, its next reading gives the run another id.
+	{name: rowOrigin, keepsKey: true, submit: submitRow},
 	{name: "Again", creators: []string{"store.continueAsNewRun"}, keepsKey: true, submit: submitOrderFlow},
 	{name: "Detach", creators: []string{"store.Detach"}, keepsKey: true, followers: 1, submit: submitOrderFlow},
 	{name: "Detach after Again, from a detached flow", keepsKey: true, followers: 2, submit: submitOrderFlow},
@@ -147,6 +150,15 @@ var (
 	orderPlaced = heddle.NewSignal[customerOrder]("order.placed")
 	orderLeave  = heddle.NewSignal[heddle.None]("order.leave")
 )
+
+const rowOrigin = "a row of a series"
+
+func submitRow(p *place, o customerOrder) {
+	key := series.Key("welcome", series.Row("welcome", o.Customer))
+	wf := heddle.NewWorkflow("welcome", heddle.WorkflowOptions{Tags: []string{o.Customer}, Unique: key, UniqueFor: heddle.Forever})
+	wf.Batch("hello").Add(orderEffect.Job(o, heddle.JobOptions{Name: "mail", Queue: o.Queue, Tenant: o.Customer, Delay: o.delay()}))
+	p.submit(wf)
+}
 
 func submitOrderFlow(p *place, o customerOrder) { p.submit(orderFlow.Job(o, o.options())) }
 

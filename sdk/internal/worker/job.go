@@ -292,6 +292,9 @@ func (j *job) ContinueWith(graph *heddlev1.Graph) {
 	j.ThenGraph = func() (*heddlev1.Graph, error) { return graph, nil }
 }
 
+// Series implements ownrun.Job.
+func (j *job) Series() ownrun.Series { return j.session.w.cfg.Series }
+
 // HidesPayloads implements ownrun.Job.
 func (j *job) HidesPayloads() bool { return j.PayloadsHidden }
 

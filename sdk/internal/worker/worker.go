@@ -15,6 +15,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/process"
 	"github.com/heddle-io/heddle/internal/stoptime"
@@ -42,9 +43,10 @@ type Config struct {
 
 	Engines *rpc.Engines
 	Codecs  payload.Chain
-	// Results and Append make these calls of the client for handlers.
+	// Results, Append and Series make these calls of the client for handlers.
 	Results func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
 	Append  func(context.Context, *heddlev1.AppendRequest) error
+	Series  ownrun.Series
 }
 
 // worker is the state of Run.

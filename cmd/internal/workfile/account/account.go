@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/batchlist"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -87,6 +88,7 @@ type Reader struct {
 type Run struct {
 	Workflows heddlev1connect.WorkflowServiceClient
 	Jobs      heddlev1connect.JobServiceClient
+	Batches   heddlev1connect.BatchServiceClient
 	ID        string
 	// Again reports whether a call that has ended with this error, or with nil, is to be repeated.
 	Again func(error) bool
@@ -109,7 +111,7 @@ func call[Q, A any](ctx context.Context, r *Run, method func(context.Context, *c
 	}
 }
 
-// Load reads the workflow and finds its lists, also those of the files that its jobs have run.
+// Load reads the workflow with all its batches, and finds its lists, also those of the files that its jobs have run.
 func (r *Run) Load(ctx context.Context) error {
 	res, err := call(ctx, r, r.Workflows.Get, &heddlev1.GetRequest{WorkflowId: r.ID})
 	if err != nil {
@@ -117,6 +119,12 @@ func (r *Run) Load(ctx context.Context) error {
 	}
 	r.Workflow, r.Lists = res.GetWorkflow(), nil
 	r.Readers = nil
+	err = batchlist.Complete(func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
+		return call(ctx, r, r.Batches.List, req)
+	}, r.Workflow)
+	if err != nil {
+		return err
+	}
 	holdsEntries := map[int32]bool{0: true}
 	for _, b := range r.Workflow.GetBatches() {
 		if !holdsEntries[b.GetParent()] {
@@ -153,13 +161,15 @@ func (r *Run) Job(ctx context.Context, node int32) (*heddlev1.Job, error) {
 	return res.GetJob(), workfile.CheckDecrypted(res.GetJob())
 }
 
+var errRowsHidden = errors.New("the engine does not show the rows to this token; use one with the role operator")
+
 // recordOf returns an empty record if the job is something else.
 func recordOf(job *heddlev1.Job) (record workfile.Record, err error) {
 	switch {
 	case job.GetKind() != placeholder.Kind:
 		return record, nil
 	case len(job.GetArgs()) == 0:
-		return record, errors.New("the engine does not show the rows to this token; use one with the role operator")
+		return record, errRowsHidden
 	}
 	_ = json.Unmarshal(job.GetArgs(), &record) // else it is a kind of the user's own with that name
 	return record, nil

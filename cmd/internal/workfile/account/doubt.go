@@ -33,14 +33,17 @@ func (s *scan) noteRepetition(line *Line) {
 	}
 	who := cmp.Or(workfile.Identity(line.Row.ID), strings.Join(line.Row.Cells, "\x00"))
 	key := renamed.ReplaceAllString(path, "") + "\x00" + who
-	switch {
-	case !s.replaced[key]:
-	case line.Job.GetKind() == "smtp":
-		line.Doubt = MayHaveGoneTwice
-	default:
-		line.Doubt = MayHaveRunTwice
+	if s.replaced[key] {
+		line.Doubt = doubtOfRepetition(line.Job)
 	}
 	if isReplaced {
 		s.replaced[key] = true
 	}
+}
+
+func doubtOfRepetition(job *heddlev1.Job) string {
+	if job.GetKind() == "smtp" {
+		return MayHaveGoneTwice
+	}
+	return MayHaveRunTwice
 }

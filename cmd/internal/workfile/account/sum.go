@@ -90,21 +90,25 @@ func (r *Run) Account(ctx context.Context) (*Account, error) {
 		} else {
 			s.Read++
 		}
-		s.Statuses[l.Status]++
-		if l.Status == Failed {
-			s.Failed.add(l)
-		}
-		if l.Status == LeftOut && l.Job != nil {
-			s.LeftOut[workfile.Later]++
-		}
-		if l.Doubt != "" {
-			if s.Doubts[l.Doubt] == nil {
-				s.Doubts[l.Doubt] = &Group{}
-			}
-			s.Doubts[l.Doubt].add(l)
-		}
-		return nil
+		s.count(l)
+		return r.addAnswerNotes(ctx, a.Files, l.Job)
 	})
+}
+
+func (s *Sum) count(l Line) {
+	s.Statuses[l.Status]++
+	if l.Status == Failed {
+		s.Failed.add(l)
+	}
+	if l.Status == LeftOut && l.Job != nil {
+		s.LeftOut[workfile.Later]++
+	}
+	if l.Doubt != "" {
+		if s.Doubts[l.Doubt] == nil {
+			s.Doubts[l.Doubt] = &Group{}
+		}
+		s.Doubts[l.Doubt].add(l)
+	}
 }
 
 // Missing is the number of rows that were read, but of which the engine has no trace.

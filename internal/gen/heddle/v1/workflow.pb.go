@@ -1653,6 +1653,248 @@ func (x *FindResponse) GetHolds() bool {
 	return false
 }
 
+type FindRowsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the series.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The hashes of rows, of 24 hexadecimal digits each. At most 20,000.
+	Rows []string `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Also say what the series has done so far. That reads all its keys.
+	WithHistory   bool `protobuf:"varint,3,opt,name=with_history,json=withHistory,proto3" json:"with_history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindRowsRequest) Reset() {
+	*x = FindRowsRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindRowsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindRowsRequest) ProtoMessage() {}
+
+func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindRowsRequest.ProtoReflect.Descriptor instead.
+func (*FindRowsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FindRowsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FindRowsRequest) GetRows() []string {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *FindRowsRequest) GetWithHistory() bool {
+	if x != nil {
+		return x.WithHistory
+	}
+	return false
+}
+
+type FindRowsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of the rows that the series does not remember, in the order of the request.
+	NewRows []string `protobuf:"bytes,1,rep,name=new_rows,json=newRows,proto3" json:"new_rows,omitempty"`
+	// The series remembers a row, or has done so.
+	HasBegun bool `protobuf:"varint,2,opt,name=has_begun,json=hasBegun,proto3" json:"has_begun,omitempty"`
+	// With with_history: the most runs that it has started on one of the last 35 days.
+	BusiestDay int32 `protobuf:"varint,3,opt,name=busiest_day,json=busiestDay,proto3" json:"busiest_day,omitempty"`
+	// The first four digits of each row that was freed.
+	FreedGroups   []string `protobuf:"bytes,4,rep,name=freed_groups,json=freedGroups,proto3" json:"freed_groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindRowsResponse) Reset() {
+	*x = FindRowsResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindRowsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindRowsResponse) ProtoMessage() {}
+
+func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindRowsResponse.ProtoReflect.Descriptor instead.
+func (*FindRowsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *FindRowsResponse) GetNewRows() []string {
+	if x != nil {
+		return x.NewRows
+	}
+	return nil
+}
+
+func (x *FindRowsResponse) GetHasBegun() bool {
+	if x != nil {
+		return x.HasBegun
+	}
+	return false
+}
+
+func (x *FindRowsResponse) GetBusiestDay() int32 {
+	if x != nil {
+		return x.BusiestDay
+	}
+	return 0
+}
+
+func (x *FindRowsResponse) GetFreedGroups() []string {
+	if x != nil {
+		return x.FreedGroups
+	}
+	return nil
+}
+
+type HoldRowsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in FindRowsRequest.
+	Name string   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Rows []string `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Make the rows new again, apart from those whose runs are open. It needs the role operator without a scope.
+	Free          bool `protobuf:"varint,3,opt,name=free,proto3" json:"free,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldRowsRequest) Reset() {
+	*x = HoldRowsRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldRowsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldRowsRequest) ProtoMessage() {}
+
+func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldRowsRequest.ProtoReflect.Descriptor instead.
+func (*HoldRowsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *HoldRowsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HoldRowsRequest) GetRows() []string {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *HoldRowsRequest) GetFree() bool {
+	if x != nil {
+		return x.Free
+	}
+	return false
+}
+
+type HoldRowsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many of the rows this call has changed.
+	Changed       int32 `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldRowsResponse) Reset() {
+	*x = HoldRowsResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldRowsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldRowsResponse) ProtoMessage() {}
+
+func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldRowsResponse.ProtoReflect.Descriptor instead.
+func (*HoldRowsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *HoldRowsResponse) GetChanged() int32 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
 type FindIdsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least 4 hexadecimal digits, with or without the hyphens of an id. They may
@@ -1668,7 +1910,7 @@ type FindIdsRequest struct {
 
 func (x *FindIdsRequest) Reset() {
 	*x = FindIdsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1922,7 @@ func (x *FindIdsRequest) String() string {
 func (*FindIdsRequest) ProtoMessage() {}
 
 func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1935,7 @@ func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsRequest.ProtoReflect.Descriptor instead.
 func (*FindIdsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FindIdsRequest) GetPrefix() string {
@@ -1721,7 +1963,7 @@ type FindIdsResponse struct {
 
 func (x *FindIdsResponse) Reset() {
 	*x = FindIdsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1975,7 @@ func (x *FindIdsResponse) String() string {
 func (*FindIdsResponse) ProtoMessage() {}
 
 func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1988,7 @@ func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsResponse.ProtoReflect.Descriptor instead.
 func (*FindIdsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FindIdsResponse) GetIds() []string {
@@ -1783,7 +2025,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +2037,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +2050,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListRequest) GetStates() []State {
@@ -1900,7 +2142,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2154,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2167,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListResponse) GetWorkflows() []*Workflow {
@@ -1963,7 +2205,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2217,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2230,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -2039,7 +2281,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2051,7 +2293,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2064,7 +2306,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -2104,7 +2346,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2358,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2371,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2148,7 +2390,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2160,7 +2402,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2173,7 +2415,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2199,7 +2441,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2453,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2466,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2280,7 +2522,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2534,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2547,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2383,7 +2625,7 @@ type WaitManyRequest struct {
 
 func (x *WaitManyRequest) Reset() {
 	*x = WaitManyRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2637,7 @@ func (x *WaitManyRequest) String() string {
 func (*WaitManyRequest) ProtoMessage() {}
 
 func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2650,7 @@ func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
 func (*WaitManyRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
@@ -2437,7 +2679,7 @@ type AwaitedRun struct {
 
 func (x *AwaitedRun) Reset() {
 	*x = AwaitedRun{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2691,7 @@ func (x *AwaitedRun) String() string {
 func (*AwaitedRun) ProtoMessage() {}
 
 func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2704,7 @@ func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
 func (*AwaitedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AwaitedRun) GetWorkflowId() []byte {
@@ -2489,7 +2731,7 @@ type WaitManyResponse struct {
 
 func (x *WaitManyResponse) Reset() {
 	*x = WaitManyResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2743,7 @@ func (x *WaitManyResponse) String() string {
 func (*WaitManyResponse) ProtoMessage() {}
 
 func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2756,7 @@ func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
 func (*WaitManyResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitManyResponse) GetEnds() []*RunEnd {
@@ -2539,7 +2781,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2793,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2806,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RunEnd) GetPlace() int32 {
@@ -2609,7 +2851,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2863,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2876,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -2677,7 +2919,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2931,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2944,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Result) GetNode() int32 {
@@ -2779,7 +3021,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +3033,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +3046,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -2835,7 +3077,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +3089,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +3102,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListResultsRequest) GetWorkflowId() string {
@@ -2905,7 +3147,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +3159,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3172,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListResultsResponse) GetResults() []*Result {
@@ -2972,7 +3214,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3226,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3239,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -3048,7 +3290,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3302,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3315,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -3117,7 +3359,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3129,7 +3371,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3142,7 +3384,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -3213,7 +3455,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3467,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3480,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -3274,7 +3516,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3528,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3541,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -3359,7 +3601,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3613,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3626,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 type DismissMarkRequest struct {
@@ -3402,7 +3644,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3656,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3669,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -3466,7 +3708,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3720,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3733,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 type SignalRequest struct {
@@ -3514,7 +3756,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3526,7 +3768,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3539,7 +3781,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -3609,7 +3851,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3863,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3876,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3688,7 +3930,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3700,7 +3942,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3713,7 +3955,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -3820,7 +4062,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3832,7 +4074,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3845,7 +4087,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -3932,7 +4174,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4186,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4199,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -3996,7 +4238,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4250,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4021,7 +4263,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -4065,7 +4307,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4077,7 +4319,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4090,7 +4332,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -4129,7 +4371,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4141,7 +4383,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4154,7 +4396,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 type LeaveOutRequest struct {
@@ -4177,7 +4419,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4431,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4444,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -4260,7 +4502,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4272,7 +4514,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4285,7 +4527,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -4320,7 +4562,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4332,7 +4574,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4345,7 +4587,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -4377,7 +4619,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4389,7 +4631,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4402,7 +4644,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 type PauseRequest struct {
@@ -4414,7 +4656,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4668,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4681,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -4457,7 +4699,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4711,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4724,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 type ResumeRequest struct {
@@ -4494,7 +4736,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4506,7 +4748,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4519,7 +4761,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -4537,7 +4779,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4549,7 +4791,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4562,7 +4804,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 type DeleteRequest struct {
@@ -4576,7 +4818,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4830,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4843,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -4628,7 +4870,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4640,7 +4882,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4653,7 +4895,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -4678,7 +4920,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4932,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4945,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -4760,7 +5002,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +5014,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +5027,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -4954,7 +5196,23 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fFindResponse\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
-	"\x05holds\x18\x02 \x01(\bR\x05holds\">\n" +
+	"\x05holds\x18\x02 \x01(\bR\x05holds\"\\\n" +
+	"\x0fFindRowsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04rows\x18\x02 \x03(\tR\x04rows\x12!\n" +
+	"\fwith_history\x18\x03 \x01(\bR\vwithHistory\"\x8e\x01\n" +
+	"\x10FindRowsResponse\x12\x19\n" +
+	"\bnew_rows\x18\x01 \x03(\tR\anewRows\x12\x1b\n" +
+	"\thas_begun\x18\x02 \x01(\bR\bhasBegun\x12\x1f\n" +
+	"\vbusiest_day\x18\x03 \x01(\x05R\n" +
+	"busiestDay\x12!\n" +
+	"\ffreed_groups\x18\x04 \x03(\tR\vfreedGroups\"M\n" +
+	"\x0fHoldRowsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04rows\x18\x02 \x03(\tR\x04rows\x12\x12\n" +
+	"\x04free\x18\x03 \x01(\bR\x04free\",\n" +
+	"\x10HoldRowsResponse\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\x05R\achanged\">\n" +
 	"\x0eFindIdsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"#\n" +
@@ -5234,13 +5492,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\xb2\x11\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\xc1\x12\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
 	"\x06Append\x12\x18.heddle.v1.AppendRequest\x1a\x19.heddle.v1.AppendResponse\x129\n" +
 	"\x03Get\x12\x15.heddle.v1.GetRequest\x1a\x16.heddle.v1.GetResponse\"\x03\x90\x02\x01\x12<\n" +
-	"\x04Find\x12\x16.heddle.v1.FindRequest\x1a\x17.heddle.v1.FindResponse\"\x03\x90\x02\x01\x12E\n" +
+	"\x04Find\x12\x16.heddle.v1.FindRequest\x1a\x17.heddle.v1.FindResponse\"\x03\x90\x02\x01\x12H\n" +
+	"\bFindRows\x12\x1a.heddle.v1.FindRowsRequest\x1a\x1b.heddle.v1.FindRowsResponse\"\x03\x90\x02\x01\x12C\n" +
+	"\bHoldRows\x12\x1a.heddle.v1.HoldRowsRequest\x1a\x1b.heddle.v1.HoldRowsResponse\x12E\n" +
 	"\aFindIds\x12\x19.heddle.v1.FindIdsRequest\x1a\x1a.heddle.v1.FindIdsResponse\"\x03\x90\x02\x01\x12<\n" +
 	"\x04List\x12\x16.heddle.v1.ListRequest\x1a\x17.heddle.v1.ListResponse\"\x03\x90\x02\x01\x12?\n" +
 	"\x05Graph\x12\x17.heddle.v1.GraphRequest\x1a\x18.heddle.v1.GraphResponse\"\x03\x90\x02\x01\x12?\n" +
@@ -5283,7 +5543,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -5303,208 +5563,216 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*Waiter)(nil),                // 15: heddle.v1.Waiter
 	(*FindRequest)(nil),           // 16: heddle.v1.FindRequest
 	(*FindResponse)(nil),          // 17: heddle.v1.FindResponse
-	(*FindIdsRequest)(nil),        // 18: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 19: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 20: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 21: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 22: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 23: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 24: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 25: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 26: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 27: heddle.v1.WaitResponse
-	(*WaitManyRequest)(nil),       // 28: heddle.v1.WaitManyRequest
-	(*AwaitedRun)(nil),            // 29: heddle.v1.AwaitedRun
-	(*WaitManyResponse)(nil),      // 30: heddle.v1.WaitManyResponse
-	(*RunEnd)(nil),                // 31: heddle.v1.RunEnd
-	(*ResultsRequest)(nil),        // 32: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 33: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 34: heddle.v1.ResultsResponse
-	(*ListResultsRequest)(nil),    // 35: heddle.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),   // 36: heddle.v1.ListResultsResponse
-	(*CancelRequest)(nil),         // 37: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 38: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 39: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 40: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 41: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 42: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 43: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 44: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 45: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 46: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 47: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 48: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 49: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 50: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 51: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 52: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 53: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 54: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 55: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 56: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 57: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 58: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 59: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 60: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 61: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 62: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 63: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 64: heddle.v1.MembersResponse
-	nil,                           // 65: heddle.v1.Submission.HeadersEntry
-	nil,                           // 66: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 67: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 68: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 69: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 70: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 71: google.protobuf.Duration
-	(State)(0),                    // 72: heddle.v1.State
-	(*Counts)(nil),                // 73: heddle.v1.Counts
-	(Mark)(0),                     // 74: heddle.v1.Mark
-	(*Stuck)(nil),                 // 75: heddle.v1.Stuck
-	(*Standing)(nil),              // 76: heddle.v1.Standing
-	(*Target)(nil),                // 77: heddle.v1.Target
-	(*Job)(nil),                   // 78: heddle.v1.Job
-	(*Edge)(nil),                  // 79: heddle.v1.Edge
-	(Outcome)(0),                  // 80: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 81: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 82: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 83: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 84: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 85: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 86: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 87: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 88: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 89: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 90: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 91: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 92: heddle.v1.EventsResponse
+	(*FindRowsRequest)(nil),       // 18: heddle.v1.FindRowsRequest
+	(*FindRowsResponse)(nil),      // 19: heddle.v1.FindRowsResponse
+	(*HoldRowsRequest)(nil),       // 20: heddle.v1.HoldRowsRequest
+	(*HoldRowsResponse)(nil),      // 21: heddle.v1.HoldRowsResponse
+	(*FindIdsRequest)(nil),        // 22: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 23: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 24: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 25: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 26: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 27: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 28: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 29: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 30: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 31: heddle.v1.WaitResponse
+	(*WaitManyRequest)(nil),       // 32: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 33: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 34: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 35: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 36: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 37: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 38: heddle.v1.ResultsResponse
+	(*ListResultsRequest)(nil),    // 39: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 40: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 41: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 42: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 43: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 44: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 45: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 46: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 47: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 48: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 49: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 50: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 51: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 52: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 53: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 54: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 55: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 56: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 57: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 58: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 59: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 60: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 61: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 62: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 63: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 64: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 65: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 66: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 67: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 68: heddle.v1.MembersResponse
+	nil,                           // 69: heddle.v1.Submission.HeadersEntry
+	nil,                           // 70: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 71: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 72: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 73: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 74: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 75: google.protobuf.Duration
+	(State)(0),                    // 76: heddle.v1.State
+	(*Counts)(nil),                // 77: heddle.v1.Counts
+	(Mark)(0),                     // 78: heddle.v1.Mark
+	(*Stuck)(nil),                 // 79: heddle.v1.Stuck
+	(*Standing)(nil),              // 80: heddle.v1.Standing
+	(*Target)(nil),                // 81: heddle.v1.Target
+	(*Job)(nil),                   // 82: heddle.v1.Job
+	(*Edge)(nil),                  // 83: heddle.v1.Edge
+	(Outcome)(0),                  // 84: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 85: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 86: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 87: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 88: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 89: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 90: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 91: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 92: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 93: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 94: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 95: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 96: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	67, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	68, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	67, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	69, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	65, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	70, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	71, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	71, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	72, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	71, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	73, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	69, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	74, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	75, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	68, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	68, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	72, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	72, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	72, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	70, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	70, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	73, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	73, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	76, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	74, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	74, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	77, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	77, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	74, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	75, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	76, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	72, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	73, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	70, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	70, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	78, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	79, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	80, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	76, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	77, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	74, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	74, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
 	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
 	15, // 28: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	77, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	72, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	70, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	70, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	81, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	76, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	74, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	74, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	11, // 33: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	70, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	72, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	78, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	74, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	76, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	82, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	12, // 37: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	79, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	83, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	11, // 39: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	71, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	75, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	9,  // 41: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	72, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	29, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	71, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	31, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	80, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	33, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	33, // 48: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	72, // 49: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	76, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	33, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	75, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	35, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	84, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	37, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	37, // 48: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	76, // 49: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
 	2,  // 50: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	66, // 51: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	71, // 52: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	70, // 51: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	75, // 52: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
 	1,  // 53: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	72, // 54: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	78, // 55: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	76, // 54: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	82, // 55: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
 	12, // 56: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
 	3,  // 57: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
 	6,  // 58: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
 	8,  // 59: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
 	13, // 60: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
 	16, // 61: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	18, // 62: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	20, // 63: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	81, // 64: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	22, // 65: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	24, // 66: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	26, // 67: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	28, // 68: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	32, // 69: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	35, // 70: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	37, // 71: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	39, // 72: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	41, // 73: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	43, // 74: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	45, // 75: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	47, // 76: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	49, // 77: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	51, // 78: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	53, // 79: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	55, // 80: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	57, // 81: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	59, // 82: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	61, // 83: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	82, // 84: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	63, // 85: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	83, // 86: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	84, // 87: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	85, // 88: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	86, // 89: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 90: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 91: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 92: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 93: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	17, // 94: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	19, // 95: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	21, // 96: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	87, // 97: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	23, // 98: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	25, // 99: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	27, // 100: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	30, // 101: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	34, // 102: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	36, // 103: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	38, // 104: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	40, // 105: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	42, // 106: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	44, // 107: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	46, // 108: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	48, // 109: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	50, // 110: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	52, // 111: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	54, // 112: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	56, // 113: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	58, // 114: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	60, // 115: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	62, // 116: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	88, // 117: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	64, // 118: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	89, // 119: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	90, // 120: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	91, // 121: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	92, // 122: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	90, // [90:123] is the sub-list for method output_type
-	57, // [57:90] is the sub-list for method input_type
+	18, // 62: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	20, // 63: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	22, // 64: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	24, // 65: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	85, // 66: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	26, // 67: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	28, // 68: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	30, // 69: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	32, // 70: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	36, // 71: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	39, // 72: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	41, // 73: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	43, // 74: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	45, // 75: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	47, // 76: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	49, // 77: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	51, // 78: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	53, // 79: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	55, // 80: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	57, // 81: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	59, // 82: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	61, // 83: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	63, // 84: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	65, // 85: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	86, // 86: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	67, // 87: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	87, // 88: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	88, // 89: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	89, // 90: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	90, // 91: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 92: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 93: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	10, // 94: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	14, // 95: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	17, // 96: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	19, // 97: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	21, // 98: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	23, // 99: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	25, // 100: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	91, // 101: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	27, // 102: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	29, // 103: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	31, // 104: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	34, // 105: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	38, // 106: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	40, // 107: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	42, // 108: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	44, // 109: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	46, // 110: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	48, // 111: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	50, // 112: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	52, // 113: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	54, // 114: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	56, // 115: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	58, // 116: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	60, // 117: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	62, // 118: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	64, // 119: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	66, // 120: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	92, // 121: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	68, // 122: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	93, // 123: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	94, // 124: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	95, // 125: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	96, // 126: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	92, // [92:127] is the sub-list for method output_type
+	57, // [57:92] is the sub-list for method input_type
 	57, // [57:57] is the sub-list for extension type_name
 	57, // [57:57] is the sub-list for extension extendee
 	0,  // [0:57] is the sub-list for field type_name
@@ -5532,7 +5800,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   65,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1463,6 +1463,39 @@ export interface FindResponse {
   holds?: boolean;
 }
 
+export interface FindRowsRequest {
+  /** The name of the series. */
+  name?: string;
+  /** The hashes of rows, of 24 hexadecimal digits each. At most 20,000. */
+  rows?: string[];
+  /** Also say what the series has done so far. That reads all its keys. */
+  withHistory?: boolean;
+}
+
+export interface FindRowsResponse {
+  /** Those of the rows that the series does not remember, in the order of the request. */
+  newRows?: string[];
+  /** The series remembers a row, or has done so. */
+  hasBegun?: boolean;
+  /** With with_history: the most runs that it has started on one of the last 35 days. */
+  busiestDay?: number;
+  /** The first four digits of each row that was freed. */
+  freedGroups?: string[];
+}
+
+export interface HoldRowsRequest {
+  /** As in FindRowsRequest. */
+  name?: string;
+  rows?: string[];
+  /** Make the rows new again, apart from those whose runs are open. It needs the role operator without a scope. */
+  free?: boolean;
+}
+
+export interface HoldRowsResponse {
+  /** How many of the rows this call has changed. */
+  changed?: number;
+}
+
 export interface FindIdsRequest {
   /**
    * At least 4 hexadecimal digits, with or without the hyphens of an id. They may
@@ -4587,6 +4620,8 @@ export interface Methods {
   "WorkflowService/Append": { request: AppendRequest; response: AppendResponse; stream: false };
   "WorkflowService/Get": { request: GetRequest; response: GetResponse; stream: false };
   "WorkflowService/Find": { request: FindRequest; response: FindResponse; stream: false };
+  "WorkflowService/FindRows": { request: FindRowsRequest; response: FindRowsResponse; stream: false };
+  "WorkflowService/HoldRows": { request: HoldRowsRequest; response: HoldRowsResponse; stream: false };
   "WorkflowService/FindIds": { request: FindIdsRequest; response: FindIdsResponse; stream: false };
   "WorkflowService/List": { request: ListRequest; response: ListResponse; stream: false };
   "WorkflowService/Graph": { request: GraphRequest; response: GraphResponse; stream: false };

@@ -44,6 +44,12 @@ const (
 	WorkflowServiceGetProcedure = "/heddle.v1.WorkflowService/Get"
 	// WorkflowServiceFindProcedure is the fully-qualified name of the WorkflowService's Find RPC.
 	WorkflowServiceFindProcedure = "/heddle.v1.WorkflowService/Find"
+	// WorkflowServiceFindRowsProcedure is the fully-qualified name of the WorkflowService's FindRows
+	// RPC.
+	WorkflowServiceFindRowsProcedure = "/heddle.v1.WorkflowService/FindRows"
+	// WorkflowServiceHoldRowsProcedure is the fully-qualified name of the WorkflowService's HoldRows
+	// RPC.
+	WorkflowServiceHoldRowsProcedure = "/heddle.v1.WorkflowService/HoldRows"
 	// WorkflowServiceFindIdsProcedure is the fully-qualified name of the WorkflowService's FindIds RPC.
 	WorkflowServiceFindIdsProcedure = "/heddle.v1.WorkflowService/FindIds"
 	// WorkflowServiceListProcedure is the fully-qualified name of the WorkflowService's List RPC.
@@ -122,6 +128,10 @@ type WorkflowServiceClient interface {
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
 	// Find returns the run that holds a unique key, else the newest one that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
+	// FindRows says which rows are new to a series. The job that reads the list of a workflow file calls it.
+	FindRows(context.Context, *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error)
+	// HoldRows lets a series remember rows without starting runs for them, or frees rows. A repeat changes nothing.
+	HoldRows(context.Context, *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error)
 	// FindIds returns the ids of workflows and lone jobs that begin with a text.
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
@@ -230,6 +240,19 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			baseURL+WorkflowServiceFindProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("Find")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		findRows: connect.NewClient[v1.FindRowsRequest, v1.FindRowsResponse](
+			httpClient,
+			baseURL+WorkflowServiceFindRowsProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("FindRows")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		holdRows: connect.NewClient[v1.HoldRowsRequest, v1.HoldRowsResponse](
+			httpClient,
+			baseURL+WorkflowServiceHoldRowsProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("HoldRows")),
 			connect.WithClientOptions(opts...),
 		),
 		findIds: connect.NewClient[v1.FindIdsRequest, v1.FindIdsResponse](
@@ -422,6 +445,8 @@ type workflowServiceClient struct {
 	append       *connect.Client[v1.AppendRequest, v1.AppendResponse]
 	get          *connect.Client[v1.GetRequest, v1.GetResponse]
 	find         *connect.Client[v1.FindRequest, v1.FindResponse]
+	findRows     *connect.Client[v1.FindRowsRequest, v1.FindRowsResponse]
+	holdRows     *connect.Client[v1.HoldRowsRequest, v1.HoldRowsResponse]
 	findIds      *connect.Client[v1.FindIdsRequest, v1.FindIdsResponse]
 	list         *connect.Client[v1.ListRequest, v1.ListResponse]
 	graph        *connect.Client[v1.GraphRequest, v1.GraphResponse]
@@ -475,6 +500,16 @@ func (c *workflowServiceClient) Get(ctx context.Context, req *connect.Request[v1
 // Find calls heddle.v1.WorkflowService.Find.
 func (c *workflowServiceClient) Find(ctx context.Context, req *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error) {
 	return c.find.CallUnary(ctx, req)
+}
+
+// FindRows calls heddle.v1.WorkflowService.FindRows.
+func (c *workflowServiceClient) FindRows(ctx context.Context, req *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error) {
+	return c.findRows.CallUnary(ctx, req)
+}
+
+// HoldRows calls heddle.v1.WorkflowService.HoldRows.
+func (c *workflowServiceClient) HoldRows(ctx context.Context, req *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error) {
+	return c.holdRows.CallUnary(ctx, req)
 }
 
 // FindIds calls heddle.v1.WorkflowService.FindIds.
@@ -630,6 +665,10 @@ type WorkflowServiceHandler interface {
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
 	// Find returns the run that holds a unique key, else the newest one that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
+	// FindRows says which rows are new to a series. The job that reads the list of a workflow file calls it.
+	FindRows(context.Context, *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error)
+	// HoldRows lets a series remember rows without starting runs for them, or frees rows. A repeat changes nothing.
+	HoldRows(context.Context, *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error)
 	// FindIds returns the ids of workflows and lone jobs that begin with a text.
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
@@ -734,6 +773,19 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		svc.Find,
 		connect.WithSchema(workflowServiceMethods.ByName("Find")),
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServiceFindRowsHandler := connect.NewUnaryHandler(
+		WorkflowServiceFindRowsProcedure,
+		svc.FindRows,
+		connect.WithSchema(workflowServiceMethods.ByName("FindRows")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServiceHoldRowsHandler := connect.NewUnaryHandler(
+		WorkflowServiceHoldRowsProcedure,
+		svc.HoldRows,
+		connect.WithSchema(workflowServiceMethods.ByName("HoldRows")),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceFindIdsHandler := connect.NewUnaryHandler(
@@ -928,6 +980,10 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceGetHandler.ServeHTTP(w, r)
 		case WorkflowServiceFindProcedure:
 			workflowServiceFindHandler.ServeHTTP(w, r)
+		case WorkflowServiceFindRowsProcedure:
+			workflowServiceFindRowsHandler.ServeHTTP(w, r)
+		case WorkflowServiceHoldRowsProcedure:
+			workflowServiceHoldRowsHandler.ServeHTTP(w, r)
 		case WorkflowServiceFindIdsProcedure:
 			workflowServiceFindIdsHandler.ServeHTTP(w, r)
 		case WorkflowServiceListProcedure:
@@ -1011,6 +1067,14 @@ func (UnimplementedWorkflowServiceHandler) Get(context.Context, *connect.Request
 
 func (UnimplementedWorkflowServiceHandler) Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Find is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) FindRows(context.Context, *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.FindRows is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) HoldRows(context.Context, *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.HoldRows is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error) {

@@ -1,0 +1,269 @@
+package workfile
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+)
+
+// Series is what a file with each at its top has. Such a file is run once for each row of a list that grows: a job
+// reads the list, and starts a run for each row whose key is free. docs/series.md describes it.
+type Series struct {
+	// list is an entry without a job. It reads the rows for the entries in users.
+	list *Entry
+}
+
+// readingSuffix follows the name of a series in that of a run which reads its list.
+const readingSuffix = " (reading)"
+
+// series reads the each at the top of a file. It comes before the entries, which depend on it.
+func (r *reader) series(at map[string]*yaml.Node) {
+	if at["each"] == nil {
+		return
+	}
+	f := r.file
+	list := &Entry{Name: f.Name, file: f, at: at["each"], Each: r.each(at["each"]), rawArgs: []byte("{}")}
+	list.args, _ = placeholder.ParseArgs("", list.rawArgs) // an empty object has no mistake
+	f.Series, f.Under = &Series{list: list}, ""            // each row's run has the entries at its top
+	if r.byJob {                                           // else the name has been checked
+		r.checkNameOfRun(at["name"])
+	}
+	if maxBytes := bounds.Text - len(readingSuffix); len(f.Name) > maxBytes {
+		r.fault(at["name"], "name has %d bytes; the limit for a series is %d", len(f.Name), maxBytes)
+	}
+	if list.Each.ID == "" {
+		r.fault(at["each"], "a series knows its rows by their id; name the column, such as each: {file: people.csv, id: email}")
+	}
+	if at["once"] != nil {
+		r.fault(at["once"], "a series starts each row once by itself; remove once")
+	}
+	if !skipsOverlaps(f.Schedule) {
+		r.fault(at["schedule"], "%s", overlapAdvice)
+	}
+}
+
+const overlapAdvice = "the schedule of a series needs the overlap skip, or a question that nobody answers would go unnoticed; remove overlap"
+
+func skipsOverlaps(s *heddlev1.Schedule) bool {
+	return s.GetOverlap() == heddlev1.Overlap_OVERLAP_UNSPECIFIED || s.GetOverlap() == heddlev1.Overlap_OVERLAP_SKIP
+}
+
+// checkSeriesEntries refuses the entries that the run of a row cannot have.
+func (r *reader) checkSeriesEntries() {
+	f := r.file
+	if f.Series == nil {
+		return
+	}
+	f.Series.list.users = f.Entries
+	for _, e := range f.Entries {
+		switch {
+		case e.Each != nil:
+			r.fault(e.Each.at, "the file has each at its top, so %s runs for each row already; remove its own each", e.Name)
+		case e.Run != nil:
+			r.fault(e.at, "a series cannot run another file; move the entries of that file here")
+		case e.Wait.GetUntil() != nil:
+			r.fault(e.at, "%s: in a series, sleep needs a duration such as 3d, because each row begins on its own day", e.Name)
+		}
+	}
+}
+
+// isAlarm reports whether the entry starts only if something has gone wrong. In a series, such an entry must not
+// depend on the files, since they may be the cause.
+func (e *Entry) isAlarm() bool {
+	return len(e.After) > 0 && !slices.ContainsFunc(e.After, func(p Parent) bool { return p.On&outcomes["succeeded"] != 0 })
+}
+
+// IsReadWhenDue reports whether the entry is a job of a series that is made only when its time has come, from the
+// files as they are then.
+func (e *Entry) IsReadWhenDue() bool { return e.file.Series != nil && e.Kind != "" && !e.isAlarm() }
+
+// isSeriesList reports whether the entry stands for the each at the top of a file.
+func (e *Entry) isSeriesList() bool { return e.users != nil }
+
+// cellsOfUsers returns the placeholders for which the list of a series is read.
+func (e *Entry) cellsOfUsers() (refs []*placeholder.Ref) {
+	for _, user := range e.users {
+		refs = append(refs, slices.DeleteFunc(user.refs(), func(ref *placeholder.Ref) bool { return !isCell(ref) })...)
+	}
+	return refs
+}
+
+// recipientsOfSeries returns the columns that the letters of a series go to.
+func (f *File) recipientsOfSeries() (columns []string) {
+	for _, e := range f.Entries {
+		if e.IsReadWhenDue() {
+			columns = append(columns, e.recipientColumns()...)
+		}
+	}
+	slices.Sort(columns)
+	return slices.Compact(columns)
+}
+
+// reading returns the file that a command submits or schedules in place of a series. Its one entry runs the series'
+// file, so a worker reads that anew each time.
+func (f *File) reading(inputs map[string]string) (*File, error) {
+	if f.Path == "-" {
+		return nil, f.Series.list.mistake("a worker reads the file of a series again and again; save it, and name it in place of -")
+	}
+	path, err := filepath.Abs(f.Path)
+	if err != nil {
+		return nil, err
+	}
+	reading := &File{Path: f.Path, Name: f.Name + readingSuffix, Schedule: f.Schedule}
+	e := &Entry{Name: "rows", Kind: placeholder.RunKind, Run: &Run{File: path, isOwnFile: true}, file: reading, at: f.Series.list.at}
+	if first := slices.IndexFunc(f.Entries, (*Entry).IsReadWhenDue); first >= 0 { // a worker must be there
+		if queue, isWhole := f.Entries[first].knownBeginning(f.Entries[first].queue); isWhole && queue != "" {
+			e.queue = placeholder.Text{{Literal: queue}}
+		}
+	}
+	literal := func(text string) string { return strings.ReplaceAll(text, "${", "$${") }
+	args := RunArgs{File: literal(path), Under: e.Name, URL: "${run.url}", Inputs: map[string]string{}}
+	for name, value := range inputs {
+		args.Inputs[name] = literal(value)
+	}
+	e.rawArgs, reading.Entries = placeholder.JSON(args), []*Entry{e}
+	e.args, err = placeholder.ParseArgs(e.Kind, e.rawArgs)
+	return reading, err
+}
+
+// OnlyReadsSeries reports whether the file stands for one with each at its top. Running it twice repeats nothing.
+func (f *File) OnlyReadsSeries() bool {
+	return len(f.Entries) == 1 && f.Entries[0].Run != nil && f.Entries[0].Run.isOwnFile
+}
+
+// checkSeriesAhead refuses a chain whose series would lose rows.
+func (f *File) checkSeriesAhead() error {
+	firstOfName := map[string]*Entry{}
+	for _, e := range f.AllEntries() {
+		if e.Run == nil || e.Run.Ahead == nil || e.Run.Ahead.Series == nil {
+			continue
+		}
+		name := e.Run.Ahead.Name
+		if first := firstOfName[name]; first != nil && first.Run.File != e.Run.File {
+			return e.mistake("%s and %s are both the series %s, so a row would get only one of them; give each its own name",
+				filepath.Base(first.Run.File), filepath.Base(e.Run.File), name)
+		}
+		if !skipsOverlaps(f.Schedule) {
+			return e.mistake("%s: %s", e.Name, overlapAdvice)
+		}
+		firstOfName[name] = e
+	}
+	return nil
+}
+
+// readSeries checks a series with all rows of its list, as if they were new. A bad row is only a warning, since it
+// keeps no other row from starting.
+func (c ListCheck) readSeries(ctx context.Context, f *File) error {
+	if err := f.Check(); err != nil {
+		return err
+	}
+	list := f.Series.list
+	if err := list.ReadRows(ctx, &Known{}); err != nil {
+		return err
+	}
+	c.tellAll(f.SeriesNotes())
+	for _, fault := range list.Rows.Faults {
+		c.Tell("warning: gets no run: " + fault)
+	}
+	var sample []Row
+	failing := 0
+	err := f.EachRow(func(row Row) error {
+		fault := f.checkRow(row)
+		if fault == nil && sample == nil {
+			sample = []Row{row}
+		}
+		if fault != nil {
+			failing++
+		}
+		if fault != nil && failing <= faultsShown {
+			c.Tell(fmt.Sprintf("warning: %s: row %d would fail: %v", list.Rows.File, row.Number, fault))
+		}
+		return ctx.Err()
+	})
+	if failing > faultsShown {
+		c.Tell("warning: and " + Count(failing-faultsShown, "more row"))
+	}
+	for _, e := range f.Entries {
+		e.Rows = &Rows{List: list.Rows.List, Samples: sample}
+	}
+	for _, warning := range f.letterWarnings() {
+		c.Tell("warning: " + warning)
+	}
+	return err
+}
+
+func (c ListCheck) tellAll(lines []string) {
+	for _, line := range lines {
+		c.Tell(line)
+	}
+}
+
+// SeriesNotes says what the last reading of a series' list has found.
+func (f *File) SeriesNotes() (notes []string) {
+	rows := f.Series.list.Rows
+	var terms []string
+	if rows.Known > 0 {
+		terms = append(terms, count(rows.Known)+" known")
+	}
+	if leftOut := rows.Read - rows.Jobs; leftOut > 0 {
+		terms = append(terms, fmt.Sprintf("%s left out (%s)", count(leftOut), Reasons(rows.LeftOut)))
+	}
+	line := fmt.Sprintf("%s: %s has %s", f.Name, rows.File, Count(rows.Known+rows.Read, "row"))
+	if terms != nil {
+		line += fmt.Sprintf(" = %s + %s more", strings.Join(terms, " + "), count(rows.Jobs))
+	}
+	notes = append(notes, line)
+	for _, matched := range rows.Except {
+		notes = append(notes, fmt.Sprintf("%s: except %s", f.Name, matched))
+	}
+	for _, warning := range rows.Warnings {
+		notes = append(notes, fmt.Sprintf("warning: %s: %s", f.Name, warning))
+	}
+	return notes
+}
+
+// checkRow returns why an entry of a series would fail for a row.
+func (f *File) checkRow(row Row) error {
+	for _, e := range f.Entries {
+		var err error
+		if e.Wait != nil {
+			_, err = e.waitingFor(row)
+		} else {
+			_, err = e.checkSeriesJob(row)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", e.Name, err)
+		}
+	}
+	return nil
+}
+
+// SampleRows returns the rows with which the entry is shown and tried, and whether they are rows of a list.
+func (e *Entry) SampleRows() (rows []Row, areOfList bool) {
+	switch {
+	case e.file.Series != nil:
+		return e.Rows.Samples, e.IsReadWhenDue()
+	case e.Each != nil:
+		return e.Rows.Samples, true
+	}
+	return []Row{{}}, false
+}
+
+// standInRow returns a row that has the name of each cell in brackets. It is empty outside a series.
+func (e *Entry) standInRow() Row {
+	row := Row{Used: map[string]string{}}
+	for _, ref := range e.refs() {
+		if isCell(ref) && e.file.Series != nil {
+			row.Used[ref.Cell()] = "[row." + ref.Field + "]"
+		}
+	}
+	return row
+}

@@ -1,0 +1,157 @@
+package workfile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/internal/bounds"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/series"
+)
+
+// The run of a row has the file's entries at its top. Waits and alarms are made when it starts. Each other entry is a
+// batch, which holds:
+//
+//	welcome.yaml      reads the file and its except when the entry is due, and adds the next job
+//	ada@example.com   the entry's job, unless except has left the row out
+//
+// All its jobs have the row in their headers.
+
+// dueRetry lets the job that reads a file for a row outlast a day on which a file is missing or half written.
+func dueRetry() *heddlev1.RetryPolicy {
+	policy := &heddlev1.RetryPolicy{Attempts: 48, Backoff: heddlev1.Backoff_BACKOFF_LIST}
+	for _, delay := range []time.Duration{10 * time.Second, time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour} {
+		policy.Delays = append(policy.Delays, durationpb.New(delay))
+	}
+	return policy
+}
+
+// RowRun returns the submission that starts a series for a row, without an id. reading and queue are those of the job
+// that has read the list.
+func (f *File) RowRun(row Row, reading RunArgs, queue string, freedGroups []string) (*heddlev1.Submission, error) {
+	graph, numbers := &heddlev1.Graph{}, map[string]int32{}
+	for _, e := range f.Entries {
+		n := &heddlev1.NodeSpec{Name: e.Name, Join: e.Need}
+		graph.Nodes = append(graph.Nodes, n)
+		numbers[e.Name] = int32(len(graph.Nodes))
+		var err error
+		switch {
+		case e.Wait != nil:
+			wait := &heddlev1.NodeSpec_Wait{}
+			wait.Wait, err = e.waitingFor(row)
+			n.Node = wait
+		case e.IsReadWhenDue():
+			n.Node = &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}
+			args := RunArgs{File: reading.File, Inputs: reading.Inputs, URL: reading.URL, Under: e.Name, Entry: e.Name}
+			reader := &heddlev1.JobSpec{Kind: placeholder.RunKind, Queue: queue, Args: placeholder.JSON(args)}
+			reader.Options = &heddlev1.JobOptions{Retry: dueRetry(), Headers: f.headersOf(row)}
+			name := (&Run{File: reading.File}).jobName()
+			graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: name, Container: numbers[e.Name], Node: &heddlev1.NodeSpec_Job{Job: reader}})
+		default:
+			job := &heddlev1.NodeSpec_Job{}
+			job.Job, err = e.seriesJob(row)
+			n.Node = job
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", e.Name, err)
+		}
+	}
+	for _, e := range f.Entries {
+		for _, p := range e.After {
+			graph.Edges = append(graph.Edges, &heddlev1.Edge{Parent: numbers[p.Name], Child: numbers[e.Name], On: p.On})
+			graph.Nodes[numbers[p.Name]-1].Children++
+			graph.Nodes[numbers[e.Name]-1].Parents++
+		}
+	}
+	hash := RowHash(f.Name, row.ID)
+	run := &heddlev1.Submission{
+		Name: f.Name, Tags: []string{series.Tag(f.Name), row.tag()}, Work: &heddlev1.Submission_Graph{Graph: graph},
+		Unique: series.Key(f.Name, hash), UniqueFor: durationpb.New(forever),
+		OnConflict: heddlev1.OnConflict_ON_CONFLICT_REFUSE, // each join would store a row
+	}
+	if times := series.TimesFreed(hash, freedGroups); times > 0 {
+		run.Headers = map[string]string{series.FreedHeader: strconv.Itoa(times)}
+	}
+	return run, nil
+}
+
+// tag returns the tag by which people find the run of a row.
+func (r Row) tag() string { return Row{ID: Identity(r.ID)}.name() }
+
+func (f *File) headersOf(row Row) map[string]string {
+	headers := row.headers()
+	headers[series.Header] = f.Name
+	return headers
+}
+
+// DueJob returns the job of an entry for the row of a run, as a graph to add to the entry's batch. If except leaves
+// the row out, there is no graph, and why says so.
+func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *heddlev1.Graph, why string, err error) {
+	e := f.Entry(entry)
+	if f.Series == nil || e == nil || !e.IsReadWhenDue() {
+		return nil, "", BadRowError{fmt.Errorf("%s no longer has the job %s of a series; put it back and retry this job or, to go on without it, dismiss this job", f.Path, entry)}
+	}
+	row, err := e.checkedRowFor(ctx, stored)
+	if err != nil || row.Why != "" {
+		return nil, row.Why, err
+	}
+	job, err := e.seriesJob(row)
+	if err != nil {
+		return nil, "", err
+	}
+	if tags := job.GetOptions().GetTags(); len(tags) < bounds.Tags && !slices.Contains(tags, row.tag()) {
+		job.Options.Tags = append(tags, row.tag())
+	}
+	return &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Name: row.name(), Node: &heddlev1.NodeSpec_Job{Job: job}}}}, "", nil
+}
+
+// checkSeriesJob returns the files that the job of a row attaches, or why the job would fail. A missing attachment may
+// yet come, so it is no BadRowError.
+func (e *Entry) checkSeriesJob(row Row) (files map[string]placeholder.File, err error) {
+	files, err = e.filesOf(row)
+	if err != nil {
+		return nil, err
+	}
+	if e.rowRehearsal == nil {
+		e.rowRehearsal, err = e.rehearse(e.template(), true)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := e.check(e.rowRehearsal, row.withFiles(files)); err != nil {
+		return nil, BadRowError{err}
+	}
+	return files, nil
+}
+
+// seriesJob returns the job of an entry for a row. It has its own template, since it is the only job with that.
+func (e *Entry) seriesJob(row Row) (*heddlev1.JobSpec, error) {
+	t := e.template()
+	values := t.Preview(row.Used)
+	job, err := e.spec(values)
+	if err != nil {
+		return nil, err
+	}
+	job.Options.Headers = e.withLeaveOutKeys(e.file.headersOf(row), t, row)
+	if !placeholder.Ready(e.Kind) {
+		job.Args, err = e.args.Fill(values)
+		return job, err
+	}
+	call := placeholder.Call{Template: placeholder.JSON(t), Row: map[string]string{}, Results: map[string]string{}}
+	for _, ref := range e.refs() {
+		if isCell(ref) {
+			call.Row[ref.Cell()] = row.Used[ref.Cell()]
+		} else if from := e.file.Entry(ref.Source); from != nil && from.IsReadWhenDue() {
+			call.Results[from.Name] = from.Name + "/" + row.name()
+		}
+	}
+	call.Files, err = e.filesOf(row)
+	job.Args = placeholder.JSON(call)
+	return job, err
+}

@@ -1,0 +1,53 @@
+package heddle
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
+)
+
+// seriesCalls implements ownrun.Series, for the ready-made worker.
+type seriesCalls struct{ c *Client }
+
+func (s seriesCalls) FindRows(ctx context.Context, req *heddlev1.FindRowsRequest) (*heddlev1.FindRowsResponse, error) {
+	isUnknown := false
+	res, err := call(ctx, s.c, "find rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindRowsResponse, error) {
+		res, err := messageOf(rpc.API(e).Workflows.FindRows(ctx, connect.NewRequest(req)))
+		isUnknown = rpc.IsUnknownMethod(err)
+		return res, err
+	})
+	if isUnknown {
+		return nil, ownrun.ErrNoSeries
+	}
+	return res, err
+}
+
+func (s seriesCalls) HoldRows(ctx context.Context, req *heddlev1.HoldRowsRequest) error {
+	_, err := call(ctx, s.c, "hold rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.HoldRowsResponse, error) {
+		return messageOf(rpc.API(e).Workflows.HoldRows(ctx, connect.NewRequest(req)))
+	})
+	return err
+}
+
+func (s seriesCalls) Submit(ctx context.Context, runs []*heddlev1.Submission) ([]*heddlev1.SubmitResult, error) {
+	req := &heddlev1.SubmitRequest{Submissions: runs}
+	if s.c.codecs != nil { // the interceptor leaves Submit to its callers
+		var err error
+		req, err = payload.TransformCopy(ctx, req, s.c.codecs.Encode)
+		if err != nil {
+			return nil, err
+		}
+	}
+	res, err := call(ctx, s.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, try int) (*heddlev1.SubmitResponse, error) {
+		for _, run := range req.GetSubmissions() {
+			run.Repeat = try > 0
+		}
+		return messageOf(rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req)))
+	})
+	return res.GetResults(), err
+}
