@@ -106,6 +106,7 @@ generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/g
 	cd $(TYPESCRIPT) && $(BIN)/buf generate
 	$(BIN)/sqlc generate
 	$(BIN)/rowgen internal/gen/db
+	$(GO) test ./engine/admin -run TestThePageHasTheTables -update
 
 ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test

@@ -135,7 +135,7 @@ func TestSignal(t *testing.T) {
 		{[]string{"reject", id + "/approved", "too expensive"}, 0, id + "/approved has failed"},
 		{[]string{"signal", id + "/approved", "true"}, 1, id + "/approved had already ended: failed: too expensive"},
 		{[]string{"show", id + "/paid"}, 0, "result     500"},
-		{[]string{"show", id + "/paid"}, 0, "kind       heddle.signal\nstate"},
+		{[]string{"show", id + "/paid"}, 0, "kind       wait for a signal\nstate"},
 	} {
 		got := call([]string{"HEDDLE_ENGINE=" + url}, s.args...)
 		if got.code != s.code || !strings.Contains(got.out+got.err, s.says) {

@@ -29,10 +29,15 @@ func knowsWholeFlows(ctx context.Context, e *dial.Engine) (bool, error) {
 func listWholeFlows(ctx context.Context, e *dial.Engine, req *heddlev1.ListRequest) (*connect.Response[heddlev1.ListResponse], error) {
 	req.WholeFlows = true
 	res, err := e.Workflows.List(ctx, connect.NewRequest(req))
+	if dial.UnknownField(err) == hideInternalsField {
+		req.HideInternals = false
+		res, err = e.Workflows.List(ctx, connect.NewRequest(req))
+	}
 	if dial.UnknownField(err) != "wholeFlows" {
 		return res, err
 	}
 	req.WholeFlows = false
+	req.HideInternals = false
 	return e.Workflows.List(ctx, connect.NewRequest(req))
 }
 

@@ -32,6 +32,13 @@ var waitingTexts = map[heddlev1.WaitingFor]string{
 	heddlev1.WaitingFor_WAITING_FOR_RUN:         "another run",
 }
 
+func waitingText(s *heddlev1.Standing) string {
+	if s.GetLock() != "" {
+		return "a lock"
+	}
+	return waitingTexts[s.GetWaitingFor()]
+}
+
 func (p *program) flows() *cobra.Command {
 	return p.calls(&cobra.Command{
 		Use:   "flows [KIND]",
@@ -49,7 +56,7 @@ heddle list kind:flow:sell at:label for:failing`,
 		Args:              takes("[KIND]"),
 		ValidArgsFunction: p.completeFlowKinds(),
 	}, func(ctx context.Context, e *dial.Engine, args []string) error {
-		req := &heddlev1.FlowServiceStandingsRequest{}
+		req := &heddlev1.FlowServiceStandingsRequest{HideInternals: p.hidesInternals()}
 		if len(args) > 0 {
 			req.Kind = strings.TrimPrefix(args[0], "kind:")
 			if strings.TrimSpace(req.Kind) == "" {
@@ -57,6 +64,10 @@ heddle list kind:flow:sell at:label for:failing`,
 			}
 		}
 		res, err := e.Flows.Standings(ctx, connect.NewRequest(req))
+		if dial.UnknownField(err) == hideInternalsField {
+			req.HideInternals = false
+			res, err = e.Flows.Standings(ctx, connect.NewRequest(req))
+		}
 		switch {
 		case err != nil:
 			return err
@@ -130,7 +141,7 @@ func (p *program) standingListing() listing[*heddlev1.StandingRow] {
 			if r.GetFlows().GetN() == 0 {
 				return []string{at, "", "0", "", "", ""}
 			}
-			return []string{at, waitingTexts[r.GetStanding().GetWaitingFor()], countText(r.GetFlows()), p.age(oldest(r)), rowWords(r), r.GetStanding().GetError()}
+			return []string{at, waitingText(r.GetStanding()), countText(r.GetFlows()), p.age(oldest(r)), rowWords(r), r.GetStanding().GetError()}
 		},
 		fields: "call,undoing,waiting_for,mark,flows,more,oldest,error,words",
 		record: func(r *heddlev1.StandingRow) []string {
@@ -186,8 +197,12 @@ func (p *program) standsAtText(s *heddlev1.Standing) string {
 	if s.GetCall() == "" && !s.GetUndoing() {
 		return ""
 	}
-	if s.GetSince() == nil {
-		return callText(s)
+	call := callText(s)
+	if s.GetLock() != "" {
+		call = strings.Replace(call, s.GetCall(), "lock "+s.GetLock(), 1)
 	}
-	return callText(s) + ", for " + p.age(s.GetSince())
+	if s.GetSince() == nil {
+		return call
+	}
+	return call + ", for " + p.age(s.GetSince())
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -89,7 +90,7 @@ func (p *program) trigger() *cobra.Command {
 		if err != nil {
 			return nil, "", err
 		}
-		if verb := map[string]string{"heddle.signal": "signal", "heddle.approval": "approve"}[res.Msg.GetJob().GetKind()]; verb != "" && !s.ended {
+		if verb := map[string]string{builtin.SignalKind: "signal", builtin.ApprovalKind: "approve"}[res.Msg.GetJob().GetKind()]; verb != "" && !s.ended {
 			return nil, "", fmt.Errorf("it is not waiting for a time; to end its wait: %s", p.command(verb, p.short(s.job().String())))
 		}
 		text := "it is due now"

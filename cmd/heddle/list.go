@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -26,7 +27,8 @@ func (p *program) list() *cobra.Command {
 	cmd := p.calls(&cobra.Command{
 		Use:   "list [WORDS]",
 		Short: "jobs; --by workflow, batch, kind, queue, error, state or call",
-		Long:  "Lists jobs, newest first. With --by, it lists workflows or batches, or counts the jobs in groups.\n\n" + wordsHelp,
+		Long: "Lists jobs, newest first. With --by, it lists workflows or batches, or counts the jobs in groups.\n" +
+			"A table leaves out the jobs that Heddle makes for itself, such as those of locks, unless you name their kind.\n\n" + wordsHelp,
 		Example: `heddle list
 heddle list kind:smtp tag:customer-4711 created:1d
 heddle list 01a28863-1f0e --state failed --by error
@@ -58,13 +60,29 @@ heddle list --by workflow -n 10`,
 	return cmd
 }
 
+// hideInternalsField is the field of requests that an engine of an earlier release refuses.
+const hideInternalsField = "hideInternals"
+
+// hidesInternals reports whether lists leave out what Heddle makes for itself. Scripts get everything.
+func (p *program) hidesInternals() bool { return p.format == output.Table && !p.quiet }
+
 // jobPages reads the jobs of a filter, for pages.
 func jobPages(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, withArgs bool) func(int32, string) ([]*heddlev1.Job, string, error) {
+	return pagesOfJobRequest(ctx, e, &heddlev1.JobServiceListRequest{Filter: f, WithArgs: withArgs, ByDue: true})
+}
+
+func pagesOfJobRequest(ctx context.Context, e *dial.Engine, first *heddlev1.JobServiceListRequest) func(int32, string) ([]*heddlev1.Job, string, error) {
 	return func(size int32, token string) ([]*heddlev1.Job, string, error) {
-		req := &heddlev1.JobServiceListRequest{Filter: f, PageSize: size, PageToken: token, WithArgs: withArgs, ByDue: true}
+		req := proto.CloneOf(first)
+		req.PageSize = size
+		req.PageToken = token
 		res, err := e.Jobs.List(ctx, connect.NewRequest(req))
+		if dial.UnknownField(err) == hideInternalsField {
+			req.HideInternals = false
+			res, err = e.Jobs.List(ctx, connect.NewRequest(req))
+		}
 		if dial.UnknownField(err) != "" { // an engine of an earlier release has one order, and lists no arguments
-			req.ByDue, req.WithArgs = false, false
+			req.ByDue, req.WithArgs, req.HideInternals = false, false, false
 			res, err = e.Jobs.List(ctx, connect.NewRequest(req))
 		}
 		if err != nil {
@@ -75,7 +93,8 @@ func jobPages(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, withAr
 }
 
 func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, words []string, most int32) error {
-	all, more, err := pages(most, jobPages(ctx, e, f, p.format == output.CSV))
+	req := &heddlev1.JobServiceListRequest{Filter: f, WithArgs: p.format == output.CSV, ByDue: true, HideInternals: p.hidesInternals()}
+	all, more, err := pages(most, pagesOfJobRequest(ctx, e, req))
 	if err != nil {
 		return err
 	}
@@ -90,7 +109,7 @@ func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobF
 		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
 		row: func(j *heddlev1.Job) []string {
 			failure := cmp.Or(j.GetStuck().GetError(), j.GetError(), j.GetStanding().GetError())
-			return []string{short(j.GetId()), j.GetKind(), j.GetName(), stateText(j), p.standsAtText(j.GetStanding()), p.ago(j.GetFinishedAt()), failure, jobAbout(j)}
+			return []string{short(j.GetId()), builtin.ShownKind(j.GetKind()), j.GetName(), stateText(j), p.standsAtText(j.GetStanding()), p.ago(j.GetFinishedAt()), failure, jobAbout(j)}
 		},
 		fields: "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", more: args.names,
 		record: func(j *heddlev1.Job) []string {
@@ -116,6 +135,7 @@ func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1
 	all, more, err := pages(most, func(size int32, token string) ([]*heddlev1.Workflow, string, error) {
 		req := &heddlev1.ListRequest{
 			States: f.GetStates(), Name: f.GetName(), Tag: f.GetTag(), Unique: f.GetUnique(), From: f.GetFrom(), To: f.GetTo(), PageSize: size, PageToken: token,
+			HideInternals: p.hidesInternals(),
 		}
 		res, err := listWholeFlows(ctx, e, req)
 		if err != nil {
@@ -209,8 +229,11 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 		columns: []output.Column{{Title: "jobs"}, {Title: by, Cut: true}, {Title: "example"}},
 		row: func(g *heddlev1.JobGroup) []string {
 			key := g.GetKey()
+			if by == "kind" {
+				key = builtin.ShownKind(key)
+			}
 			if by == "call" { // kinds may have calls of one name
-				key = cmp.Or(key, "(no call)") + " in " + g.GetKind()
+				key = cmp.Or(key, "(no call)") + " in " + builtin.ShownKind(g.GetKind())
 			}
 			return []string{when.Number(g.GetJobs()), key, p.short(g.GetExample())}
 		},

@@ -63,7 +63,7 @@ func targetText(other *heddlev1.Target) string {
 	if other == nil {
 		return ""
 	}
-	return target.Describe(other)
+	return target.Show(other)
 }
 
 // getWithWaiters reads a run and the open waits for it. An engine of an earlier release has no such waits, and refuses to be asked.
@@ -85,7 +85,7 @@ func (p *program) waiters(run *heddlev1.GetResponse) error {
 		if _, number, isNode := strings.Cut(w.GetTarget().GetId(), "/"); isNode {
 			part = "node " + number
 		}
-		g.Rows = append(g.Rows, []string{p.short(node{w.GetWorkflowId(), w.GetNode()}.String()), w.GetWorkflow(), w.GetName(), part})
+		g.Rows = append(g.Rows, []string{p.short(node{w.GetWorkflowId(), w.GetNode()}.String()), cmp.Or(w.GetUnique(), w.GetWorkflow()), w.GetName(), part})
 	}
 	if len(all) > maxRows {
 		defer fmt.Fprintf(p.err, "more runs are waiting for this one; these are the first %d\n", maxRows)

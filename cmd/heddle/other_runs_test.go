@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -23,16 +21,7 @@ func TestRunsFollowEachOther(t *testing.T) {
 		return count.Await(f, id, heddle.EndedOptions{Path: "load"}).Get()
 	})
 	works(t, w)
-	run := func(line string) said { return o.heddle("", strings.Fields(line)...) }
-	until := func(line, part string) {
-		t.Helper()
-		await.NoError(t, "heddle "+line+" prints "+part, func() error {
-			if got := run(line); !strings.Contains(got.out, part) {
-				return errors.New(got.out + got.err)
-			}
-			return nil
-		})
-	}
+	run, until := o.line, o.until
 
 	orders := o.id(o.write("import.yaml", "{name: import, once: orders, jobs: {load: {signal: loaded}}}"))
 	report := o.write("report.yaml", "\ufeff"+strings.ReplaceAll(`name: report
@@ -49,7 +38,7 @@ jobs:
 		t.Fatal(err)
 	}
 
-	load := `"load" of run ` + orders
+	load := `"load" of orders`
 	until("flows audit", "another run")
 	until("show report/orders", load)
 	until("show orders", reportID+"/1")

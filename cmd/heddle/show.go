@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -170,7 +171,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 	if err := p.out.Fields([][2]string{
 		{"job", j.GetId()},
 		{"name", j.GetName()},
-		{"kind", j.GetKind()},
+		{"kind", builtin.ShownKind(j.GetKind())},
 		{"waits for", targetText(j.GetTarget())},
 		{"queue", queue},
 		{"uses", strings.Join(j.GetUses(), ", ")},
@@ -193,7 +194,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"ended", p.time(j.GetFinishedAt())},
 		{"worker", j.GetWorker()},
 		{"tags", strings.Join(j.GetOptions().GetTags(), ", ")},
-		{"started by", j.GetStartedBy()},
+		{"started by", cmp.Or(j.GetStartedByUnique(), j.GetStartedBy())},
 		{"arguments", payload(j.GetArgsJson(), j.GetArgs())},
 		{"result", payload(j.GetResultJson(), j.GetResult())},
 		{"error", j.GetError()},
@@ -286,7 +287,7 @@ func (p *program) batches(all []*heddlev1.Batch) error {
 func (p *program) jobs(all []*heddlev1.Job) error {
 	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}}}
 	for _, j := range all {
-		g.Rows = append(g.Rows, []string{p.short(j.GetId()), j.GetName(), j.GetKind(), stateText(j), cmp.Or(j.GetStuck().GetError(), j.GetError())})
+		g.Rows = append(g.Rows, []string{p.short(j.GetId()), j.GetName(), builtin.ShownKind(j.GetKind()), stateText(j), cmp.Or(j.GetStuck().GetError(), j.GetError())})
 	}
 	return p.below(g)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -11,8 +12,10 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
 )
 
 // How many of a flow's calls and messages a table has, and JSON.
@@ -64,7 +67,7 @@ func (p *program) callsAndMessages(f *heddlev1.FlowServiceGetResponse) error {
 			state = "received"
 		}
 		mail.Rows = append(mail.Rows, []string{
-			m.GetSignal(), fmt.Sprint(m.GetNumber()), state, when.Show(m.GetSentAt().AsTime(), p.now), m.GetSentBy(),
+			m.GetSignal(), fmt.Sprint(m.GetNumber()), state, when.Show(m.GetSentAt().AsTime(), p.now), cmp.Or(m.GetSender().GetName(), m.GetSentBy()),
 			sized(m.GetValueJson(), m.GetValueSize()), cmp.Or(m.GetError(), sized(m.GetReplyJson(), m.GetReplySize())),
 		})
 	}
@@ -74,8 +77,34 @@ func (p *program) callsAndMessages(f *heddlev1.FlowServiceGetResponse) error {
 	return p.below(mail)
 }
 
+// isLockCall reports whether a call asks for a lock, or releases one.
+func isLockCall(c *heddlev1.FlowCall) bool {
+	isRelease := c.GetKind() == builtin.ChangedSignal && strings.HasPrefix(c.GetRecipient(), "key "+builtin.KeeperKeyPrefix)
+	return isRelease || c.GetKind() == builtin.ClaimKind
+}
+
+// lockAnswer says which lock a call has got, has given up on, or has released.
+func lockAnswer(c *heddlev1.FlowCall) string {
+	if key, isRelease := strings.CutPrefix(c.GetRecipient(), "key "); isRelease {
+		return "released " + builtin.LockOfKeeper(key)
+	}
+	var answer struct {
+		KeeperKey string
+		Busy      bool
+	}
+	switch err := json.Unmarshal([]byte(c.GetResultJson()), &answer); {
+	case err != nil:
+		return ""
+	case answer.Busy:
+		return builtin.LockOfKeeper(answer.KeeperKey) + " was not free in time"
+	}
+	return "got " + builtin.LockOfKeeper(answer.KeeperKey)
+}
+
 func callType(c *heddlev1.FlowCall) string {
 	switch t := c.GetType(); {
+	case isLockCall(c):
+		return "lock"
 	case t == heddlev1.CallType_CALL_TYPE_CHILD && strings.HasPrefix(c.GetKind(), flow.Prefix):
 		return "flow"
 	case t == heddlev1.CallType_CALL_TYPE_CHILD:
@@ -117,10 +146,12 @@ func (p *program) answer(c *heddlev1.FlowCall) string {
 	switch {
 	case c.GetError() != "":
 		return c.GetError()
+	case isLockCall(c):
+		return lockAnswer(c)
 	case c.GetRecipient() != "":
 		return "to " + c.GetRecipient()
 	case c.GetAddress() != "":
-		return "run " + c.GetAddress()
+		return target.RunName(c.GetAddress(), c.GetAddressUnique())
 	case c.GetMembers() != nil:
 		return counts(c.GetMembers())
 	case c.GetResultSize() > 0:

@@ -12,6 +12,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -70,7 +72,8 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		return err
 	}
 	p.say(p.unservedReaders(ctx, e, "")...)
-	running := s.GetOverview().GetRunning()
+	isKeeper := func(w *heddlev1.Workflow) bool { return w.GetFlow() && builtin.IsLockKind(flow.Prefix+w.GetName()) }
+	running := slices.DeleteFunc(s.GetOverview().GetRunning(), isKeeper)
 	workflows := p.workflowListing(running)
 	return p.below(output.Grid{Columns: workflows.columns, Rows: mapped(running, workflows.row)})
 }
@@ -93,7 +96,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		if problem.GetOngoing() {
 			now.Rows = append(now.Rows, []string{problem.GetTitle(), count, p.ago(problem.GetFirst()), cause})
 		} else {
-			over.Rows = append(over.Rows, []string{problem.GetSubject(), count, p.ago(problem.GetLast()), cause})
+			over.Rows = append(over.Rows, []string{builtin.ShownKind(problem.GetSubject()), count, p.ago(problem.GetLast()), cause})
 		}
 	}
 	if err := p.below(now); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -110,12 +111,12 @@ func (s *jobService) explainDueJob(ctx context.Context, id uid.Job, res *heddlev
 		addReason(res, "no worker for this queue", "no connected worker serves queue %q; start one that does", job.GetQueue())
 		return nil
 	case !serving.Kind:
-		addReason(res, "no worker for this kind", "no connected worker handles kind %q in queue %q; %s", job.GetKind(), job.GetQueue(), s.adviceForUnhandledKind(job))
+		addReason(res, "no worker for this kind", "no connected worker handles %s in queue %q; %s", describeKind(job), job.GetQueue(), s.adviceForUnhandledKind(job))
 		return nil
 	case slices.ContainsFunc(res.GetReasons(), keepsJobWaiting):
 		// A pause or a limit already explains the wait, so it does not matter whether a slot is free.
 	case !serving.Free:
-		addReason(res, "no free slot", "all workers that handle kind %q in queue %q are busy", job.GetKind(), job.GetQueue())
+		addReason(res, "no free slot", "all workers that handle %s in queue %q are busy", describeKind(job), job.GetQueue())
 	default:
 		addReason(res, "dispatching", "it is due, and starts when its turn comes")
 	}
@@ -203,11 +204,26 @@ func (s *jobService) explainIsolation(id uid.Job, job *heddlev1.Job, res *heddle
 	return nil
 }
 
+// describeKind names the kind of a job for a sentence about its workers.
+func describeKind(job *heddlev1.Job) string {
+	switch {
+	case builtin.IsLockKind(job.GetKind()):
+		return "locks"
+	case builtin.IsRecord(job.GetKind(), job.GetName()):
+		return "workflow files"
+	}
+	return fmt.Sprintf("kind %q", job.GetKind())
+}
+
 // adviceForUnhandledKind says what to do about a job whose kind no worker handles. It first checks
 // whether a job was submitted as a flow or the other way round, which is an easy mistake in JSON.
 func (s *jobService) adviceForUnhandledKind(job *heddlev1.Job) string {
 	name, isFlow := strings.CutPrefix(job.GetKind(), flow.Prefix)
 	switch {
+	case builtin.IsLockKind(job.GetKind()):
+		return "call sdklock.Register in one"
+	case builtin.IsRecord(job.GetKind(), job.GetName()):
+		return "start the ready-made worker or heddle dev"
 	case isFlow && s.scheduler.Serving(job.GetQueue(), name).Kind:
 		return fmt.Sprintf(`workers have a job called %q, so cancel this run and submit it as "job", not as "flow"`, name)
 	case !isFlow && s.scheduler.Serving(job.GetQueue(), flow.Prefix+name).Kind:
@@ -244,38 +260,51 @@ func (s *jobService) explainCalls(ctx context.Context, flowID uid.Job, res *hedd
 			break
 		}
 		*callsLeft--
-		callName, job, err := s.jobOfCall(ctx, uid.Job{Workflow: flowID.Workflow, Node: node})
+		call, err := s.findAwaitedCall(ctx, uid.Job{Workflow: flowID.Workflow, Node: node})
 		if err != nil {
 			return err
 		}
-		if job.Node == 0 {
+		if call.job.Node == 0 {
 			continue
 		}
-		explained, err := s.explain(ctx, job, callsLeft)
+		explained, err := s.explain(ctx, call.job, callsLeft)
 		if err != nil {
 			return err
 		}
 		for _, reason := range explained.GetReasons() {
 			isRepeated := slices.ContainsFunc(res.GetReasons(), func(r *heddlev1.Reason) bool { return r.GetText() == reason.GetText() })
-			if reason.GetCode() == "flow" || !isRepeated && reason.GetCode() != "ended" {
-				res.Reasons = append(res.Reasons, &heddlev1.Reason{Code: reason.GetCode(), Text: fmt.Sprintf("%q: %s", callName, reason.GetText()), Nodes: reason.GetNodes()})
+			switch code := reason.GetCode(); {
+			case code == "flow" && call.isClaim: // the flow's own reason names the lock
+			case code == "flow" || !isRepeated && code != "ended":
+				if code != "circle" { // a circle names its runs itself
+					reason.Text = fmt.Sprintf("%q: %s", call.name, reason.GetText())
+				}
+				res.Reasons = append(res.Reasons, reason)
 			}
 		}
 	}
 	return nil
 }
 
-// jobOfCall returns the name of a call, and the job to explain for it. If the call is a batch, that
-// is the unfinished job in it that has waited longest. If there is none, job is zero.
-func (s *jobService) jobOfCall(ctx context.Context, call uid.Job) (name string, job uid.Job, err error) {
-	single, err := s.reader.Job(ctx, call)
+// awaitedCall is a call that a flow waits for.
+type awaitedCall struct {
+	name string
+	// job is the one to explain for it. If the call is a batch, that is the unfinished job in it that has waited longest.
+	// If there is none, it is zero.
+	job     uid.Job
+	isClaim bool // it asks for a lock
+}
+
+func (s *jobService) findAwaitedCall(ctx context.Context, node uid.Job) (awaitedCall, error) {
+	single, err := s.reader.Job(ctx, node)
 	if !errors.Is(err, model.ErrNotFound) {
-		return single.GetName(), call, err
+		return awaitedCall{name: single.GetName(), job: node, isClaim: single.GetKind() == builtin.ClaimKind}, err
 	}
-	batch, err := s.views.Batch(ctx, call.Workflow, call.Node)
+	batch, err := s.views.Batch(ctx, node.Workflow, node.Node)
+	call := awaitedCall{name: batch.GetBatch().GetBatch().GetName()}
 	isUnfinished := func(j *heddlev1.Job) bool { return !hasEnded(j.GetState()) }
 	if i := slices.IndexFunc(batch.GetBlockers(), isUnfinished); i >= 0 {
-		job = uid.Job{Workflow: call.Workflow, Node: batch.GetBlockers()[i].GetNode()}
+		call.job = uid.Job{Workflow: node.Workflow, Node: batch.GetBlockers()[i].GetNode()}
 	}
-	return batch.GetBatch().GetBatch().GetName(), job, err
+	return call, err
 }

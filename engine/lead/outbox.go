@@ -144,6 +144,10 @@ func (l *Leader) decodeDelivery(d *delivery) error {
 	}
 	d.path = m.GetMessage().GetPath()
 	d.post.OutboxRow = d.Number
+	d.post.IsFromFlow = d.IsFromFlow()
+	if d.IsFromFlow() && m.GetMessage().GetId() == "" {
+		d.post.ID = flow.TellID(d.Sender.String(), d.Number)
+	}
 	d.post.By = d.Author
 	d.post.Sender = d.Restriction
 	switch {

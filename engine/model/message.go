@@ -25,6 +25,8 @@ type Post struct {
 	Sender *Restriction
 	// OutboxRow is the number of the row that the message comes from, or 0.
 	OutboxRow int64
+	// IsFromFlow is true for the message of a Tell.
+	IsFromFlow bool
 	// Wait is how long the sender waits for a reply.
 	Wait time.Duration
 }

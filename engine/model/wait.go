@@ -3,6 +3,7 @@ package model
 import (
 	"time"
 
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -13,13 +14,13 @@ const (
 	// WaitQueue is the queue of all waits. Lists of queues do not show it.
 	WaitQueue = "heddle.wait"
 	// KindSignal waits for a signal, whose name is in its arguments.
-	KindSignal = "heddle.signal"
+	KindSignal = builtin.SignalKind
 	// KindApproval waits for somebody's decision. Its arguments are the question, as JSON.
-	KindApproval = "heddle.approval"
+	KindApproval = builtin.ApprovalKind
 	// KindSleep waits for a time.
-	KindSleep = "heddle.sleep"
+	KindSleep = builtin.SleepKind
 	// KindEnded waits for the end of another run. Its arguments name that, as JSON.
-	KindEnded = "heddle.ended"
+	KindEnded = builtin.EndedKind
 
 	// These are the routes of those kinds.
 	RouteSignal   = -1

@@ -58,7 +58,11 @@ func (s *Store) MoveUnread(ctx context.Context, reign model.Reign, move *model.U
 		return 0, effects, err
 	}
 	if move.To != nil {
-		if err := admitRedirected(graphs.get(move.To.Workflow), mailboxes[*move.To], move, messages); err != nil {
+		g := graphs.get(move.To.Workflow)
+		if err := admitRedirected(g, mailboxes[*move.To], move, messages); err != nil {
+			return 0, effects, err
+		}
+		if err := s.checkNotOfLock(ctx, g.flows[dag.ID(move.To.Node)]); err != nil {
 			return 0, effects, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -86,6 +87,9 @@ func (s *Store) postIn(ctx context.Context, tx *pipelinedTx, posts []model.Post,
 		id := dag.ID(to.Node)
 		mailbox := mailboxes[to]
 		result.Err = refused.keepOrder(to, post, g.checkMessage(id, mailbox, post))
+		if result.Err == nil && !post.IsFromFlow {
+			result.Err = s.checkNotOfLock(ctx, g.flows[id])
+		}
 		if result.Err != nil {
 			continue
 		}
@@ -213,6 +217,8 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 	isPlainGraph := row.Graph() && row.GraphFlags()&tables.FlagFlow == 0
 	exists := row.Open() || row.Ended() || row.Graph()
 	switch {
+	case post.Start != nil && !post.IsFromFlow && builtin.IsLockKind(flowToStart(post).Kind):
+		return errPostToLock
 	case post.Start != nil && !keyIsHeld:
 		return model.ErrNotStarted
 	case post.Start != nil && row.Work() != post.Start.Unique.Work:
@@ -294,6 +300,18 @@ func (g *graph) checkMessage(id dag.ID, mailbox flow.Mailbox, post *model.Post) 
 		return fmt.Errorf("%w: flow %s %s; post again when it has received some, or drop them with \"heddle mailbox drop\"", model.ErrMailboxFull, g.id, why)
 	}
 	return nil
+}
+
+// errPostToLock refuses a message that could let a second flow into a lock, or take the place of its holder.
+var errPostToLock = fmt.Errorf("%w: %s", model.ErrRefused, builtin.PostToLockText)
+
+// checkNotOfLock returns errPostToLock if a flow is a keeper or a claim.
+func (s *Store) checkNotOfLock(ctx context.Context, row *flowRow) error {
+	route, err := s.Route(ctx, row.route)
+	if err == nil && builtin.IsLockKind(route.Kind) {
+		return errPostToLock
+	}
+	return err
 }
 
 // newMessage is a row of messages that is about to be written.

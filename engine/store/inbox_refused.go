@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -19,7 +20,7 @@ import (
 // run by its id. So a "refusal" is stored under that id: a failed lone job with tables.FlagRefused, whose error is the reason.
 
 // refusalRoute is the queue and kind under which refusals are listed.
-var refusalRoute = create.Route{Queue: create.DefaultQueue, Kind: "heddle.submission"}
+var refusalRoute = create.Route{Queue: create.DefaultQueue, Kind: builtin.RefusalKind}
 
 // maxRefusalBytes is how many bytes of a reason are kept.
 const maxRefusalBytes = 4 << 10

@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/idempotency"
 	"github.com/heddle-io/heddle/internal/target"
@@ -21,9 +21,6 @@ import (
 
 // This file decides what a run gets from the work that it follows from: the root of its idempotency keys, and its
 // starter. Both are stored in the options of its jobs. engine/DESIGN.md has the table, under "Where runs come from".
-
-// lockKindPrefix begins the kinds of package sdklock. The keeper of a lock belongs to none of the flows that ask it.
-const lockKindPrefix = flow.Prefix + "sdklock."
 
 // runInheritance is what the jobs of a new run have yet to get.
 type runInheritance struct {
@@ -55,7 +52,7 @@ func (h *runInheritance) addTo(row *create.JobRow, index int) {
 func starterOf(sub *model.Submission) uid.Workflow {
 	nodes := sub.Nodes
 	switch {
-	case len(nodes) == 0 || nodes[0].Job != nil && strings.HasPrefix(nodes[0].Job.Kind, lockKindPrefix):
+	case len(nodes) == 0 || nodes[0].Job != nil && builtin.IsLockKind(nodes[0].Job.Kind): // a keeper belongs to none of the flows that ask it
 		return uid.Workflow{}
 	case sub.Origin.Starter != uid.Workflow{}:
 		return sub.Origin.Starter

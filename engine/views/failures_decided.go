@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/targets"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -105,5 +107,36 @@ func (fs *failures) flagUndone(ctx context.Context, q *db.Queries) error {
 		f := &fs.all[i]
 		f.isUndone = f.node.outcome == dag.Failed && isUndone[f.job] && !f.isOnHold && !f.hasOpenMark
 	}
+	return err
+}
+
+// maxFailedWaitsRead bounds the failed waits for other runs whose targets are read.
+const maxFailedWaitsRead = 1000
+
+// dropWaitsForListed removes the waits that have only passed on an earlier failure in the list, so that it is one problem.
+// Once that failure is repaired they are listed, because they need a retry of their own.
+func (fs *failures) dropWaitsForListed(ctx context.Context, q *db.Queries) error {
+	var failedWaits []uid.Job
+	firstFailureIn := map[uid.Workflow]time.Time{}
+	for _, f := range fs.all {
+		if f.route == model.RouteEnded && len(failedWaits) < maxFailedWaitsRead {
+			failedWaits = append(failedWaits, f.job)
+		}
+		if first, has := firstFailureIn[f.job.Workflow]; !has || f.last.Before(first) {
+			firstFailureIn[f.job.Workflow] = f.last
+		}
+	}
+	waits, err := targets.Read(ctx, q, failedWaits)
+	targetFailedAt := map[uid.Job]time.Time{}
+	for i := range waits {
+		other := waits[i].Other
+		if at, isListed := firstFailureIn[other.Live]; isListed && dag.Outcome(other.Outcome) == dag.Failed {
+			targetFailedAt[waits[i].Job()] = at
+		}
+	}
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool {
+		at, has := targetFailedAt[f.job]
+		return has && at.Before(f.last)
+	})
 	return err
 }

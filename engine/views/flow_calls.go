@@ -66,7 +66,11 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 			c.Unreached = true
 		}
 	}
-	return v.showChildren(ctx, id, nodes, byNode, now)
+	keys := keyFields{}
+	for _, c := range resp.Calls {
+		keys[&c.AddressUnique] = c.GetAddress()
+	}
+	return errors.Join(keys.fill(ctx, v), v.showChildren(ctx, id, nodes, byNode, now))
 }
 
 // showChildren fills in the states of the calls that have nodes, such as children and batches.
@@ -88,7 +92,7 @@ func (v *Views) showChildren(ctx context.Context, id uid.Job, nodes []int32, byN
 			byNode[node].State = heddlev1.State_STATE_BLOCKED // it waits for people or another run, not for its time
 		}
 	}
-	if err := targets.fill(ctx, v.readDB, id.Workflow); err != nil {
+	if err := targets.fill(ctx, v, id.Workflow); err != nil {
 		return fmt.Errorf("calls of flow %s: %w", id, err)
 	}
 	for i := range batches {

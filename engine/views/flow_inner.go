@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -54,7 +55,7 @@ func (v *Views) innerFlows(ctx context.Context, outer uid.Job, listened []byte) 
 	return inner, nil
 }
 
-// describeFlowsInside describes those of the listening flows that are inside the outer one.
+// describeFlowsInside describes those of the listening flows that are inside the outer one, apart from the claims of locks.
 func (v *Views) describeFlowsInside(ctx context.Context, outer uid.Job, listening []db.ListeningFlowsRow) ([]*heddlev1.InnerFlow, error) {
 	var params db.BatchesAroundParams
 	for _, f := range listening {
@@ -79,7 +80,9 @@ func (v *Views) describeFlowsInside(ctx context.Context, outer uid.Job, listenin
 		if err != nil {
 			return nil, err
 		}
-		inner = append(inner, &heddlev1.InnerFlow{Node: f.Node, Path: path, Kind: route.Kind, Signals: flows.Signals(f.Listens)})
+		if !builtin.IsLockKind(route.Kind) {
+			inner = append(inner, &heddlev1.InnerFlow{Node: f.Node, Path: path, Kind: route.Kind, Signals: flows.Signals(f.Listens)})
+		}
 	}
 	return inner, nil
 }

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -76,5 +80,26 @@ func (v *Views) showFlowMessages(ctx context.Context, id uid.Job, req *heddlev1.
 		}
 		resp.Messages = append(resp.Messages, m)
 	}
-	return nil
+	return v.showSenders(ctx, resp.Messages)
+}
+
+// showSenders names the flows that have told messages, as far as the caller may see them.
+func (v *Views) showSenders(ctx context.Context, messages []*heddlev1.FlowMessage) error {
+	toldBy := map[uid.Job][]*heddlev1.FlowMessage{}
+	for _, m := range messages {
+		if sender, ok := target.ParseID(flow.SenderOfTell(m.GetId())); ok {
+			toldBy[sender] = append(toldBy[sender], m)
+		}
+	}
+	senders, err := v.visibleJobs(ctx, slices.Collect(maps.Keys(toldBy)))
+	if err != nil {
+		return err
+	}
+	keys, err := v.readRunKeys(ctx, senders)
+	for _, sender := range senders {
+		for _, m := range toldBy[sender] {
+			m.Sender = keys.nameOf(sender)
+		}
+	}
+	return err
 }

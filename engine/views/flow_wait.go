@@ -18,13 +18,19 @@ import (
 
 // flowWait is what a parked flow waits for.
 type flowWait struct {
-	text    string   // a sentence for people
-	nodes   []int32  // the children that it waits for
-	signals []string // the signals whose messages it waits for
+	text    string              // a sentence for people
+	nodes   []int32             // the children that it waits for
+	signals []string            // the signals whose messages it waits for
+	holders []*heddlev1.RunName // of the lock that it waits for
+	ofClaim *lockWait           // set if the flow is a claim
 }
 
 // readFlowWait reads what a parked flow waits for.
 func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*flowWait, error) {
+	wait, err := v.readWaitOfLockFlow(ctx, row)
+	if wait != nil || err != nil {
+		return wait, err
+	}
 	parked, err := v.readDB.ParkedFlow(ctx, db.ParkedFlowParams{ID: row.WorkflowID, Node: row.Node})
 	if err != nil {
 		return nil, err
@@ -38,7 +44,7 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 		return nil, err
 	}
 	forced := row.Flags&tables.FlagCancelled != 0
-	wait := &flowWait{}
+	wait = &flowWait{}
 	racing := []string{} // the calls of which the flow waits for the first to end
 	inRace := last.GetOutcome() == 0 && state.Need < 0 && row.Flags&tables.FlagStopping == 0
 	for _, event := range last.GetEvents() {
@@ -62,6 +68,16 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 			wait.nodes = append(wait.nodes, c.Node)
 		}
 		parts = describeAwaitedCalls(open, len(racing) > 0)
+		if len(open) == 1 {
+			lock, err := v.readLockWaitOfCall(ctx, row.WorkflowID, open[0])
+			if err != nil {
+				return nil, err
+			}
+			if lock != nil {
+				parts = []string{lock.text()}
+				wait.holders = lock.named
+			}
+		}
 	}
 	if !forced {
 		for signal := range strings.SplitSeq(string(state.Listens), "\x00") {
@@ -71,7 +87,7 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 			}
 		}
 		if at := row.RunAt.Time; state.Timed {
-			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), max(0, at.Sub(now).Round(time.Second))))
+			parts = append(parts, fmt.Sprintf("until %s, in %s", at.UTC().Format(time.RFC3339), spanText(at.Sub(now))))
 		}
 	}
 	if flow.IsDelivery(last.GetType()) && last.GetOutcome() == 0 && len(parts) == 0 {
@@ -110,6 +126,20 @@ func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
 		return []string{"for " + count + " calls to end"}
 	}
 	return []string{"for " + joinInSentence(names, word) + " to end"}
+}
+
+// spanText writes how long something takes for a sentence, as in "40s", "5 minutes" or "30 days".
+func spanText(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", max(0, d.Round(time.Second)/time.Second))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d minutes", d.Round(time.Minute)/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%d hours", d.Round(time.Hour)/time.Hour)
+	}
+	return fmt.Sprintf("%d days", d.Round(day)/day)
 }
 
 // joinInSentence joins items as in "a, b and c", with the given word before the last.

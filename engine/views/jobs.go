@@ -55,7 +55,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	keys.add(id.Workflow, row.Flags, &job.Unique)
 	targets := targetFields{}
 	targets.add(id.Node, job.GetKind(), &job.Target)
-	if err := errors.Join(keys.fill(ctx, v.readDB), targets.fill(ctx, v.readDB, id.Workflow), v.showLiveRuns(ctx, []jobRow{*row}, []*heddlev1.Job{job})); err != nil {
+	starter := keyFields{&job.StartedByUnique: job.GetStartedBy()}
+	if err := errors.Join(keys.fill(ctx, v.readDB), targets.fill(ctx, v, id.Workflow), starter.fill(ctx, v), v.showLiveRuns(ctx, []jobRow{*row}, []*heddlev1.Job{job})); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	job.Args, job.Result, err = v.readArgsAndResult(ctx, id, row.Flags)

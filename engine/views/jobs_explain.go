@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -59,11 +60,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		resp.Reasons = slices.Concat(resp.Reasons, continued, troubles)
 		return resp, err
 	case row.Flags&tables.FlagParked != 0:
-		var wait *flowWait
-		wait, err = v.readFlowWait(ctx, row, now)
-		if err == nil {
-			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "flow", Text: wait.text, Nodes: wait.nodes})
-		}
+		resp.Reasons, err = v.explainParkedFlow(ctx, row, now)
 	case row.State == tables.StateBlocked:
 		resp.Reasons, err = v.explainBlocked(ctx, row)
 	case row.Route == model.RouteEnded:
@@ -78,7 +75,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		resp.Reasons = troubles
 		troubles = nil
 		if wait := row.RunAt.Time.Sub(now); wait > 0 {
-			text := fmt.Sprintf("its next round is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
+			text := fmt.Sprintf("its next round is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), spanText(wait))
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "time", Text: text})
 		}
 	default:
@@ -95,13 +92,26 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	return resp, nil
 }
 
+func (v *Views) explainParkedFlow(ctx context.Context, row *jobRow, now time.Time) ([]*heddlev1.Reason, error) {
+	wait, err := v.readFlowWait(ctx, row, now)
+	if err != nil {
+		return nil, err
+	}
+	reasons := []*heddlev1.Reason{{Code: "flow", Text: wait.text, Nodes: wait.nodes, Runs: wait.holders}}
+	if wait.ofClaim == nil {
+		return reasons, nil
+	}
+	endless, err := v.explainEndlessClaim(ctx, row, wait.ofClaim)
+	return append(reasons, endless...), err
+}
+
 // explainDelay says when a job is due and how its last attempt ended. It returns nothing if the job is due already.
 func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([]*heddlev1.Reason, error) {
 	wait := row.RunAt.Time.Sub(now)
 	if wait <= 0 {
 		return nil, nil
 	}
-	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), wait.Round(time.Second))
+	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), spanText(wait))
 	// The query also finds the error of an attempt that did not count.
 	last, err := v.mainDB.LastErrors(ctx, db.LastErrorsParams{
 		Ords:  []int32{0},
@@ -242,7 +252,11 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 		return "", err
 	}
 	if len(jobs) > 0 {
-		return nodeName(jobs[0].Name, nodes[0]), nil
+		route, err := v.writer.Route(ctx, jobs[0].Route)
+		if builtin.IsRecord(route.Kind, jobs[0].Name) {
+			return "a worker to prepare its list", err
+		}
+		return nodeName(jobs[0].Name, nodes[0]), err
 	}
 	batches, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: nodes[0]})
 	if err != nil || len(batches) == 0 {

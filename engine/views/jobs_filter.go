@@ -56,6 +56,8 @@ type jobFilter struct {
 	// openAt, unless it is nil, is a time at which a job existed and had not ended.
 	openAt *time.Time
 	cutOff bool // one of the job's attempts must have been cut off
+	// hidden is nil unless the list leaves out the jobs that Heddle makes for itself.
+	hidden internalRoutes
 	// matchesNothing is set if no job can match, such as when no route has the queue and kind.
 	matchesNothing bool
 }
@@ -133,6 +135,12 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 	)
 	if err != nil {
 		return nil, err
+	}
+	if hidesInternals(req) {
+		f.hidden, err = v.readInternalRoutes(ctx)
+		if err != nil {
+			return nil, err
+		}
 	}
 	f.now, err = v.clock.Now(ctx)
 	return f, err
@@ -402,8 +410,10 @@ func (v *Views) shownState(r *jobRow, now time.Time) heddlev1.State {
 // matches reports whether a row meets the conditions that can be checked without further reads.
 func (f *jobFilter) matches(v *Views, r *jobRow) bool {
 	key := rowKey(r)
+	state := v.shownState(r, f.now)
 	switch {
-	case !f.states.Has(v.shownState(r, f.now)),
+	case !f.states.Has(state),
+		f.hidden.hides(r, state),
 		key.Compare(f.top) >= 0 || key.Compare(f.floor) < 0,
 		!f.matchesEndTime(r),
 		!f.matchesOpenAt(r),

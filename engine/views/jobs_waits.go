@@ -29,9 +29,8 @@ func clearFieldsUnusedByWait(job *heddlev1.Job) *heddlev1.Job {
 // explainWait says what an open wait is waiting for: a time, a decision or a signal.
 func (v *Views) explainWait(ctx context.Context, row *jobRow, now time.Time) (*heddlev1.Reason, error) {
 	at := row.RunAt.Time
-	left := max(0, at.Sub(now).Round(time.Second))
 	if row.Route == model.RouteSleep {
-		return &heddlev1.Reason{Code: "time", Text: fmt.Sprintf("it is waiting until %s, for another %s", at.Format(time.RFC3339), left)}, nil
+		return &heddlev1.Reason{Code: "time", Text: fmt.Sprintf("it is waiting until %s, for another %s", at.Format(time.RFC3339), spanText(at.Sub(now)))}, nil
 	}
 	args, _, err := v.readArgsAndResult(ctx, uid.Job{Workflow: row.WorkflowID, Node: row.Node}, row.Flags)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -90,6 +91,9 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 	if err := failed.applyDecisions(ctx, v.readDB); err != nil {
 		return err
 	}
+	if err := failed.dropWaitsForListed(ctx, v.readDB); err != nil {
+		return err
+	}
 	found.Partial = !failed.retryingSearchedTo.IsZero() || found.At.Sub(failed.failedSearchedTo) < ongoingAfterFailure
 	causes, err := v.groupByCause(ctx, failed)
 	if err != nil {
@@ -111,7 +115,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		p := &heddlev1.Problem{
 			Type:     heddlev1.ProblemType_PROBLEM_TYPE_FAILURES,
 			Subject:  c.Kind,
-			Title:    c.Kind + " fails",
+			Title:    builtin.ShownKind(c.Kind) + " fails",
 			Cause:    c.Error,
 			Count:    c.Jobs,
 			First:    tables.ProtoTime(c.began),
@@ -229,10 +233,10 @@ func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSea
 		if r.Oldest.Time.Before(p.First.AsTime()) {
 			p.First = tables.ProtoTimeOfColumn(r.Oldest)
 		}
-		kinds[route.Queue] = append(kinds[route.Queue], route.Kind)
+		kinds[route.Queue] = append(kinds[route.Queue], handlerName(route.Kind))
 	}
 	for queue, p := range problems {
-		names := slices.Sorted(slices.Values(kinds[queue]))
+		names := slices.Compact(slices.Sorted(slices.Values(kinds[queue])))
 		if more := len(names) - maxKindsNamed; more > 0 {
 			names = append(names[:maxKindsNamed], fmt.Sprintf("%d more", more))
 		}
@@ -244,4 +248,12 @@ func (v *Views) addNoWorkerProblems(ctx context.Context, search model.ProblemSea
 		}
 	}
 	return nil
+}
+
+// handlerName returns what a worker has to register to take the jobs of a kind.
+func handlerName(kind string) string {
+	if builtin.IsLockKind(kind) {
+		return "locks (sdklock.Register)"
+	}
+	return kind
 }

@@ -34,12 +34,12 @@ func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, fo
 			continue
 		}
 		searches++
-		s := circleSearch{q: v.readDB, nodesLeft: maxCircleSearchNodes, visited: visited, targetOf: map[uid.Job]string{}}
+		s := v.newCircleSearch(visited)
 		circle, err := s.visit(ctx, []uid.Job{start})
 		if err != nil {
 			return err
 		}
-		mayEndOtherwise := func(node uid.Job) bool { return s.targetOf[node] != "" && !isEndless[node] }
+		mayEndOtherwise := func(node uid.Job) bool { return s.targetOf[node] != nil && !isEndless[node] }
 		if circle == nil || slices.ContainsFunc(circle, mayEndOtherwise) {
 			continue
 		}
@@ -47,9 +47,14 @@ func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, fo
 		if err != nil {
 			return err
 		}
-		if len(visible) == len(circle) {
-			found.All = append(found.All, circleProblem(circle, s.describe(circle)))
+		if len(visible) < len(circle) {
+			continue
 		}
+		told, err := v.describeCircle(ctx, s, circle)
+		if err != nil {
+			return err
+		}
+		found.All = append(found.All, circleProblem(circle, told))
 	}
 	return nil
 }
@@ -74,14 +79,21 @@ func waitsLeadingToCircles(waits []db.EndlessRunWaitsRow) []db.EndlessRunWaitsRo
 	return slices.DeleteFunc(slices.Clone(waits), func(w db.EndlessRunWaitsRow) bool { return waitsLeft[w.Target] == 0 })
 }
 
-func circleProblem(circle []uid.Job, links string) *heddlev1.Problem {
+// circleProblem returns a problem that leads to the newest of the runs that are named, and so never to a keeper.
+func circleProblem(circle []uid.Job, told toldCircle) *heddlev1.Problem {
+	isUnnamed := func(node uid.Job) bool {
+		return !slices.ContainsFunc(told.runs, func(run *heddlev1.RunName) bool { return run.GetId() == node.Workflow.String() })
+	}
+	if len(told.runs) > 0 {
+		circle = slices.DeleteFunc(slices.Clone(circle), isUnnamed)
+	}
 	byRun := func(a, b uid.Job) int { return uid.Compare(a.Workflow, b.Workflow) }
 	newest := slices.MaxFunc(circle, byRun).Workflow
 	return &heddlev1.Problem{
 		Type:    heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE,
 		Subject: newest.String(),
 		Title:   "Runs are waiting for each other",
-		Cause:   links + "; cancel one of these runs",
+		Cause:   told.text + "; cancel one of these runs",
 		First:   tables.ProtoTime(uid.Time(newest)),
 		Ongoing: true,
 		Path:    runPath(newest),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -47,7 +48,7 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 		found.All = append(found.All, &heddlev1.Problem{
 			Type:     heddlev1.ProblemType_PROBLEM_TYPE_STUCK,
 			Subject:  c.Kind,
-			Title:    c.Kind + " is stuck",
+			Title:    builtin.ShownKind(c.Kind) + " is stuck",
 			Cause:    c.Error,
 			Count:    c.Jobs,
 			First:    c.First,
@@ -82,7 +83,7 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 			continue
 		}
 		mark := heddlev1.Mark(r.Mark)
-		title := fmt.Sprintf("%s has the mark %q", route.Kind, flow.MarkText(mark))
+		title := fmt.Sprintf("%s has the mark %q", builtin.ShownKind(route.Kind), flow.MarkText(mark))
 		p := byTitle[title]
 		if p == nil {
 			p = &heddlev1.Problem{
@@ -129,11 +130,16 @@ func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSea
 		}
 		p := byKind[route.Kind]
 		if p == nil {
+			run := uid.Job{Workflow: r.Run}
+			keys, err := v.readRunKeys(ctx, []uid.Job{run})
+			if err != nil {
+				return err
+			}
 			p = &heddlev1.Problem{
 				Type:    heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE,
 				Subject: route.Kind,
-				Title:   route.Kind + " ignores failed calls",
-				Cause:   fmt.Sprintf("run %s has succeeded, although a call had failed that its function never read; call Get, and handle the error", r.Run),
+				Title:   builtin.ShownKind(route.Kind) + " ignores failed calls",
+				Cause:   fmt.Sprintf("%s has succeeded, although a call had failed that its function never read; call Get, and handle the error", keys.nameOf(run).GetName()),
 				Count:   &heddlev1.Count{More: len(rows) == maxUnreadFailuresRead},
 				Last:    tables.ProtoTimeOfColumn(r.At),
 				Ongoing: true,

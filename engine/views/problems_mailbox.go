@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -60,6 +61,10 @@ func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, f
 				First:   tables.ProtoTime(found.At),
 				Ongoing: true,
 				Path:    "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
+			}
+			if builtin.IsLockKind(route.Kind) {
+				p.Title = "A lock has a long line"
+				p.Cause = "flows ask for places more quickly than these become free"
 			}
 			byKind[route.Kind] = p
 			found.All = append(found.All, p)

@@ -8,6 +8,8 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/target"
@@ -28,6 +30,9 @@ func (v *Views) Waiters(ctx context.Context, id uid.Workflow) (waiters []*heddle
 		return nil, false, fmt.Errorf("waits for workflow %s: %w", id, err)
 	}
 	for _, r := range rows[:min(len(rows), maxWaiters)] {
+		if flow.Prefix+r.Workflow == builtin.KeeperKind { // it only watches whether the run still holds its lock
+			continue
+		}
 		waiters = append(waiters, &heddlev1.Waiter{
 			WorkflowId: r.WorkflowID.String(),
 			Workflow:   r.Workflow,
@@ -37,7 +42,11 @@ func (v *Views) Waiters(ctx context.Context, id uid.Workflow) (waiters []*heddle
 			Target:     &heddlev1.Target{Id: targets.FormatID(id, r.TargetNode), Unique: r.UniqueKey, Path: r.Path},
 		})
 	}
-	return waiters, len(rows) > maxWaiters, nil
+	keys := keyFields{}
+	for _, w := range waiters {
+		keys[&w.Unique] = w.GetWorkflowId()
+	}
+	return waiters, len(rows) > maxWaiters, keys.fill(ctx, v)
 }
 
 // targetFields fills in the targets of the waits of one workflow. It maps each node to the field that is to get its target.
@@ -50,16 +59,33 @@ func (f targetFields) add(node int32, kind string, to **heddlev1.Target) {
 	}
 }
 
-func (f targetFields) fill(ctx context.Context, q *db.Queries, id uid.Workflow) error {
+func (f targetFields) fill(ctx context.Context, v *Views, id uid.Workflow) error {
 	var jobs []uid.Job
 	for node := range f {
 		jobs = append(jobs, uid.Job{Workflow: id, Node: node})
 	}
-	waits, err := targets.Read(ctx, q, jobs)
+	waits, err := targets.Read(ctx, v.readDB, jobs)
+	if err != nil {
+		return err
+	}
+	shown, err := v.showTargets(ctx, waits)
 	for i := range waits {
-		*f[waits[i].Node] = waits[i].Describe()
+		*f[waits[i].Node] = shown[i]
 	}
 	return err
+}
+
+// showTargets returns the targets of waits for people, each with the unique key of its run.
+func (v *Views) showTargets(ctx context.Context, waits []targets.Wait) ([]*heddlev1.Target, error) {
+	shown := make([]*heddlev1.Target, len(waits))
+	keys := keyFields{}
+	for i := range waits {
+		shown[i] = waits[i].Describe()
+		if waits[i].MayShowTarget() {
+			keys[&shown[i].Unique] = shown[i].GetId()
+		}
+	}
+	return shown, keys.fill(ctx, v)
 }
 
 func (v *Views) showTargetsOnCards(ctx context.Context, id uid.Workflow, cards []*heddlev1.Card) error {
@@ -69,7 +95,7 @@ func (v *Views) showTargetsOnCards(ctx context.Context, id uid.Workflow, cards [
 			fields.add(card.GetNode(), card.GetKind(), &card.Target)
 		}
 	}
-	return fields.fill(ctx, v.readDB, id)
+	return fields.fill(ctx, v, id)
 }
 
 // hasResultOfJob reports whether a workflow stands for its node 1. That is so if the job was submitted alone, or with SubmitAfter.
@@ -86,17 +112,25 @@ func (v *Views) explainRunWait(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 	if err != nil || len(waits) == 0 {
 		return nil, err
 	}
-	text := "it is waiting for " + describeTarget(&waits[0])
+	shown, err := v.showTargets(ctx, waits)
+	if err != nil {
+		return nil, err
+	}
+	text := "it is waiting for " + describeTarget(&waits[0], shown[0])
 	if at := row.RunAt.Time; at.Before(model.Never) {
 		text += fmt.Sprintf(", until %s at the latest", at.Format(time.RFC3339))
 	}
-	circle, err := v.explainCircle(ctx, waits)
-	return append([]*heddlev1.Reason{{Code: "run", Text: text}}, circle...), err
+	circle, err := v.explainCircle(ctx, jobsOfWaits(waits))
+	return append([]*heddlev1.Reason{{Code: "run", Text: text, Runs: runsOfTarget(shown[0])}}, circle...), err
 }
 
 // explainTargetsOfParents explains those of a node's parents that are released waits for other runs.
 func (v *Views) explainTargetsOfParents(ctx context.Context, id uid.Workflow, parents []int32) ([]*heddlev1.Reason, error) {
 	waits, err := targets.Read(ctx, v.readDB, jobsOfNodes(id, parents))
+	if err != nil {
+		return nil, err
+	}
+	shown, err := v.showTargets(ctx, waits)
 	if err != nil {
 		return nil, err
 	}
@@ -109,10 +143,18 @@ func (v *Views) explainTargetsOfParents(ctx context.Context, id uid.Workflow, pa
 		if err != nil {
 			return nil, err
 		}
-		reasons = append(reasons, &heddlev1.Reason{Code: "run", Text: name + " is waiting for " + describeTarget(&waits[i])})
+		reasons = append(reasons, &heddlev1.Reason{Code: "run", Text: name + " is waiting for " + describeTarget(&waits[i], shown[i]), Runs: runsOfTarget(shown[i])})
 	}
-	circle, err := v.explainCircle(ctx, waits)
+	circle, err := v.explainCircle(ctx, jobsOfWaits(waits))
 	return append(reasons, circle...), err
+}
+
+func jobsOfWaits(waits []targets.Wait) []uid.Job {
+	jobs := make([]uid.Job, len(waits))
+	for i := range waits {
+		jobs[i] = waits[i].Job()
+	}
+	return jobs
 }
 
 func jobsOfNodes(id uid.Workflow, nodes []int32) []uid.Job {
@@ -131,8 +173,8 @@ var phaseWords = map[targets.Phase]string{
 	targets.Ended:   ", which has just ended",
 }
 
-func describeTarget(w *targets.Wait) string {
-	text := "the end of " + target.Describe(w.Describe())
+func describeTarget(w *targets.Wait, shown *heddlev1.Target) string {
+	text := "the end of " + target.Show(shown)
 	isMissing := w.Other.Phase == targets.Missing
 	switch {
 	case w.Other.HasEarlierRun:

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/target"
@@ -23,37 +25,74 @@ type circleSearch struct {
 	q         *db.Queries
 	nodesLeft int
 	visited   map[uid.Job]bool
-	trail     []uid.Job          // the way to the node that is being visited
-	targetOf  map[uid.Job]string // describes the targets of the visited waits
+	trail     []uid.Job                    // the way to the node that is being visited
+	targetOf  map[uid.Job]*heddlev1.Target // of the visited waits
+}
+
+// newCircleSearch returns a search that passes over the visited nodes, and adds to them.
+func (v *Views) newCircleSearch(visited map[uid.Job]bool) *circleSearch {
+	return &circleSearch{q: v.readDB, nodesLeft: maxCircleSearchNodes, visited: visited, targetOf: map[uid.Job]*heddlev1.Target{}}
 }
 
 // explainCircle returns a reason if one of the waits leads into a circle of nodes that wait for each other.
-func (v *Views) explainCircle(ctx context.Context, waits []targets.Wait) ([]*heddlev1.Reason, error) {
-	s := circleSearch{q: v.readDB, nodesLeft: maxCircleSearchNodes, visited: map[uid.Job]bool{}, targetOf: map[uid.Job]string{}}
-	var jobs []uid.Job
-	for i := range waits {
-		jobs = append(jobs, waits[i].Job())
-	}
-	circle, err := s.visit(ctx, jobs)
+func (v *Views) explainCircle(ctx context.Context, waits []uid.Job) ([]*heddlev1.Reason, error) {
+	s := v.newCircleSearch(map[uid.Job]bool{})
+	circle, err := s.visit(ctx, waits)
 	if err != nil || circle == nil {
 		return nil, err
 	}
-	text := "runs are waiting for each other in a circle"
+	reason := &heddlev1.Reason{Code: "circle", Text: "runs are waiting for each other in a circle"}
 	if !access.From(ctx).IsRestricted() { // the other runs may be out of the caller's reach
-		text += ": " + s.describe(circle)
+		told, err := v.describeCircle(ctx, s, circle)
+		if err != nil {
+			return nil, err
+		}
+		reason.Text += ": " + told.text
+		reason.Runs = told.runs
 	}
-	text += "; unless a time limit or another parent ends one of these waits, somebody has to cancel one"
-	return []*heddlev1.Reason{{Code: "circle", Text: text}}, nil
+	reason.Text += "; unless a time limit or another parent ends one of these waits, somebody has to cancel one"
+	return []*heddlev1.Reason{reason}, nil
 }
 
-func (s *circleSearch) describe(circle []uid.Job) string {
-	var links []string
-	for _, node := range circle {
-		if awaited, isWait := s.targetOf[node]; isWait {
-			links = append(links, node.String()+" waits for "+awaited)
+// toldCircle is a circle in words.
+type toldCircle struct {
+	text string
+	runs []*heddlev1.RunName // those that the text names; none of them is a keeper
+}
+
+// describeCircle says who waits for whom. The wait of a claim for its keeper, and that of the keeper for a holder, make one link.
+func (v *Views) describeCircle(ctx context.Context, s *circleSearch, circle []uid.Job) (told toldCircle, err error) {
+	waits := slices.DeleteFunc(slices.Clone(circle), func(node uid.Job) bool { return s.targetOf[node] == nil })
+	keys, err := v.readRunKeys(ctx, waits)
+	if err != nil {
+		return told, err
+	}
+	keeperKeys := make([]string, len(waits))
+	for i, wait := range waits {
+		keeperKeys[i], err = v.readKeeperKey(ctx, wait.Workflow)
+		if err != nil {
+			return told, err
 		}
 	}
-	return strings.Join(links, ", and ")
+	var links []string
+	for i, wait := range waits {
+		if keeperKeys[i] != "" {
+			continue
+		}
+		waiter := keys.nameOf(uid.Job{Workflow: wait.Workflow})
+		told.runs = appendRun(told.runs, waiter)
+		next := (i + 1) % len(waits) // that wait lies in the run that this one waits for
+		if keeperKeys[next] != "" {
+			holder := keys.nameOf(waits[(i+2)%len(waits)])
+			links = append(links, waiter.GetName()+" waits for the lock "+builtin.LockOfKeeper(keeperKeys[next])+", held by "+holder.GetName())
+			continue
+		}
+		awaited := s.targetOf[wait]
+		awaited.Unique = cmp.Or(awaited.GetUnique(), keys[waits[next].Workflow])
+		links = append(links, cmp.Or(keys[wait.Workflow], wait.String())+" waits for "+target.Show(awaited))
+	}
+	told.text = strings.Join(links, ", and ")
+	return told, nil
 }
 
 // visit returns the first circle that it finds behind any of the nodes, or nil.
@@ -91,7 +130,7 @@ func (s *circleSearch) awaitedBy(ctx context.Context, node uid.Job) ([]uid.Job, 
 		if w.Other.Phase != targets.Open || !w.MayShowTarget() {
 			return nil, nil
 		}
-		s.targetOf[node] = target.Describe(w.Describe())
+		s.targetOf[node] = w.Describe()
 		return []uid.Job{{Workflow: w.Other.Live, Node: w.Other.Node}}, nil
 	}
 	isBlocked, err := s.q.IsBlocked(ctx, db.IsBlockedParams{ID: node.Workflow, Node: node.Node})

@@ -11,9 +11,11 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // kindStandings has the counts of one kind's flows, by where they stand and by their open marks.
@@ -47,6 +49,9 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 	resp := &heddlev1.FlowServiceStandingsResponse{}
 	for _, k := range kinds {
 		sums := k.sums()
+		if kind == "" && req.GetHideInternals() && builtin.IsLockKind(k.kind) && sums.GetStuck().GetN() == 0 {
+			continue
+		}
 		if kind != "" {
 			sums.Rows, err = v.standingRows(ctx, k)
 			if err != nil {
@@ -222,6 +227,7 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 		order.include(name)
 	}
 	var rows []*heddlev1.StandingRow
+	ofExamples := map[uid.Job]*heddlev1.Standing{}
 	for _, name := range order.names {
 		if len(atCall[name]) == 0 {
 			atCall[name] = []*standingCount{{standingKey: standingKey{call: name.name, undoing: name.undo}}}
@@ -230,10 +236,15 @@ func (v *Views) standingRows(ctx context.Context, k *kindStandings) ([]*heddlev1
 			row := k.row(c)
 			row.Type = order.types[name]
 			showExample(row, details[c.example])
+			ofExamples[uid.Job{Workflow: c.example.ID, Node: c.example.Node}] = row.Standing
 			rows = append(rows, row)
 		}
 	}
-	return append(rows, k.markRows()...), nil
+	err = v.showAwaitedLocks(ctx, ofExamples)
+	for _, s := range ofExamples {
+		s.Lock, _, _ = strings.Cut(s.GetLock(), "/") // the other flows of the row may wait for other keys
+	}
+	return append(rows, k.markRows()...), err
 }
 
 // showExample adds the error and the signals of one of a row's flows to the row. example is nil if the row has no flows.

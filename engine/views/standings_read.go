@@ -41,12 +41,18 @@ func (v *Views) showStandings(ctx context.Context, ids []uid.Workflow, nodes []i
 	}
 	const withErrors = true
 	standings, err := readStandings(ctx, v.readDB, keys, withErrors)
+	if err != nil {
+		return err
+	}
+	shown := make(map[uid.Job]*heddlev1.Standing, len(standings))
 	for i, k := range keys {
 		if r := standings[k]; r != nil {
-			show(i, standingFromRow(r))
+			job := uid.Job{Workflow: k.ID, Node: k.Node}
+			shown[job] = standingFromRow(r)
+			show(i, shown[job])
 		}
 	}
-	return err
+	return v.showAwaitedLocks(ctx, shown)
 }
 
 func standingFromRow(r *db.StandingsOfRow) *heddlev1.Standing {

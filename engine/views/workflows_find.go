@@ -46,6 +46,9 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 			if search.Bound == nil { // all rows of its index match, so the search needs no chunks
 				search.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }
 			}
+			if req.GetHideInternals() && req.GetName() == "" && req.GetUnique() == "" {
+				search = withoutKeepers(search)
+			}
 			search = searchInScope(ctx, v, stopAtFloor(search, floor), func(w *db.Workflow) uid.Workflow { return w.ID })
 			rows, next, err := search.Scan(ctx, at, size, until)
 			if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -26,6 +27,23 @@ func IsDelivery(t heddlev1.CallType) bool {
 
 // Address returns the address of a node, which is the id of its job.
 func Address(run string, node int32) string { return run + "/" + strconv.Itoa(int(node)) }
+
+const tellIDPrefix = "told by "
+
+// TellID returns the id of the message of a Tell. It has the address of the sender, and the number of the delivery.
+func TellID(sender string, delivery int64) string {
+	return tellIDPrefix + sender + " " + strconv.FormatInt(delivery, 10)
+}
+
+// SenderOfTell returns the address in an id of TellID, or "" for any other id.
+func SenderOfTell(id string) string {
+	rest, isTell := strings.CutPrefix(id, tellIDPrefix)
+	if !isTell {
+		return ""
+	}
+	sender, _, _ := strings.Cut(rest, " ")
+	return sender
+}
 
 // Recipient says for people whom a message is for. It is empty if the message names nobody, as one for a parent does.
 func Recipient(m *heddlev1.PostRequest) string {

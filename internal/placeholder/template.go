@@ -5,13 +5,15 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+
+	"github.com/heddle-io/heddle/internal/builtin"
 )
 
 // Kind is the kind of the job whose result is a Template.
-const Kind = "template"
+const Kind = builtin.RecordKind
 
 // RunKind is the kind of the job that runs another workflow file.
-const RunKind = "heddle-run"
+const RunKind = builtin.ReaderKind
 
 // Ready reports whether the ready-made worker runs a kind, and so fills its placeholders.
 func Ready(kind string) bool {

@@ -10,12 +10,13 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Kind is the kind of the job that stands for such a wait.
-const Kind = "heddle.ended"
+const Kind = builtin.EndedKind
 
 // Grace is how long a wait without a limit gives its target to be submitted.
 const Grace = time.Minute
@@ -50,6 +51,28 @@ func Describe(t *heddlev1.Target) string {
 		return "node " + t.GetId()
 	}
 	return describeRun(t)
+}
+
+// RunName returns what people call a run: its unique key or, if that is empty, its id.
+func RunName(id, key string) string {
+	if key != "" {
+		return key
+	}
+	return "run " + id
+}
+
+// Show is Describe for a sentence that is not stored. It names the run by its key, if that is known.
+func Show(t *heddlev1.Target) string {
+	_, node, isNode := strings.Cut(t.GetId(), "/")
+	switch {
+	case t.GetId() == "" || t.GetUnique() == "":
+		return Describe(t)
+	case t.GetPath() != "":
+		return fmt.Sprintf("%q of %s", t.GetPath(), t.GetUnique())
+	case isNode:
+		return "node " + node + " of " + t.GetUnique()
+	}
+	return t.GetUnique()
 }
 
 func describeRun(t *heddlev1.Target) string {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
-	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
 // A flow asks the keeper through a child, its claim. So a lock puts nothing into its mailbox, and does not
@@ -15,14 +15,14 @@ import (
 // so a change has to follow docs/changing-flows.md.
 
 var (
-	claimKind = heddle.NewFlowKind[claim, claimAnswer](strings.TrimPrefix(round.ClaimKind, flow.Prefix))
-	granted   = heddle.NewSignal[heddle.None]("granted")
+	claimKind = heddle.NewFlowKind[claim, claimAnswer](strings.TrimPrefix(builtin.ClaimKind, flow.Prefix))
+	granted   = heddle.NewSignal[heddle.None](builtin.GrantedSignal)
 )
 
 // tellPlacesAfter is how long a claim waits in the line before it tells the keeper its number of places.
 const tellPlacesAfter = 5 * time.Second
 
-// claim is the arguments of the child that asks for a place.
+// claim is the arguments of the child that asks for a place. Engines read KeeperKey, to show people the lock.
 type claim struct {
 	KeeperKey string
 	Queue     string

@@ -3,8 +3,11 @@ package sdklock
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -18,10 +21,10 @@ const (
 )
 
 var (
-	keeperKind = heddle.NewFlowKind[keeperState, heddle.None]("sdklock.keeper")
+	keeperKind = heddle.NewFlowKind[keeperState, heddle.None](strings.TrimPrefix(builtin.KeeperKind, flow.Prefix))
 
-	requested = heddle.NewSignal[request]("requested")
-	changed   = heddle.NewSignal[change]("changed")
+	requested = heddle.NewSignal[request](builtin.RequestedSignal)
+	changed   = heddle.NewSignal[change](builtin.ChangedSignal)
 )
 
 // request asks for a place. The same one may arrive several times.
@@ -34,6 +37,7 @@ type request struct {
 }
 
 // change is a message that does not wait in the line. One of its fields is set.
+// builtin.IsRelease knows the JSON of a release.
 type change struct {
 	// Release is the ticket of a place that is free again.
 	Release string

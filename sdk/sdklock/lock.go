@@ -25,6 +25,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
@@ -90,7 +91,7 @@ func (l Lock) acquire(f *heddle.Flow, key string, limit time.Duration) (*Place, 
 	p := &Place{flow: f, round: r, claim: claim{
 		KeeperKey: l.keeperKey(key), Queue: l.queue, Places: l.places, Limit: limit, Holder: f.Address(), MayHold: r.MayHoldUnknownPlace(),
 	}}
-	p.call = r.BeginHold(p.claim.KeeperKey, "lock "+l.name)
+	p.call = r.BeginHold(p.claim.KeeperKey, builtin.LockCallPrefix+l.name)
 	if err := p.await(); err != nil {
 		r.EndHold(p.call)
 		return nil, err
@@ -100,9 +101,9 @@ func (l Lock) acquire(f *heddle.Flow, key string, limit time.Duration) (*Place, 
 
 // keeperKey returns the unique key of the flow that keeps the places of a key. A key that cannot be part of one is hashed.
 func (l Lock) keeperKey(key string) string {
-	plain := "lock:" + l.name + ":" + key
+	plain := builtin.KeeperKeyPrefix + l.name + ":" + key
 	if len(plain) <= bounds.Text && utf8.ValidString(key) && !strings.ContainsRune(key, 0) {
 		return plain
 	}
-	return fmt.Sprintf("lock:%s#%x", l.name, sha256.Sum256([]byte(key)))
+	return fmt.Sprintf("%s%s#%x", builtin.KeeperKeyPrefix, l.name, sha256.Sum256([]byte(key)))
 }

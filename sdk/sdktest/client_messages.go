@@ -13,6 +13,8 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -55,6 +57,8 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 		return nil, fmt.Errorf("%w: the signal and the id must have 1 to %d bytes", heddle.ErrInvalid, bounds.Text)
 	case req.GetStart() != nil && (req.GetStart().GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || req.GetPath() != ""):
 		return nil, fmt.Errorf("%w: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", heddle.ErrInvalid)
+	case e.isForLock(req):
+		return nil, fmt.Errorf("%w: %s", heddle.ErrRefused, builtin.PostToLockText)
 	}
 	m, started, err := e.postRequest(req)
 	if err != nil {
@@ -128,4 +132,13 @@ func (e *Engine) serveSignal(req *heddlev1.SignalRequest) (*heddlev1.SignalRespo
 		counts, state = kept.value, heddlev1.State_STATE_BLOCKED
 	}
 	return &heddlev1.SignalResponse{State: state, NotTaken: approval.Compare(counts, req.GetValue(), false) == approval.Different}, nil
+}
+
+// isForLock reports whether a message is for a keeper or a claim.
+func (e *Engine) isForLock(req *heddlev1.PostRequest) bool {
+	if start := req.GetStart(); start != nil {
+		return builtin.IsLockKind(flow.Prefix + start.GetFlow().GetKind())
+	}
+	r, node, err := e.recipientOf(req)
+	return err == nil && builtin.IsLockKind(r.jobs[node].spec.GetKind())
 }

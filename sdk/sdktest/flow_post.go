@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -67,6 +68,9 @@ func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions
 	}
 	defer e.lock()()
 	id := r.findFlow(o.Path)
+	if builtin.IsLockKind(r.jobs[id].spec.GetKind()) {
+		e.t.Fatalf("sdktest: post %s: %s", m.signal, builtin.PostToLockText)
+	}
 	key := r.keyOfMessage(id, m.signal, o.ID)
 	if e.messages[key] == nil {
 		if n := r.sim.Node(id); n.State == dag.Ended {

@@ -11,15 +11,16 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // templateName is that of the first job in the batch of an entry with rows.
-const templateName = "template"
+const templateName = builtin.TemplateName
 
 // LeftOutRecord begins the names of the jobs that keep the rows that were left out.
-const LeftOutRecord = "left-out-"
+const LeftOutRecord = builtin.LeftOutPrefix
 
 // Graph is the nodes and edges of a file. An entry with rows becomes a batch of its name, which holds:
 //

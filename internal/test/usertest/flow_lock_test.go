@@ -3,6 +3,7 @@ package usertest
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -78,4 +79,34 @@ func TestALockThroughCommands(t *testing.T) {
 	s.ok(leave.Post(s.ctx, first, heddle.None{}))
 	s.ends(first, heddle.Succeeded)
 	s.until("the keeper to end", func() bool { return s.count(`SELECT count(*) FROM jobs`) == 0 })
+}
+
+// Only the other service's worker keeps the locks, and it lacks the key of the flows that take them.
+func TestServicesWithTheirOwnKeysShareTheWorkOfLocks(t *testing.T) {
+	s := openScene(t)
+	shop, crm := s.clientWith(encryption(t, "shop", "shop")), s.clientWith(encryption(t, "crm", "crm"))
+	order := heddle.NewFlowKind[string, string]("lock.order")
+	own, other := heddle.NewWorker(shop, heddle.WorkerConfig{}), heddle.NewWorker(crm, heddle.WorkerConfig{})
+	order.Handle(own, func(f *heddle.Flow, secret string) (string, error) {
+		for range 2 { // the second claim gets its place only if the keeper can read the release
+			place, err := sdklock.New("stock", 1).Acquire(f, "chairs")
+			if err != nil {
+				return "", err
+			}
+			place.Release()
+		}
+		return secret, nil
+	})
+	sdklock.Register(other)
+	ctx, stop := context.WithCancel(s.ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	for _, w := range []*heddle.Worker{own, other} {
+		running.Go(func() { _ = w.Run(ctx) })
+	}
+	s.ends(must(shop.Submit(s.ctx, order.Job("secret"))), heddle.Succeeded)
+	if n := s.count(`SELECT count(*) FROM finished_jobs WHERE position('secret'::bytea IN args || result) > 0`); n != 0 {
+		t.Errorf("%d jobs have the flow's own values in clear", n)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -107,13 +108,10 @@ func (r *Round) runsUnderLock(callType heddlev1.CallType) bool {
 
 // noteFailureUnderLock remembers a call whose answer the function reads, if a lock has kept a retry from repeating it.
 func (r *Round) noteFailureUnderLock(c *Call) {
-	if len(r.locks.held) > 0 && c.isUnsuccessful() && c.GetUsed() && c.GetLife() < r.state.GetLife() && c.GetKind() != ClaimKind {
+	if len(r.locks.held) > 0 && c.isUnsuccessful() && c.GetUsed() && c.GetLife() < r.state.GetLife() && c.GetKind() != builtin.ClaimKind {
 		r.locks.notRetried = c.GetName()
 	}
 }
-
-// ClaimKind is the kind of the job by which a flow asks for a place.
-const ClaimKind = "flow:sdklock.acquire"
 
 // withRetryAdvice adds to the error of a flow why its retry has not repeated a failed call.
 func (l *lockState) withRetryAdvice(err error) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -15,7 +16,7 @@ import (
 //
 // It returns nil if a release has made a late call. A call that the release has removed may then lie ahead for ever.
 func (r *Round) missedCall() *Call {
-	if slices.ContainsFunc(r.calls, func(c *Call) bool { return c.isLate() && c.GetKind() != ClaimKind }) {
+	if slices.ContainsFunc(r.calls, func(c *Call) bool { return c.isLate() && c.GetKind() != builtin.ClaimKind }) {
 		return nil
 	}
 	for _, c := range r.calls[r.position.highestReached+1:] {

@@ -11,6 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/payload"
@@ -79,8 +81,9 @@ func (j *job) decode(ctx context.Context, stored []byte) ([]byte, error) {
 }
 
 // encode returns the stored form of a value. It keeps trying until ctx ends, because the work that has made the value would otherwise be repeated.
+// The flows of locks store their values as they are, because the worker of any service may get their next round.
 func (j *job) encode(ctx context.Context, value []byte) ([]byte, error) {
-	if j.codec == nil {
+	if j.codec == nil || builtin.IsLockKind(j.Lease.GetKind()) {
 		return value, nil
 	}
 	for backoff := rpc.NewBackoff(); ; {
@@ -139,10 +142,12 @@ func (c *jobCodec) encodeRound(ctx context.Context, plain *heddlev1.Round) (*hed
 	round := proto.CloneOf(plain)
 	calls := round.Calls
 	round.Calls = nil
+	restore := takeValuesOfLocks(round)
 	err := payload.TransformInPlace(ctx, round, c.job.encode)
 	if err != nil {
 		return nil, err
 	}
+	restore()
 	for _, call := range calls {
 		if err := c.encodeCall(ctx, call); err != nil {
 			return nil, err
@@ -151,6 +156,31 @@ func (c *jobCodec) encodeRound(ctx context.Context, plain *heddlev1.Round) (*hed
 	round.Calls = calls
 	c.dropUnchangedState(round)
 	return round, nil
+}
+
+// takeValuesOfLocks takes out of a round what it sends to locks, so that the codecs do not see it. restore puts that back.
+func takeValuesOfLocks(round *heddlev1.Round) (restore func()) {
+	taken := map[*[]byte][]byte{}
+	for _, added := range round.GetNodes() {
+		for _, node := range added.GetGraph().GetNodes() {
+			if child := node.GetFlow(); child != nil && flow.Prefix+child.GetKind() == builtin.ClaimKind {
+				taken[&child.Args] = child.Args
+			}
+		}
+	}
+	for _, delivery := range round.GetDeliveries() {
+		if m := delivery.GetMessage(); builtin.IsRelease(m.GetUnique(), m.GetSignal(), m.GetValue()) {
+			taken[&m.Value] = m.Value
+		}
+	}
+	for field := range taken {
+		*field = nil
+	}
+	return func() {
+		for field, value := range taken {
+			*field = value
+		}
+	}
 }
 
 // encodeCall encodes a call in place. An answer that is stored already keeps its bytes.

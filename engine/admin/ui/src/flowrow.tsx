@@ -15,6 +15,7 @@ export function FlowState({ of, paused = false }: { of: FlowLike & Troubled; pau
 /** The call at which a flow stands, what it is waiting for there and for how long, and the error if there is one. */
 export function Stands({ at }: { at: Standing }): JSX.Element {
   const waits = waitText(at);
+  if (at.lock) return <span class="lines">waits for the lock <b>{at.lock}</b>, for <Took from={at.since} /></span>;
   return (
     <>
       <span class="lines">

@@ -1,4 +1,5 @@
 // How numbers, times and durations are written.
+import { builtinKinds } from "./tables.ts";
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
@@ -114,7 +115,7 @@ export function dateTime(ms: number, precise = false): string {
 
 /** A sentence of the engine, with its times as the clocks here show them. */
 export function withLocalTimes(text: string, now: number): string {
-  return text.replace(/\b(until|due at) (\d{4}-\d\d-\d\dT[\d:]{8}(?:Z|[+-]\d\d:\d\d))(?:, (?:in|for another) -?[\dhms.]+s\b)?/g, (found, word: string, at: string) => {
+  return text.replace(/\b(until|due at) (\d{4}-\d\d-\d\dT[\d:]{8}(?:Z|[+-]\d\d:\d\d))(?:, (?:in|for another) (?:-?[\dhms.]+s|\d+ \w+s)\b)?/g, (found, word: string, at: string) => {
     const ms = Date.parse(at);
     return Number.isNaN(ms) ? found : `${word} ${dateTime(ms)} (${relative(ms, now)})`;
   });
@@ -141,9 +142,19 @@ export function shortId(id: string): string {
   return node === undefined ? tail : `${tail}/${node}`;
 }
 
+/** What people see for a kind. One of Heddle's own is shown as what it is for. */
+export function kindLabel(kind: string | undefined): string {
+  return builtinKinds.find((k) => k.name === kind)?.shown ?? kind ?? "";
+}
+
+/** Whether a kind, with its "flow:", is one of those that locks are made of. */
+export function isLockKind(kind: string | undefined): boolean {
+  return builtinKinds.some((k) => k.name === kind && k.isOfLock);
+}
+
 /** What people call a node of a workflow: by its name, else by its kind and number, as others have the same kind. */
 export function nodeLabel(n: { node?: number; name?: string; kind?: string }): string {
-  return n.name || `${n.kind || "node"} ${n.node ?? 0}`;
+  return n.name || `${kindLabel(n.kind) || "node"} ${n.node ?? 0}`;
 }
 
 /** A text of the engine as the beginning of a sentence. */

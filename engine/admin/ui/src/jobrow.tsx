@@ -8,7 +8,7 @@ import { token } from "./filter.ts";
 import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
 import { FlowState, Stands } from "./flowrow.tsx";
-import { capital, shortId, unescaped } from "./format.ts";
+import { capital, kindLabel, shortId, unescaped } from "./format.ts";
 import { ended, stateName } from "./state.ts";
 
 /** The page of a job. */
@@ -18,7 +18,7 @@ export function jobHref(j: Job): string {
 
 /** What people call a job. */
 export function jobLabel(j: Job): string {
-  return j.name || j.kind || j.id || "job";
+  return j.name || kindLabel(j.kind) || j.id || "job";
 }
 
 /** What questions and answers call a job: by the unique key of its run, if there is one. */
@@ -33,7 +33,7 @@ export function isFlow(kind: string | undefined): boolean {
 
 /** Kind and name of a job. */
 export function JobName({ job }: { job: Job }): JSX.Element {
-  return <><b>{job.kind}</b>{job.name && job.name !== job.kind ? <span class="muted"> {job.name}</span> : null}</>;
+  return <><b>{kindLabel(job.kind)}</b>{job.name && job.name !== job.kind ? <span class="muted"> {job.name}</span> : null}</>;
 }
 
 /** What tells a job from others of its kind: its unique key, and the start of its arguments. */

@@ -56,7 +56,7 @@ export function Waiters({ of }: { of: GetResponse }): JSX.Element {
     <ul class="list waiters">
       {of.waiters?.map((w) => (
         <li key={`${w.workflowId}/${w.node}`}>
-          <a class="clip" href={href(`/workflows/${w.workflowId}`, { sel: w.node })}>{w.workflow || "run"} <span class="muted mono">{shortId(w.workflowId ?? "")}</span></a>
+          <a class="clip" href={href(`/workflows/${w.workflowId}`, { sel: w.node })}>{w.unique || <>{w.workflow || "run"} <span class="muted mono">{shortId(w.workflowId ?? "")}</span></>}</a>
           {targetPart(w.target) ? <span class="muted clip">for {targetPart(w.target)}</span> : null}
           {w.blocked ? <span class="tag" title="That run has not come to this wait yet">not reached</span> : null}
         </li>

@@ -43,10 +43,16 @@ export function explain(e: unknown): string {
   return e instanceof Error ? e.message : String(e);
 }
 
+/** These lists leave out what Heddle makes for itself, such as the flows of locks, unless a request says otherwise. */
+const lists: readonly Unary[] = ["JobService/List", "WorkflowService/List", "FlowService/Standings"];
+
 /** Calls a method, for example call("JobService/Get", { id }). */
 export async function call<M extends Unary>(method: M, request: Request<M>, signal?: AbortSignal): Promise<Response<M>> {
-  const answer = await post(method, "application/json", JSON.stringify(request), signal);
+  const hides = lists.includes(method) && !("hideInternals" in request);
+  const answer = await post(method, "application/json", JSON.stringify(hides ? { ...request, hideInternals: true } : request), signal);
   const text = await body(answer, signal);
+  // An engine of an earlier release refuses the field.
+  if (hides && !answer.ok && text.includes("hideInternals")) return call(method, { ...request, hideInternals: undefined }, signal);
   if (!answer.ok) throw refusal(answer.status, text);
   try {
     return JSON.parse(text) as Response<M>;

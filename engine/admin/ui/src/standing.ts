@@ -27,6 +27,7 @@ export const waitingFor: readonly { value: WaitingFor; word: string; text: strin
 
 /** What a flow is waiting for, such as "a message". It is empty if that is not known. */
 export function waitText(standing: Standing | undefined): string {
+  if (standing?.lock) return `the lock ${standing.lock}`;
   return waitingFor.find((w) => w.value === standing?.waitingFor)?.text ?? "";
 }
 

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { number } from "../format.ts";
+import { kindLabel, number } from "../format.ts";
 import type { Relative } from "../gen/api.ts";
 import { href } from "../router.ts";
 import { StateBadge } from "./state.tsx";
@@ -31,7 +31,7 @@ export function Relatives({ workflowId, list, total, none }: { workflowId: strin
       <ul class="list">
         {list.map((r) => (
           <li key={r.node}>
-            <a class="grow clip" href={nodeHref(workflowId, r.node ?? 0, !!r.kind)}>{r.name || r.kind || "batch"} <span class="muted">{r.kind ? (r.name ? r.kind : `#${r.node}`) : "batch"}</span></a>
+            <a class="grow clip" href={nodeHref(workflowId, r.node ?? 0, !!r.kind)}>{r.name || kindLabel(r.kind) || "batch"} <span class="muted">{r.kind ? (r.name ? r.kind : `#${r.node}`) : "batch"}</span></a>
             {condition(r.on) ? <span class="tag">{condition(r.on)}</span> : null}
             {r.died ? <span class="tag" title="This edge can no longer fire">died</span> : null}
             <StateBadge state={r.state} />

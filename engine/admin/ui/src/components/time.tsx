@@ -1,6 +1,8 @@
 import type { JSX } from "preact";
 import { now } from "../clock.ts";
-import { capital, dateTime, duration, millis, relative, withLocalTimes } from "../format.ts";
+import { capital, dateTime, duration, millis, relative, shortId, withLocalTimes } from "../format.ts";
+import type { RunName } from "../gen/api.ts";
+import { href } from "../router.ts";
 
 /** A time of the API as "12 s ago", in full when pointed at. */
 export function Ago({ at, none = "–" }: { at: string | undefined; none?: string }): JSX.Element {
@@ -27,7 +29,16 @@ export function Took({ from, to }: { from: string | undefined; to?: string | und
   return <span class="nowrap num">{duration(Math.max(0, (millis(to) ?? now.value) - a))}</span>;
 }
 
-/** A sentence of the engine, with its times as the clocks here show them. */
-export function Sentence({ text }: { text: string | undefined }): JSX.Element {
-  return <>{withLocalTimes(capital(text ?? ""), now.value)}</>;
+/** A sentence of the engine, with its times as the clocks here show them, and links to the runs that it names. */
+export function Sentence({ text, runs = [] }: { text: string | undefined; runs?: RunName[] | undefined }): JSX.Element {
+  const names = runs.map((r) => (r.name ?? "").replace(/\W/g, "\\$&")).join("|");
+  const whole = withLocalTimes(capital(text ?? ""), now.value);
+  const parts = names ? whole.split(new RegExp(`(?<= )(${names})(?=[ ,;]|$)`)) : [whole];
+  return <>{parts.map((part, i) => (i % 2 ? <RunLink key={i} to={runs.find((r) => r.name === part)!} /> : part))}</>;
+}
+
+/** A link to a run, or to a flow in it. It has the run's key, or else the end of its id. */
+export function RunLink({ to: { id = "", name = "" } }: { to: RunName }): JSX.Element {
+  const run = id.split("/")[0]!;
+  return <a href={href(id === run ? `/workflows/${id}` : `/jobs/${id}`)}>{name.replace(run, shortId(run))}</a>;
 }

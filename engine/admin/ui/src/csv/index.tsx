@@ -39,7 +39,7 @@ export async function save(name: string, from: Source, signal: AbortSignal, prog
       return { rows: answer.work ?? [], next: answer.nextPageToken ?? "" };
     }
     if (!jobs) return { rows: [...(from as unknown[])], next: "" };
-    const answer = await call("JobService/List", { ...page, filter: jobs, withArgs: true }, signal);
+    const answer = await call("JobService/List", { ...page, filter: jobs, withArgs: true, hideInternals: false }, signal);
     return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "" };
   };
   let pageToken = "";

@@ -9,7 +9,7 @@ import { JsonView } from "../components/json.tsx";
 import { StackedBar, StateBadge } from "../components/state.tsx";
 import { At } from "../components/time.tsx";
 import { toast } from "../components/toast.tsx";
-import { capital, number } from "../format.ts";
+import { capital, kindLabel, number } from "../format.ts";
 import type { FlowCall, FlowServiceGetResponse, Job, RetryRequest } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { TargetFact, TargetLink } from "../otherruns.tsx";
@@ -17,7 +17,7 @@ import { planOf } from "../plan.ts";
 import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { Subject } from "./subject.ts";
-import { eventWord, iconOf, notesOf, stateWord, typeWord } from "./words.ts";
+import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord } from "./words.ts";
 
 export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
   const { job } = subject;
@@ -37,12 +37,12 @@ export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGet
         {c.members ? <StackedBar counts={c.members} /> : null}
         <div class="row">
           {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
-          {c.node ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : c.target ? "wait" : typeWord(c)}</a> : null}
+          {c.node && !isLockCall(c) ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : c.target ? "wait" : typeWord(c)}</a> : null}
           {replaceable ? <button type="button" class="small" onClick={() => void replaceAnswer(job, c)}>Replace answer</button> : null}
           {again ? <button type="button" class="small" onClick={again.run}>{again.label}</button> : null}
         </div>
         <Facts c={c} />
-        {c.resultSize && c.resultJson !== "{}" ? <Result key={c.place ?? 0} id={job.id ?? ""} c={c} /> : null}
+        {c.resultSize && c.resultJson !== "{}" && !isLockCall(c) ? <Result key={c.place ?? 0} id={job.id ?? ""} c={c} /> : null}
       </div>
     </section>
   );
@@ -52,10 +52,7 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
   return (
     <dl class="facts">
       <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
-      {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" || c.type === "CALL_TYPE_TELL" ? "Signal" : "Kind"}</dt><dd>{c.kind}</dd></> : null}
-      <TargetFact of={c.target} />
-      {c.recipient ? <><dt>To</dt><dd>{c.recipient}</dd></> : null}
-      {c.address ? <><dt>{c.recipient ? "Delivered to" : "Runs as"}</dt><dd><TargetLink to={{ id: c.address }} /></dd></> : null}
+      {isLockCall(c) ? <><dt>Answer</dt><dd>{lockAnswer(c) || "none"}</dd></> : <Addressee c={c} />}
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
       {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
       {c.error && c.errorCodes?.length ? <><dt>Error code</dt><dd class="mono">{c.errorCodes.join(", ")}</dd></> : null}
@@ -64,6 +61,18 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
       {c.dueAt && !c.finishedAt ? <><dt>Until</dt><dd><At at={c.dueAt} /></dd></> : null}
       {c.finishedAt ? <><dt>Ended</dt><dd><At at={c.finishedAt} /></dd></> : null}
     </dl>
+  );
+}
+
+/** What a call starts or waits for, or whom it tells. */
+function Addressee({ c }: { c: FlowCall }): JSX.Element {
+  return (
+    <>
+      {c.kind ? <><dt>{c.type === "CALL_TYPE_RECEIVE" || c.type === "CALL_TYPE_TELL" ? "Signal" : "Kind"}</dt><dd>{kindLabel(c.kind)}</dd></> : null}
+      <TargetFact of={c.target} />
+      {c.recipient ? <><dt>To</dt><dd>{c.recipient}</dd></> : null}
+      {c.address ? <><dt>{c.recipient ? "Delivered to" : "Runs as"}</dt><dd><TargetLink to={{ id: c.address, unique: c.addressUnique ?? "" }} /></dd></> : null}
+    </>
   );
 }
 

@@ -14,7 +14,7 @@ import { stateName } from "../state.ts";
 import { Graph } from "./graph.tsx";
 import { foldName } from "./layout.ts";
 import { rowsOf, spanOf, type Row } from "./rows.ts";
-import { eventWord, iconOf, notesOf, stateWord, typeWord } from "./words.ts";
+import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord } from "./words.ts";
 
 /** Calls on one page. */
 export const CALLS = 500;
@@ -102,6 +102,7 @@ function Name({ row }: { row: Row }): JSX.Element {
 function Answer({ c }: { c: FlowCall }): JSX.Element {
   const result = c.resultJson === "{}" || c.resultJson === "null" ? "" : c.resultJson;
   const open = !c.finishedAt && c.state !== "STATE_CANCELLED";
+  if (isLockCall(c) && !c.error) return <span class="muted">{lockAnswer(c) || stateWord(c)}</span>;
   return (
     <>
       {c.members ? <><StackedBar counts={c.members} /><Legend counts={c.members} /></> : null}
@@ -124,8 +125,8 @@ function Answer({ c }: { c: FlowCall }): JSX.Element {
 
 /** Whom a message is for, or the run that was detached. It becomes a link with the delivery. */
 function Receiver({ c }: { c: FlowCall }): JSX.Element {
-  const other = { id: c.address ?? "" };
-  return <div>{c.recipient ? "to " : ""}{c.address ? <a href={targetHref(other)}>{c.recipient || targetRun(other)}</a> : c.recipient}</div>;
+  const other = { id: c.address ?? "", unique: c.addressUnique ?? "" };
+  return <div>{c.recipient ? "to " : ""}{c.address ? <a href={targetHref(other)}>{c.recipient === "its parent" ? c.recipient : targetRun(other)}</a> : c.recipient}</div>;
 }
 
 /** Where a row lies in the time of all calls that are shown. */

@@ -3,8 +3,8 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { plain } from "../components/json.tsx";
-import { Ago } from "../components/time.tsx";
-import { bytes, number, unescaped } from "../format.ts";
+import { Ago, RunLink } from "../components/time.tsx";
+import { bytes, isLockKind, number, unescaped } from "../format.ts";
 import type { FlowMessage, FlowServiceGetResponse } from "../gen/api.ts";
 import { param, withQuery } from "../router.ts";
 import { Post } from "./post.tsx";
@@ -27,7 +27,7 @@ export function Mailbox({ flow, subject }: { flow: FlowServiceGetResponse; subje
       <header>
         <h2 id="mailbox">Mailbox</h2>
         {flow.unread ? <span class="muted num">{number(flow.unread)} unread</span> : null}
-        {open && isOperator.value ? <button type="button" class="small" onClick={() => setPosting(true)}>New message</button> : null}
+        {open && isOperator.value && !isLockKind(subject.job.kind) ? <button type="button" class="small" onClick={() => setPosting(true)}>New message</button> : null}
       </header>
       {subject.job.liveRun ? null : <Unread flow={flow} subject={subject} />}
       {messages.length === 0 ? <p class="body muted">No messages.</p> : <ul class="flow-mail" tabindex={0} aria-label="Messages">{messages.map((m) => <Message key={m.number} m={m} subject={subject} />)}</ul>}
@@ -55,7 +55,7 @@ function Message({ m, subject }: { m: FlowMessage; subject: Subject }): JSX.Elem
         ) : null}
         <span class={`tag ${look}`}>{word}</span>
       </div>
-      <div class="muted"><Ago at={m.sentAt} />{m.sentBy ? <> by <span class="muted">{m.sentBy}</span></> : null}</div>
+      <div class="muted"><Ago at={m.sentAt} />{m.sender ? <> by <RunLink to={m.sender} /></> : m.sentBy ? <> by <span class="muted">{m.sentBy}</span></> : null}</div>
       {m.valueSize ? <div><Value text={m.valueJson} size={m.valueSize} /></div> : null}
       {m.replySize ? <div><span class="muted">Reply: </span><Value text={m.replyJson} size={m.replySize} /></div> : null}
       {m.error ? <div class="warn-text">{m.error}</div> : null}

@@ -121,7 +121,8 @@ function Waiting({ subject, flow }: Of): JSX.Element | null {
   const [posting, setPosting] = useState(false);
   const why = useLoad(`explain ${job.id} ${job.state} ${flow.totalCalls}`, (s) => call("JobService/Explain", { id: job.id ?? "" }, s), 3000);
   const reasons = (why.data?.reasons ?? []).filter((r) => !job.stuck || !toldAbove.includes(r.code ?? "") || r.text?.startsWith('"'));
-  const [first, ...rest] = reasons.filter((r) => r.code !== "mark").map((r) => r.text ?? "");
+  const [first, ...rest] = reasons.filter((r) => r.code !== "mark");
+  const circle = rest.some((r) => r.code === "circle");
   const question = flow.calls?.find((c) => c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt);
   // The plan says whether a job inside the flow is waiting to retry.
   const parked = job.state === "STATE_BLOCKED" && isOperator.value;
@@ -130,15 +131,17 @@ function Waiting({ subject, flow }: Of): JSX.Element | null {
   const error = job.standing?.error;
   if (job.stuck && !first) return null;
   return (
-    <Notice kind={error ? "warn" : "info"}>
+    <Notice kind={circle ? "error" : error ? "warn" : "info"}>
       <div class="row flow-waiting">
         <div class="grow stack tight">
           <p>
             {job.standing?.undoing ? <b>The flow is undoing its work. </b> : flow.stopping ? <b>The flow is stopping. </b> : null}
-            <Sentence text={flow.waiting || first || "the flow is running"} />.
+            <Sentence text={flow.waiting || first?.text || "the flow is running"} runs={first?.runs} />.
           </p>
           {error && !job.stuck ? <pre class="code wrap error-text">{error}</pre> : null}
-          {rest.map((text) => <p key={text} class="muted"><Sentence text={error ? text.replace(`; its last attempt ended with: ${error}`, "") : text} /></p>)}
+          {rest.map(({ code, text = "", runs }) => (
+            <p key={text} class={code === "circle" ? "" : "muted"}><Sentence text={error ? text.replace(`; its last attempt ended with: ${error}`, "") : text} runs={runs} /></p>
+          ))}
         </div>
         <ActionBar actions={helps} label="Ways on" />
         {question && isOperator.value ? <a class="button" href={href("/approvals", { ask: `${job.workflowId}/${question.node}` })}>Decide</a> : null}

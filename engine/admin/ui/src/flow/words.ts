@@ -1,3 +1,4 @@
+import { isLockKind } from "../format.ts";
 import type { FlowCall } from "../gen/api.ts";
 import { stateName, type StateName } from "../state.ts";
 import { markText } from "../trouble.tsx";
@@ -8,8 +9,21 @@ const types: Record<string, string> = {
   CALL_TYPE_AWAIT: "wait for a run", CALL_TYPE_TELL: "message to a flow", CALL_TYPE_DETACH: "detached run",
 };
 
+/** Whether a call asks for a lock, or releases one. */
+export function isLockCall(c: FlowCall): boolean {
+  return isLockKind(c.kind) || (c.kind === "changed" && Boolean(c.recipient?.startsWith("key lock:")));
+}
+
+/** Which lock such a call has got, has given up on, or has released. It is empty while the call is open. */
+export function lockAnswer(c: FlowCall): string {
+  const answer = JSON.parse(c.resultJson ?? "{}") as { KeeperKey?: string; Busy?: boolean };
+  const lock = (c.recipient ?? answer.KeeperKey)?.replace(/^(?:key )?lock:([^:#]*)(?::(.+)|.*)/s, (_, name: string, key?: string) => (key ? `${name}/${key}` : name));
+  return !lock ? "" : c.recipient ? `released ${lock}` : answer.Busy ? `${lock} was not free in time` : `got ${lock}`;
+}
+
 /** What sort of call it is. */
 export function typeWord(c: FlowCall): string {
+  if (isLockCall(c)) return "lock";
   return c.type === "CALL_TYPE_CHILD" && c.kind?.startsWith("flow:") ? "flow" : types[c.type ?? ""] ?? "call";
 }
 

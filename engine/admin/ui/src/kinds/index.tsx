@@ -6,7 +6,7 @@ import { Table, type Column } from "../components/table.tsx";
 import { thisInstant } from "../clock.ts";
 import { Export } from "../export.tsx";
 import { token } from "../filter.ts";
-import { duration, lengthOf, millis, number, plural } from "../format.ts";
+import { duration, kindLabel, lengthOf, millis, number, plural } from "../format.ts";
 import type { KindPeriod, KindStats } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
@@ -60,7 +60,7 @@ function columns(minutes: number): Column<KindStats>[] {
   };
   const failures = (p: KindPeriod): number => Number(p.failed ?? 0) + Number(p.retried ?? 0);
   return [
-    { head: "Kind", class: "bare whole", cell: (k) => <><b>{k.kind}</b>{k.slower ? <div class="slower"><Icon name="warning" /> {number(Math.round(k.slower))} times slower</div> : null}</> },
+    { head: "Kind", class: "bare whole", cell: (k) => <><b>{kindLabel(k.kind)}</b>{k.slower ? <div class="slower"><Icon name="warning" /> {number(Math.round(k.slower))} times slower</div> : null}</> },
     { head: "When", class: "fit", cell: (k) => <><div>now</div><div class="muted">{earlier(k.hourEarlier, minutes)} earlier</div><div class="muted">1 day earlier</div></> },
     each("Attempts", (p) => number(failures(p) + Number(p.succeeded ?? 0) + Number(p.cancelled ?? 0))),
     each("Failures", (p) => number(failures(p))),

@@ -13,12 +13,12 @@ import { ErrorText, firstLine } from "../components/failure.tsx";
 import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { Flow } from "../flow.tsx";
-import { duration, lengthOf, millis } from "../format.ts";
+import { duration, kindLabel, lengthOf, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import type { GetResponse, Job, JobServiceExplainResponse, JobServiceRelativesResponse, Workflow } from "../gen/api.ts";
 import { isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
-import { TargetFact, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
+import { TargetFact, TargetLink, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { go, href, query } from "../router.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
@@ -220,7 +220,7 @@ function Why({ of, workflowId, shown }: { of: JobServiceExplainResponse | undefi
       <ul class="list">
         {of.reasons.map((r) => (
           <li key={r.code}>
-            <span class="grow"><Sentence text={r.text ?? r.code} />
+            <span class="grow"><Sentence text={r.text ?? r.code} runs={r.runs} />
               {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>node {n}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
             </span>
           </li>
@@ -245,7 +245,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
   const limits = ([["Timeout", o.timeout], ["Heartbeat timeout", o.heartbeatTimeout], ["Wait timeout", o.waitTimeout], ["Deadline", o.deadline], ["Delay", o.delay]] as const).filter(([, d]) => d);
   return (
     <dl class="facts">
-      <dt>Kind</dt><dd><a href={isFlow(j.kind) ? href("/flows", { kind: flowKindName(j.kind) }) : href("/jobs", { q: token("kind", j.kind) })}>{j.kind}</a></dd>
+      <dt>Kind</dt><dd><a href={isFlow(j.kind) ? href("/flows", { kind: flowKindName(j.kind) }) : href("/jobs", { q: token("kind", j.kind) })}>{kindLabel(j.kind)}</a></dd>
       {j.name ? <><dt>Name</dt><dd>{j.name}</dd></> : null}
       <TargetFact of={j.target} />
       {j.queue ? <><dt>Queue</dt><dd><a href={href("/jobs", { q: token("queue", j.queue) })}>{j.queue}</a>, priority {j.priority ?? 0}</dd></> : null}
@@ -260,7 +260,7 @@ function Facts({ j }: { j: Job }): JSX.Element {
       {j.finishedAt ? <><dt>{j.dismissed ? "Dismissed" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}
       {j.releasedBy ? <><dt>Released by</dt><dd><a href={href(`/workflows/${j.workflowId}`, { sel: j.releasedBy })}>node {j.releasedBy}</a></dd></> : null}
       {limits.map(([name, d]) => <><dt>{name}</dt><dd>{duration(lengthOf(d))}</dd></>)}
-      {j.startedBy ? <><dt>Started by</dt><dd><a href={href(`/workflows/${j.startedBy}`)}>{j.startedBy}</a></dd></> : null}
+      {j.startedBy ? <><dt>Started by</dt><dd><TargetLink to={{ id: j.startedBy, unique: j.startedByUnique ?? "" }} /></dd></> : null}
       {o.tags?.length ? <><dt>Tags</dt><dd class="row">{o.tags.map((t) => <a key={t} class="tag" href={href("/jobs", { q: token("tag", t) })}>{t}</a>)}</dd></> : null}
       {Object.entries(o.headers ?? {}).map(([k, v]) => <><dt>{k}</dt><dd class="mono">{v}</dd></>)}
       <dt>Id</dt><dd class="mono">{j.id}</dd>

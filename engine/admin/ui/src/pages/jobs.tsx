@@ -14,7 +14,7 @@ import { Tabs, type Tab } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { Export } from "../export.tsx";
 import { filterOf, NO_CALL, parseTokens, repeatedName, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
-import { number, shortCount } from "../format.ts";
+import { kindLabel, number, shortCount } from "../format.ts";
 import type { Count, Job, JobFilter, JobGroup } from "../gen/api.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
 import { totals } from "../live.ts";
@@ -186,8 +186,8 @@ function Groups({ filter, by, tokens }: { filter: JobFilter; by: string; tokens:
               <Table
                 label={`Jobs by ${by}`} rows={groups} id={(g) => `${g.kind} ${g.key}`} link={link} holds
                 columns={[
-                  { head: by.charAt(0).toUpperCase() + by.slice(1), class: "bare whole wide", cell: (g) => (by === "error" ? <span class="error-line mono">{g.key || "(no error)"}</span> : <b>{g.key || "(none)"}</b>) },
-                  ...(by === "error" || by === "call" ? [{ head: "Kind", class: "bare long", cell: (g: JobGroup) => g.kind }] : []),
+                  { head: by.charAt(0).toUpperCase() + by.slice(1), class: "bare whole wide", cell: (g) => (by === "error" ? <span class="error-line mono">{g.key || "(no error)"}</span> : <b>{(by === "kind" ? kindLabel(g.key) : g.key) || "(none)"}</b>) },
+                  ...(by === "error" || by === "call" ? [{ head: "Kind", class: "bare long", cell: (g: JobGroup) => kindLabel(g.kind) }] : []),
                   { head: "Jobs", class: "num", cell: (g) => number(g.jobs ?? 0) },
                   { head: "-Share", class: "bare whole wide", cell: (g) => <Share of={Number(g.jobs ?? 0) / top} /> },
                   { head: "Example", class: "", cell: (g) => <a class="mono" href={href(`/jobs/${g.example}`)} title={g.example}>{(g.example ?? "").slice(-12)}</a> },

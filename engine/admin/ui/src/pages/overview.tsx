@@ -9,7 +9,7 @@ import { StateBadge } from "../components/state.tsx";
 import { Table } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { now, thisInstant } from "../clock.ts";
-import { count, duration, millis, number, short, shortCount } from "../format.ts";
+import { count, duration, isLockKind, millis, number, short, shortCount } from "../format.ts";
 import type { Count, Minute, Overview, Totals } from "../gen/api.ts";
 import { connection, overview, totals, useView } from "../live.ts";
 import { useLoad } from "../load.ts";
@@ -40,6 +40,7 @@ export function OverviewPage(): JSX.Element {
     );
   }
   if (unused(t)) return <><h1>Overview</h1><FirstJob /></>;
+  const running = (o.running ?? []).filter((w) => !w.flow || !isLockKind(`flow:${w.name}`));
   return (
     <>
       <h1>Overview</h1>
@@ -52,8 +53,8 @@ export function OverviewPage(): JSX.Element {
       </section>
       <section class="panel" aria-labelledby="running" {...hold.events}>
         <header><h2 id="running">Running workflows</h2><a href={href("/workflows", { state: "running" })}>All running</a></header>
-        {o.running?.length
-          ? <Table label="Running workflows" columns={workflowColumns} rows={o.running} id={(w) => w.id ?? ""} link={workflowHref} holds />
+        {running.length > 0
+          ? <Table label="Running workflows" columns={workflowColumns} rows={running} id={(w) => w.id ?? ""} link={workflowHref} holds />
           : <p class="body muted">No workflow is running. <a href={href("/workflows")}>Past workflows</a></p>}
       </section>
     </>

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
-import { count, number, plural } from "../format.ts";
+import { count, kindLabel, number, plural } from "../format.ts";
 import type { FailureGroup, JobFilter, Overview, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { extentOf, startBulk, verb, type Bulk } from "../operations.ts";
@@ -46,7 +46,7 @@ function idOf(p: Problem): string {
 }
 
 const columns: Column<Problem>[] = [
-  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing ? p.title : `${p.subject} failed`}</b> },
+  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing ? p.title : `${kindLabel(p.subject)} failed`}</b> },
   {
     head: "Cause", class: "bare whole wide",
     cell: (p) => (p.failures ? <span class="error-line mono" title={p.cause}>{p.cause || "(no text)"}</span> : p.until ? <>{p.cause ? `${p.cause}; ` : ""}opens <Ago at={p.until} /></> : p.cause),

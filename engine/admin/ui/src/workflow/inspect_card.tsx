@@ -4,7 +4,7 @@ import { isOperator } from "../access.ts";
 import { firstLine } from "../components/failure.tsx";
 import { Failure } from "../components/notice.tsx";
 import { StateIcon } from "../components/state.tsx";
-import { nodeLabel, number } from "../format.ts";
+import { kindLabel, nodeLabel, number } from "../format.ts";
 import { RpcError } from "../rpc.ts";
 import type { MembersResponse, Selection } from "../gen/api.ts";
 import { refreshes } from "../live.ts";
@@ -30,7 +30,7 @@ export function InspectCard({ id, card, scene }: { id: string; card: Card; scene
     <>
       <div class="wf-what">
         <h2>{card.label}</h2>
-        <p class="muted">{number(card.size)} {card.isBatch ? "batches" : card.kind ? <>jobs of kind <b>{card.kind}</b></> : "nodes"} in the same place in the graph</p>
+        <p class="muted">{number(card.size)} {card.isBatch ? "batches" : card.kind ? <>jobs of kind <b>{kindLabel(card.kind)}</b></> : "nodes"} in the same place in the graph</p>
       </div>
       <div class="row">
         {canOpen(scene.graph, card.group) ? <button type="button" class="small" aria-pressed={open} onClick={() => toggleNumber("open", card.first)}>{open ? "Close the card" : "Open the card"}</button> : null}

@@ -10,7 +10,7 @@ import { JsonView } from "../components/json.tsx";
 import { Failure } from "../components/notice.tsx";
 import { Sentence } from "../components/time.tsx";
 import { token } from "../filter.ts";
-import { duration, millis, nodeLabel } from "../format.ts";
+import { duration, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job } from "../gen/api.ts";
 import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
@@ -64,13 +64,13 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <Part title="Why it is not running">
           <ul class="wf-why">
             {why.data.reasons.map((r) => (
-              <li key={r.text}><Sentence text={r.text ?? r.code} />{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
+              <li key={r.text}><Sentence text={r.text ?? r.code} runs={r.runs} />{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
             ))}
           </ul>
         </Part>
       ) : null}
       <dl class="facts">
-        <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{job.kind}</a></dd>
+        <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{kindLabel(job.kind)}</a></dd>
         <TargetFact of={job.target} />
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}
         {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}

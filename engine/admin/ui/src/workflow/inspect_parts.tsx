@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { condition } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
-import { number } from "../format.ts";
+import { kindLabel, number } from "../format.ts";
 import type { BatchName, Relative } from "../gen/api.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 
@@ -29,7 +29,7 @@ export function Around({ title, list, total }: { title: string; list: Relative[]
         {list.slice(0, 50).map((r) => (
           <li key={r.node}>
             <StateIcon state={r.state} />
-            <NodeLink node={r.node ?? 0}>{r.name || r.kind || `batch ${r.node}`}</NodeLink>
+            <NodeLink node={r.node ?? 0}>{r.name || kindLabel(r.kind) || `batch ${r.node}`}</NodeLink>
             {condition(r.on) ? <span class="tag">{condition(r.on)}</span> : null}
             {r.died ? <span class="tag" title="This edge can no longer fire">died</span> : null}
           </li>

@@ -1,0 +1,86 @@
+// Package builtin lists the kinds, signals and node names that Heddle itself makes, and says what people see in their place.
+// The SDK, the engine and the command line take them from here, and the admin page by generation. It starts no goroutine.
+package builtin
+
+import (
+	"slices"
+	"strings"
+)
+
+// These names are stored, so they can never change: open flows would be stuck, and a lock would have two keepers.
+const (
+	KeeperKind   = "flow:sdklock.keeper"
+	ClaimKind    = "flow:sdklock.acquire"
+	EndedKind    = "heddle.ended"
+	SleepKind    = "heddle.sleep"
+	SignalKind   = "heddle.signal"
+	ApprovalKind = "heddle.approval"
+	RefusalKind  = "heddle.submission"
+	RecordKind   = "template"
+	ReaderKind   = "heddle-run"
+
+	// A claim sends RequestedSignal to the keeper, and gets GrantedSignal. ChangedSignal is for all else, such as a release.
+	RequestedSignal = "requested"
+	GrantedSignal   = "granted"
+	ChangedSignal   = "changed"
+
+	// TemplateName is that of the job that keeps the arguments for the rows of a list.
+	TemplateName = "template"
+	// LeftOutPrefix begins the names of the jobs that keep the rows that were left out.
+	LeftOutPrefix = "left-out-"
+)
+
+// Kind is a kind that Heddle itself makes.
+type Kind struct {
+	Name string `json:"name"`
+	// Shown is what people see in place of the name.
+	Shown string `json:"shown"`
+	// IsOfLock is true for the kinds of package sdklock. People cannot post to them, and their values skip the codecs.
+	IsOfLock bool `json:"isOfLock,omitempty"`
+}
+
+// Kinds has all of them.
+var Kinds = []Kind{
+	{Name: KeeperKind, Shown: "lock", IsOfLock: true},
+	{Name: ClaimKind, Shown: "request for a lock", IsOfLock: true},
+	{Name: EndedKind, Shown: "wait for a run"},
+	{Name: SleepKind, Shown: "sleep"},
+	{Name: SignalKind, Shown: "wait for a signal"},
+	{Name: ApprovalKind, Shown: "approval"},
+	{Name: RefusalKind, Shown: "refused submission"},
+	{Name: ReaderKind, Shown: "workflow file"},
+	{Name: RecordKind, Shown: RecordKind}, // a program may have a kind of this name too, so only IsRecord knows Heddle's jobs
+}
+
+// LockSignals are the signals of the kinds of locks.
+var LockSignals = []string{RequestedSignal, GrantedSignal, ChangedSignal}
+
+func kindNamed(name string) (kind Kind, isBuiltin bool) {
+	i := slices.IndexFunc(Kinds, func(k Kind) bool { return k.Name == name })
+	if i < 0 {
+		return Kind{Name: name, Shown: name}, false
+	}
+	return Kinds[i], true
+}
+
+// ShownKind returns what people see for a kind. For one of the user's, that is its name.
+func ShownKind(name string) string {
+	kind, _ := kindNamed(name)
+	return kind.Shown
+}
+
+// IsLockKind reports whether a kind, with its "flow:", is one of package sdklock.
+func IsLockKind(name string) bool {
+	kind, _ := kindNamed(name)
+	return kind.IsOfLock
+}
+
+// IsRecord reports whether a job only keeps a template or left-out rows for the run of a workflow file.
+func IsRecord(kind, name string) bool {
+	return kind == RecordKind && (name == TemplateName || strings.HasPrefix(name, LeftOutPrefix))
+}
+
+// IsInternal reports whether lists for people leave a job out. A wait that is the call of a flow is shown with that flow's calls.
+func IsInternal(kind, name string, isCall bool) bool {
+	return IsLockKind(kind) || IsRecord(kind, name) || kind == EndedKind && isCall
+}
