@@ -45,6 +45,9 @@ heddle explain 01a28863-1f0e/emails/letter`,
 					return err
 				}
 			}
+			if text := p.lookUpAdvice(cmd.Context(), e, n); text != "" {
+				p.say("advice: " + text)
+			}
 			return nil
 		},
 	}

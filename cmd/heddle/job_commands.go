@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -99,11 +100,25 @@ func (p *program) trigger() *cobra.Command {
 		}
 		return answered(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}
+	c.review = func(ctx context.Context, pl *plan) error {
+		if pl.many || c.dryRun {
+			return nil
+		}
+		// Only the plan for a sleep has a note. A terminal asks then, and scripts go on as they always have.
+		plans, err := c.forecast(ctx, pl)
+		notes := slices.Concat(mapped(plans, (*heddlev1.Plan).GetNotes)...)
+		pl.asks = len(notes) > 0 && p.asks && !c.yes
+		if !pl.asks {
+			pl.warnings = notes
+		}
+		return err
+	}
 	return c.command(&cobra.Command{
 		Short: "start jobs now that wait for their time",
 		Long: `Ends the wait of jobs that are scheduled for later or waiting to retry. The id of a batch or workflow selects its jobs.
 For a flow, it starts the next round, and the next attempt of a failing step or child. So a waiting flow sees at once
-what a release has changed. It does not cut a sleep short.`,
+what a release has changed. It does not cut a sleep of a flow short. The id of a graph's sleep ends that sleep;
+it says first what would start, and asks.`,
 		Example: "heddle trigger 01a28975-5e08\nheddle trigger kind:smtp --state retryable",
 	})
 }

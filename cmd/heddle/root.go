@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,15 +60,25 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 	complete(root, "engine", p.completeEngines)
 	complete(root, "output", cobra.FixedCompletions([]cobra.Completion{"table", "json", "csv"}, cobra.ShellCompDirectiveNoFileComp))
 
-	group(root,
-		p.dev(), p.runFile(), p.submit(),
-		p.status(), p.list(), p.flows(), p.show(), p.watch(), p.explain(), p.logs(), p.export(),
-		p.retry(), p.cancel(), p.leaveOut(), p.free(), p.dismiss(), p.dismissMark(), p.trigger(), p.delete(), p.pause(), p.resume(), p.seal(), p.giveUp(),
-		p.signal(), p.post(), p.mailbox(), p.approve(), p.reject(), p.approval(),
-		p.schedule(), p.limit(), p.queue(), p.kind(), p.worker(), p.operation(), p.audit(), p.cluster(), p.engineNoun(), p.token(),
-		p.login(), p.logout(), p.codec(), p.sim(), p.completion(), p.version(),
-	)
+	group(root, slices.Concat(
+		heading(root, "start work", p.dev(), p.runFile(), p.submit(), p.schedule()),
+		heading(root, "look at work", p.status(), p.list(), p.flows(), p.show(), p.watch(), p.explain(), p.logs(), p.export(), p.audit()),
+		heading(root, "stop and repair work",
+			p.retry(), p.cancel(), p.leaveOut(), p.free(), p.dismiss(), p.dismissMark(), p.giveUp(), p.trigger(), p.pause(), p.resume(), p.seal(), p.delete(), p.operation()),
+		heading(root, "answer work that waits", p.signal(), p.post(), p.mailbox(), p.approve(), p.reject(), p.approval()),
+		heading(root, "run the system", p.limit(), p.queue(), p.kind(), p.worker(), p.cluster(), p.engineNoun(), p.token(), p.codec()),
+		heading(root, "other commands", p.login(), p.logout(), p.sim(), p.completion(), p.version()),
+	)...)
 	return root
+}
+
+// heading lets the help of the root list commands under a title. It returns the commands.
+func heading(root *cobra.Command, title string, commands ...*cobra.Command) []*cobra.Command {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	return commands
 }
 
 // format is the flag --output.
@@ -140,13 +151,16 @@ func help(cmd *cobra.Command, _ []string) {
 	out := cmd.OutOrStdout()
 	introduce(cmd)
 	fmt.Fprintf(out, "usage: %s\n", cmd.UseLine())
-	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintln(out, "\ncommands:")
-		for _, c := range cmd.Commands() {
-			if c.IsAvailableCommand() {
-				fmt.Fprintf(out, "  %-*s  %s\n", c.NamePadding(), c.Name(), c.Short)
-			}
+	lastTitle := ""
+	for _, c := range cmd.Commands() {
+		if !c.IsAvailableCommand() {
+			continue
 		}
+		if title := cmp.Or(c.GroupID, "commands"); title != lastTitle {
+			fmt.Fprintf(out, "\n%s:\n", title)
+			lastTitle = title
+		}
+		fmt.Fprintf(out, "  %-*s  %s\n", c.NamePadding(), c.Name(), c.Short)
 	}
 	flags := cmd.LocalNonPersistentFlags()
 	if !cmd.HasParent() {

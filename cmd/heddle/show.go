@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/advice"
 	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -94,6 +95,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"state", stateOf(w.GetState())},
 		{"cause", p.causeText(w)},
 		{"problems", troublesInside(w)},
+		{"advice", p.adviceForGraph(cmd.Context(), e, w)},
 		{"cancelled by", byWhom(w.GetCancelledBy(), w.GetCancelNote()) + withForce(w.GetForced())},
 		{"paused", yes(w.GetPaused())},
 		{"open", yes(w.GetOpen())},
@@ -183,6 +185,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"stuck on", j.GetStuck().GetError()},
 		{"stopping", cmp.Or(j.GetStuck().GetCancelWaits(), yes(f.GetStopping()))},
 		{"ways out", j.GetStuck().GetWaysOut()},
+		{"advice", p.adviceForJob(ctx, e, j, run)},
 		{"cancelled by", cancelOf(j)},
 		{"at", p.standsAtText(j.GetStanding())},
 		{"why", f.GetWaiting()},
@@ -255,6 +258,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 		{"path", cmp.Or(b.GetPath(), b.GetName())},
 		{"workflow", res.Msg.GetBatch().GetWorkflow()},
 		{"state", stateOf(b.GetState())},
+		{"advice", p.adviceText(cmd.Context(), e, n, advice.FactsOfGroup(b.GetState(), b.GetMembers(), false))},
 		{"open", yes(b.GetOpen())},
 		{"started", p.time(b.GetStartedAt())},
 		{"ended", p.time(b.GetFinishedAt())},

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,10 @@ type Plan struct {
 	ReadersOfZero Names
 	// StillStarting are the continuations that a cancel of a part of their run would not stop.
 	StillStarting Names
+
+	// EndsSleep is true if a sleep would end before its time. StartingEarly are its continuations.
+	EndsSleep     bool
+	StartingEarly Names
 
 	// StoppingFlows counts the cancelled flows that would run their undo functions before they end.
 	StoppingFlows int64
@@ -109,6 +114,14 @@ func (p *Plan) RepeatCall(name string) {
 	p.repeatedCalls.Add(strconv.Quote(name))
 }
 
+// StartEarly names a continuation of the sleep that would end. nodes is the size of a batch, and 0 for a job.
+func (p *Plan) StartEarly(name string, nodes int64) {
+	if nodes > 0 {
+		name += " with about " + countOf(nodes, "job")
+	}
+	p.StartingEarly.Add(name)
+}
+
 // TotalRepeats counts the work that has succeeded and would be done again.
 func (p *Plan) TotalRepeats() int64 { return p.RepeatedJobs + p.RepeatedSteps + p.RepeatedCalls }
 
@@ -148,6 +161,9 @@ func (p *Plan) Notes() []string {
 	}
 	if len(p.StillStarting) > 0 {
 		notes = append(notes, fmt.Sprintf("These do not need it to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
+	}
+	if p.EndsSleep {
+		notes = append(notes, fmt.Sprintf("The sleep would end early, so this could start at once: %s.", cmp.Or(p.StartingEarly.String(), "what follows its batch or run")))
 	}
 	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
 	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")

@@ -78,13 +78,40 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 		*tx.plan = model.Plan{WhyNoEffect: "it is due already"}
 		return effects, nil
 	case tx.plan != nil:
-		*tx.plan = model.Plan{Jobs: 1}
-		return effects, nil
+		*tx.plan = model.Plan{Jobs: 1, EndsSleep: row.before.Wait}
+		return effects, planWhatFollowsSleep(ctx, tx, job)
 	case len(result.changedIDs) == 0:
 		return effects, nil
 	}
 	tx.queue(db.AddAuditSQL, job.Workflow, job.Node, "run now", "", access.From(ctx).Name)
 	return effects, tx.commit(ctx)
+}
+
+// planWhatFollowsSleep adds the continuations of a job to the plan, if that ends a sleep.
+func planWhatFollowsSleep(ctx context.Context, tx *pipelinedTx, sleep uid.Job) error {
+	if !tx.plan.EndsSleep {
+		return nil
+	}
+	continuations, err := tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{
+		Ids: []uid.Workflow{sleep.Workflow}, Nodes: []int32{sleep.Node}, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead,
+	})
+	if err != nil {
+		return err
+	}
+	for _, c := range continuations {
+		batches, err := tx.queries().GetBatch(ctx, db.GetBatchParams{WorkflowID: c.WorkflowID, Node: c.Node})
+		if err != nil {
+			return err
+		}
+		var nodes int32
+		if len(batches) > 0 && batches[0].Total > 0 {
+			nodes = batches[0].Hi - batches[0].Lo + 1
+		}
+		if c.IsBlocked {
+			tx.plan.StartEarly(nameOfContinuation(c), int64(nodes))
+		}
+	}
+	return nil
 }
 
 // MakeDue is like RunNow for step.Jobs, but writes no entry of the audit, because the engine itself asks for it.

@@ -50,11 +50,11 @@ func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, fo
 		if len(visible) < len(circle) {
 			continue
 		}
-		told, err := v.describeCircle(ctx, s, circle)
+		described, err := v.describeCircle(ctx, s, circle)
 		if err != nil {
 			return err
 		}
-		found.All = append(found.All, circleProblem(circle, told))
+		found.All = append(found.All, circleProblem(circle, described))
 	}
 	return nil
 }
@@ -80,11 +80,11 @@ func waitsLeadingToCircles(waits []db.EndlessRunWaitsRow) []db.EndlessRunWaitsRo
 }
 
 // circleProblem returns a problem that leads to the newest of the runs that are named, and so never to a keeper.
-func circleProblem(circle []uid.Job, told toldCircle) *heddlev1.Problem {
+func circleProblem(circle []uid.Job, described circleText) *heddlev1.Problem {
 	isUnnamed := func(node uid.Job) bool {
-		return !slices.ContainsFunc(told.runs, func(run *heddlev1.RunName) bool { return run.GetId() == node.Workflow.String() })
+		return !slices.ContainsFunc(described.runs, func(run *heddlev1.RunName) bool { return run.GetId() == node.Workflow.String() })
 	}
-	if len(told.runs) > 0 {
+	if len(described.runs) > 0 {
 		circle = slices.DeleteFunc(slices.Clone(circle), isUnnamed)
 	}
 	byRun := func(a, b uid.Job) int { return uid.Compare(a.Workflow, b.Workflow) }
@@ -93,7 +93,7 @@ func circleProblem(circle []uid.Job, told toldCircle) *heddlev1.Problem {
 		Type:    heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE,
 		Subject: newest.String(),
 		Title:   "Runs are waiting for each other",
-		Cause:   told.text + "; cancel one of these runs",
+		Cause:   described.text + "; cancel one of these runs",
 		First:   tables.ProtoTime(uid.Time(newest)),
 		Ongoing: true,
 		Path:    runPath(newest),

@@ -43,35 +43,35 @@ func (v *Views) explainCircle(ctx context.Context, waits []uid.Job) ([]*heddlev1
 	}
 	reason := &heddlev1.Reason{Code: "circle", Text: "runs are waiting for each other in a circle"}
 	if !access.From(ctx).IsRestricted() { // the other runs may be out of the caller's reach
-		told, err := v.describeCircle(ctx, s, circle)
+		described, err := v.describeCircle(ctx, s, circle)
 		if err != nil {
 			return nil, err
 		}
-		reason.Text += ": " + told.text
-		reason.Runs = told.runs
+		reason.Text += ": " + described.text
+		reason.Runs = described.runs
 	}
 	reason.Text += "; unless a time limit or another parent ends one of these waits, somebody has to cancel one"
 	return []*heddlev1.Reason{reason}, nil
 }
 
-// toldCircle is a circle in words.
-type toldCircle struct {
+// circleText is a circle in words.
+type circleText struct {
 	text string
 	runs []*heddlev1.RunName // those that the text names; none of them is a keeper
 }
 
 // describeCircle says who waits for whom. The wait of a claim for its keeper, and that of the keeper for a holder, make one link.
-func (v *Views) describeCircle(ctx context.Context, s *circleSearch, circle []uid.Job) (told toldCircle, err error) {
+func (v *Views) describeCircle(ctx context.Context, s *circleSearch, circle []uid.Job) (described circleText, err error) {
 	waits := slices.DeleteFunc(slices.Clone(circle), func(node uid.Job) bool { return s.targetOf[node] == nil })
 	keys, err := v.readRunKeys(ctx, waits)
 	if err != nil {
-		return told, err
+		return described, err
 	}
 	keeperKeys := make([]string, len(waits))
 	for i, wait := range waits {
 		keeperKeys[i], err = v.readKeeperKey(ctx, wait.Workflow)
 		if err != nil {
-			return told, err
+			return described, err
 		}
 	}
 	var links []string
@@ -80,7 +80,7 @@ func (v *Views) describeCircle(ctx context.Context, s *circleSearch, circle []ui
 			continue
 		}
 		waiter := keys.nameOf(uid.Job{Workflow: wait.Workflow})
-		told.runs = appendRun(told.runs, waiter)
+		described.runs = appendRun(described.runs, waiter)
 		next := (i + 1) % len(waits) // that wait lies in the run that this one waits for
 		if keeperKeys[next] != "" {
 			holder := keys.nameOf(waits[(i+2)%len(waits)])
@@ -91,8 +91,8 @@ func (v *Views) describeCircle(ctx context.Context, s *circleSearch, circle []ui
 		awaited.Unique = cmp.Or(awaited.GetUnique(), keys[waits[next].Workflow])
 		links = append(links, cmp.Or(keys[wait.Workflow], wait.String())+" waits for "+target.Show(awaited))
 	}
-	told.text = strings.Join(links, ", and ")
-	return told, nil
+	described.text = strings.Join(links, ", and ")
+	return described, nil
 }
 
 // visit returns the first circle that it finds behind any of the nodes, or nil.

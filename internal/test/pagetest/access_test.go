@@ -272,7 +272,7 @@ func TestNothingThatIsRefused(t *testing.T) {
 // these words, and answers what it is asked with no.
 func (p *page) pressesAll(but string) (n int) {
 	p.t.Helper()
-	buttons := fmt.Sprintf(`[...document.querySelectorAll("main button:not(:disabled)")].filter((b) => !/^(%s)$/.test(b.innerText))`, but)
+	buttons := fmt.Sprintf(`[...document.querySelectorAll("main button:not(:disabled)")].filter((b) => !/^(%s)$/.test((b.querySelector("b") ?? b).innerText))`, but)
 	for i := 0; ; i++ {
 		if !ask[bool](p, fmt.Sprintf(`(() => { const b = %s[%d]; b?.click(); return b !== undefined; })()`, buttons, i)) {
 			return i

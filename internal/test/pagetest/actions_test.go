@@ -105,10 +105,10 @@ func TestJobActions(t *testing.T) {
 
 	p := open(t, s.url, fmt.Sprintf("/jobs/%s/%d", failed.ID(), node), wide)
 	p.sees("mail.send", "550 mailbox unavailable")
-	p.click("Dismiss")
-	p.sees("Dismiss mail.send?")
+	p.click("Count as succeeded")
+	p.sees("Count mail.send as succeeded?")
 	p.types("by hand, <b>on the telephone</b>")
-	p.agree("Dismiss mail.send?")
+	p.agree("Count mail.send as succeeded?")
 	p.sees("Dismissed mail.send")
 	s.ended(failed, heddle.Succeeded)
 	if n := s.count(`select count(*) from heddle.audit where workflow_id = $1 and note = 'by hand, <b>on the telephone</b>'`, failed.ID()); n != 1 {
@@ -119,10 +119,11 @@ func TestJobActions(t *testing.T) {
 	p.visit("/jobs/" + later.ID())
 	p.sees("scheduled")
 	p.click("Run now")
+	p.agree("Its time has not come yet")
 	s.ended(later, heddle.Succeeded)
 	p.sees("succeeded")
 
-	p.click("Delete")
+	p.act("Delete")
 	p.agree("Delete the job")
 	p.until(`location.pathname.endsWith("/jobs")`)
 	if n := s.count(`select count(*) from heddle.finished_jobs where workflow_id = $1`, later.ID()); n != 0 {
@@ -133,7 +134,7 @@ func TestJobActions(t *testing.T) {
 	running := s.submit(charge.Job(1))
 	p.visit("/jobs/" + running.ID())
 	p.sees("running", "mailer")
-	p.click("Cancel")
+	p.act("Cancel")
 	p.agree("Cancel the job")
 	s.ended(running, heddle.Cancelled)
 	p.sees("cancelled")
@@ -176,7 +177,7 @@ func TestPauseAndDrain(t *testing.T) {
 	t.Cleanup(s.crew("third", 4).hold())
 	long := s.submit(campaign(50, 0))
 	p.visit("/workflows/" + long.ID())
-	p.click("Cancel")
+	p.act("Cancel")
 	p.agree("Cancel the workflow")
 	s.ended(long, heddle.Cancelled)
 	p.sees("cancelled")
@@ -206,7 +207,7 @@ func TestBatchActions(t *testing.T) {
 	open1 := s.submit(wf)
 	p.visit("/batches/" + open1.ID() + "/1")
 	p.sees("guests", "1 succeeded", "running")
-	p.click("Seal")
+	p.act("Seal")
 	p.agree("Seal guests?")
 	s.ended(open1, heddle.Succeeded)
 
@@ -217,7 +218,7 @@ func TestBatchActions(t *testing.T) {
 	held := s.submit(wf)
 	p.visit("/jobs/" + held.ID() + "/1")
 	p.sees("failed", "550 mailbox unavailable")
-	p.click("Give up")
+	p.act("Give up")
 	p.agree("Give up on")
 	s.ended(held, heddle.Failed)
 	if n := s.count(`select count(*) from heddle.finished_jobs where workflow_id = $1 and outcome = 8`, held.ID()); n != 1 {
@@ -225,7 +226,7 @@ func TestBatchActions(t *testing.T) {
 	}
 
 	p.visit("/workflows/" + held.ID())
-	p.click("Delete")
+	p.act("Delete")
 	p.agree("Delete the workflow held?")
 	p.until(`location.pathname.endsWith("/workflows")`)
 	if n := s.count(`select count(*) from heddle.workflows where id = $1`, held.ID()); n != 0 {

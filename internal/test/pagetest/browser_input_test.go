@@ -12,13 +12,25 @@ import (
 // click clicks what bears the name, with the mouse.
 func (p *page) click(name string) {
 	p.t.Helper()
-	p.clickAt(fmt.Sprintf(`%s(%q)[0]`, found, name))
+	p.clickHereOrUnderMore(fmt.Sprintf(`%s(%q)[0]`, found, name), name)
 }
 
 // act clicks the button of the page that has exactly this text.
 func (p *page) act(text string) {
 	p.t.Helper()
-	p.clickAt(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text))
+	p.clickHereOrUnderMore(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text), text)
+}
+
+// clickHereOrUnderMore clicks an element. If an action under "More" has exactly the label, and the element has not, it chooses that action.
+func (p *page) clickHereOrUnderMore(element, label string) {
+	p.t.Helper()
+	action := fmt.Sprintf(`[...document.querySelectorAll(".more-actions b")].find((b) => b.textContent === %q)`, label)
+	p.until(element + " || " + action)
+	if ask[bool](p, fmt.Sprintf(`Boolean(%s) && %s?.innerText !== %q`, action, element, label)) {
+		p.clickAt(action + `.closest(".more-actions").previousElementSibling`)
+		element = action + `.parentElement`
+	}
+	p.clickAt(element)
 }
 
 // press clicks the first element that a CSS selector finds.

@@ -67,7 +67,7 @@ func TestBulkActions(t *testing.T) {
 
 	p.visit("/jobs?state=failed")
 	p.tick(runs[1].ID()[28:])
-	p.bulk("Dismiss", "Dismiss 1 job?")
+	p.bulk("Count as succeeded", "Count 1 job as succeeded?")
 	await.Until(t, "the job counts as succeeded", func() bool { return outcome(1) == 1 })
 	if n := outcome(2); n != 2 {
 		t.Errorf("the failed job that was not chosen is %d", n)

@@ -31,10 +31,10 @@ func TestHistoryKeepsAttemptsAndActions(t *testing.T) {
 	const dismissed, retried = 3, 4 // nodes
 	p := open(t, s.url, fmt.Sprintf("/jobs/%s/%d", r.ID(), dismissed), wide)
 	p.sees("Attempt 1 failed on mailer", "Attempt 2 failed on mailer")
-	p.click("Dismiss")
-	p.sees("Dismiss mail.send?")
+	p.click("Count as succeeded")
+	p.sees("Count mail.send as succeeded?")
 	p.types("sent by post")
-	p.agree("Dismiss mail.send?")
+	p.agree("Count mail.send as succeeded?")
 	p.sees("Dismissed by ada, ", ": sent by post", "Attempt 1 failed on mailer", "Attempt 2 failed on mailer", "mailbox 0 is unavailable", "Waited until somebody dismissed it")
 	p.settled()
 	p.accessible()

@@ -10,11 +10,15 @@ import (
 // remedy clicks a button in the row of the overview that has the title.
 func (p *page) remedy(title, text string) {
 	p.t.Helper()
-	button := fmt.Sprintf(`[...document.querySelectorAll("table[aria-label=Problems] button")].find((b) => b.innerText === %q && b.closest("tr").innerText.includes(%q))`, text, title)
+	button := fmt.Sprintf(`[...document.querySelectorAll("table[aria-label=Problems] button")].find((b) => b.textContent.startsWith(%q) && b.closest("tr").innerText.includes(%q))`, text, title)
+	p.until(button)
+	if ask[bool](p, button+`.closest(".more-actions") !== null`) {
+		p.clickAt(button + `.closest(".more-actions").previousElementSibling`)
+	}
 	p.clickAt(button)
 }
 
-// The overview clears failed sagas. Dismissing those that are undone leaves alone one that has yet to refund.
+// The overview clears failed sagas, and they stay failed. One that has yet to refund stays a problem.
 func TestRemediesForFailedSagas(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -23,7 +27,7 @@ func TestRemediesForFailedSagas(t *testing.T) {
 	s.ended(owing, heddle.Failed)
 
 	p := open(t, s.url, "/workflows/"+owing.ID(), wide)
-	p.until(`document.querySelector(".notice.error button.primary")?.innerText === "Retry"`)
+	p.advises("Finish the undoing")
 	p.looked("remedies-banner")
 	p.act("Retry with other arguments")
 	p.sees("Retry order-island-bank with other arguments")
@@ -33,21 +37,21 @@ func TestRemediesForFailedSagas(t *testing.T) {
 	p.visit("/")
 	p.sees("flow:sell fails", "undo failed")
 	p.looked("remedies-overview")
-	p.remedy("flow:sell fails", "Dismiss")
-	p.sees("what was undone stays undone")
-	p.looked("remedies-dismiss")
-	p.agree("Dismiss 1 flow?")
-	p.sees("1 changed")
-	s.ended(undone, heddle.Succeeded)
+	p.remedy("flow:sell fails", "Take off the overview")
+	p.sees("They stay failed")
+	p.looked("remedies-give-up")
+	p.agree("Take 1 flow off the overview?")
+	p.misses("flow:sell fails")
+	s.ended(undone, heddle.Failed)
 
 	s.mended.Store(true)
-	p.remedy("undo failed", "Retry")
+	p.remedy("undo failed", "Finish the undoing")
 	p.agree("Retry 1 flow?")
 	p.misses("undo failed")
 	s.ended(owing, heddle.Failed)
 	s.did("refund order-island-bank", 1)
-	p.remedy("flow:sell fails", "Dismiss")
-	p.agree("Dismiss 1 flow?")
+	p.remedy("flow:sell fails", "Take off the overview")
+	p.agree("Take 1 flow off the overview?")
 	p.sees("Nothing is failing")
 	s.did("refund order-island", 1)
 }

@@ -40,7 +40,7 @@ func TestSignalFromThePage(t *testing.T) {
 		t.Errorf("result: %v, %v", got, err)
 	}
 	p.visit("/workflows/" + r.ID() + "?sel=3")
-	p.click("Reject")
+	p.act("Reject")
 	p.answers("Reason", "too expensive")
 	p.agree("Reject approved?")
 	p.sees("too expensive", "failed")

@@ -63,7 +63,8 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	s.ended(undone, heddle.Failed)
 	p.opens("order-island")
 	p.leadsWith("no carrier goes there")
-	p.sees("The flow failed at ship", "undone", `"pay of order-island"`, "Start over")
+	p.sees("The flow failed at ship", "undone", `"pay of order-island"`)
+	p.advises("Take off the overview")
 	p.until(`[...document.querySelectorAll("main button")].every((b) => b.innerText !== "Retry")`)
 	p.looked("support-failed")
 
@@ -110,7 +111,7 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	s.ended(declined, heddle.Succeeded)
 	p.visit("/jobs/" + declined.ID() + "/2")
 	p.sees("the card was declined", "has handled this", "Run again")
-	p.misses("Retry with other arguments", "Dismiss")
+	p.misses("Retry with other arguments", "Count as succeeded")
 }
 
 // A chain is one flow: a search finds its live run, its earlier runs lead there, and a delete removes them all.

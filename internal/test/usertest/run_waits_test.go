@@ -103,7 +103,7 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 			second := must(s.c.SubmitAfter(s.ctx, double.Job(heddle.None{}, heddle.JobOptions{UniqueByArgs: true}), first.ID()))
 			repeat := must(s.c.SubmitAfter(s.ctx, double.Job(heddle.None{}, heddle.JobOptions{UniqueByArgs: true}), first.ID()))
 			third := must(s.c.SubmitAfter(s.ctx, double.Job(heddle.None{}), second.ID()))
-			s.stillWaits(third, "", second.ID())
+			s.stillWaits(third, "", double.Name()) // its key begins so
 			s.serveJobs()
 			s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
 				double.Handle(w, func(ctx context.Context, _ heddle.None) (string, error) {
@@ -317,7 +317,7 @@ func TestRunWaitsAreShown(t *testing.T) {
 		"both sides name each other": func(s *scene) {
 			target := s.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: s.name}))
 			waiter := s.submitWait(heddle.EndedKey(s.name, asOther))
-			s.stillWaits(waiter, "other", target.ID())
+			s.stillWaits(waiter, "other", "the end of "+s.name)
 			api := s.rawAPI()
 			cards := must(api.Graph(s.ctx, connect.NewRequest(&heddlev1.GraphRequest{WorkflowId: waiter.ID()}))).Msg.GetCards()
 			for _, shown := range []*heddlev1.Target{api.JobOf(waiter.ID(), 1).GetTarget(), cards[len(cards)-1].GetTarget()} {

@@ -2,10 +2,11 @@
 // same, from here; what the caller may not do, or what cannot apply in the
 // node's state, is left out.
 import { isOperator } from "./access.ts";
+import { adviceFor, isSettled, type Facts } from "./advice.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse, Job, PlannedCommand } from "./gen/api.ts";
+import type { CancelResponse, Job, Plan, PlannedCommand } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { extentOf, forceOption } from "./operations.ts";
 import { planOf } from "./plan.ts";
@@ -24,10 +25,12 @@ export interface Action {
   run: () => void;
   /** What it would send. Where the engine is asked first, the action is offered only if one of these would be carried out. */
   commands?: PlannedCommand[];
-  /** It is a way out for a flow that has failed or is stuck, and so stands beside the error. */
-  remedy?: boolean;
-  /** It is the way out that the page advises, and its button stands out. */
-  advised?: boolean;
+  /** The command that does the same in a terminal. The table of advice knows it by that. */
+  command?: string;
+  /** What it does, in a few words below its label under "More". Only the actions on a node have one. */
+  effect?: string;
+  /** Its place in the advice for the node, from 1. Of those that are offered, the first stands out. */
+  rank?: number;
 }
 
 /** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
@@ -62,8 +65,30 @@ export interface Target {
   kind?: string | undefined;
   /** Failed with edges that wait for a decision. */
   held?: boolean;
-  /** Of a flow: whether it is stuck, and its mark. */
-  trouble?: Troubled | undefined;
+  /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
+  trouble?: (Troubled & Pick<Job, "handled" | "actions">) | undefined;
+  /** Of a run. */
+  paused?: boolean;
+}
+
+/** A batch or a graph, with how many of its jobs have failed and were cancelled. */
+type Group = Target & { open?: boolean; failed: number; cancelled: number };
+
+/** Gives the actions that are advised for a node their ranks, and the labels that the advice has for them. */
+function advised(list: Action[], t: Target, more: Facts = []): Action[] {
+  const { trouble = {} } = t;
+  const rows = adviceFor(t.state, [
+    t.kind?.startsWith("heddle.") && t.kind, markText(trouble.mark), trouble.stuck && "stuck", trouble.markOpen && "open mark",
+    t.paused && "paused", isSettled(trouble) && "settled", ...more,
+  ]);
+  return list.map((a) => {
+    const i = rows.findIndex((row) => row.command === a.command);
+    return i < 0 ? a : { ...a, label: rows[i]!.label, rank: i + 1 };
+  });
+}
+
+function factsOfGroup(t: Group): Facts {
+  return ["group", t.failed > 0 && "has failed jobs"];
 }
 
 /** Actions on a job. */
@@ -74,16 +99,16 @@ export function jobActions(t: Target): Action[] {
   if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
-  else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
-  else if (t.kind !== "heddle.ended" && (t.state === "scheduled" || t.state === "retryable")) list.push(runNow(t));
+  else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", command: "approve", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
+  else if (t.kind !== "heddle.ended" && (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck)) list.push(runNow(t));
   if (t.held || t.state === "failed") list.push(giveUp(t));
   list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
-  return list;
+  return advised(list, t);
 }
 
 /** Actions on a flow that was submitted alone. The state is that of its job. */
-export function loneFlowActions(t: Omit<Target, "node"> & { paused: boolean }): Action[] {
+export function loneFlowActions(t: Omit<Target, "node">): Action[] {
   if (!isOperator.value) return [];
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
@@ -92,7 +117,7 @@ export function loneFlowActions(t: Omit<Target, "node"> & { paused: boolean }): 
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
   list.push(...(ended(t.state) ? [remove(run, "flow")] : [t.paused ? resume(run) : pause(run), cancelFlow(run)]));
-  return list;
+  return advised(list, job);
 }
 
 /** Actions that open the form for a job with the arguments of one that has ended. */
@@ -101,10 +126,10 @@ export function formActions(j: Job): Action[] {
   if (!isOperator.value || !ended(state) || !j.queue || j.leftOut || j.kind === "heddle.submission") return [];
   const list: Action[] = [];
   if (state === "failed" || state === "cancelled") {
-    list.push({ label: "Retry with other arguments", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
+    list.push({ label: "Retry with other arguments", effect: isFlow(j.kind) ? "Corrects a value, and makes all calls again" : "Corrects a value first", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
   }
   // The job of a list's row needs the template in its workflow.
-  if (!j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", run: () => go("/start", { like: id }) });
+  if (!j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", effect: "Submits the same work anew", run: () => go("/start", { like: id }) });
   return list;
 }
 
@@ -114,22 +139,22 @@ function troubleActions(t: Target): Action[] {
 }
 
 /** Actions on a batch; open: it does not end until sealed. */
-export function batchActions(t: Target & { open?: boolean; failed: number }): Action[] {
+export function batchActions(t: Group): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
-  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(t, "batch"));
+  if (t.failed + t.cancelled > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(t, "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (t.held || t.state === "failed") list.push(giveUp(t));
   if (!ended(t.state)) list.push(cancel(t, "batch"));
-  return list;
+  return advised(list, t, factsOfGroup(t));
 }
 
 /** Actions on a workflow. */
-export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; failed: number; open?: boolean }): Action[] {
+export function workflowActions(t: Omit<Group, "node">): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
-  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(root, "workflow"));
+  if (t.failed + t.cancelled > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(root, "workflow"));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -138,7 +163,7 @@ export function workflowActions(t: Omit<Target, "node"> & { paused: boolean; fai
     if (t.state === "failed") list.push(giveUp(root));
     list.push(remove(root, "workflow"));
   }
-  return list;
+  return advised(list, root, factsOfGroup(root));
 }
 
 const removed = {
@@ -166,22 +191,26 @@ export function remove(t: Target, word: keyof typeof removed): Action {
     refresh();
     go(word === "job" ? "/jobs" : "/workflows");
   };
-  return { label: "Delete", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
+  return { label: "Delete", effect: "Removes it and its history for good", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
 
 type Options = Answer["options"];
 
 const downstream = { name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" };
 
+const takeBack = { label: "Take back the cancel", command: "retry", effect: "The cancelled work is done after all" };
+
 function retry(t: Target, word: "job" | "batch" | "workflow"): Action {
   const all = word === "job" ? "" : " failed";
   const request = (options: Options) => ({ ...address(t), downstream: options.downstream ?? false });
-  return asking(word === "job" ? "Retry" : "Retry failed", {
-    title: word === "job" ? `Retry ${t.label}?` : `Retry everything that failed in ${t.label}?`,
+  const wasCancelled = t.state === "cancelled";
+  const naming = wasCancelled ? takeBack : { label: word === "job" ? "Retry" : "Retry failed", command: "retry", effect: "Runs again what has failed or was cancelled" };
+  return asking(naming, {
+    title: wasCancelled ? `Take back the cancel of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that failed in ${t.label}?`,
     text: word === "job"
       ? "The job runs again and gets all its attempts back. Whatever was skipped because of it waits again, and the batches around it continue."
       : `All${all} and cancelled jobs in it run again and get all their attempts back. Whatever was skipped because of them waits again.`,
-    action: "Retry",
+    action: wasCancelled ? takeBack.label : "Retry",
     note: true,
     options: [downstream],
   }, async (a) => {
@@ -193,7 +222,7 @@ function retry(t: Target, word: "job" | "batch" | "workflow"): Action {
 
 function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
   const request = (options: Options) => ({ ...address(t), force: options.force ?? false });
-  return asking("Cancel", {
+  return asking({ label: "Cancel", effect: "Stops what has not ended" }, {
     title: `Cancel the ${word} ${t.label}?`,
     text: word === "job"
       ? "A waiting job is cancelled at once. A running job is asked to stop, and still succeeds if its handler finishes the work."
@@ -217,11 +246,17 @@ function cancelled(t: Target, answer: CancelResponse, flow: boolean): string | W
 function retryFlow(t: Target): Action {
   const request = (options: Options) => ({ ...address(t), downstream: options.downstream ?? false });
   const undoes = t.trouble?.mark === "MARK_UNDO_FAILED";
-  const action = asking("Retry", {
-    title: `Retry ${t.label}?`,
+  const revives = t.state === "cancelled" && !undoes;
+  const naming = undoes ? { label: "Finish the undoing", command: "retry", effect: "Runs the undo functions that are left" }
+    : revives ? takeBack : { label: "Retry", command: "retry", effect: "Goes on from where it has failed" };
+  const onlyUndoes = "If it has begun to undo its work, it only continues with that.";
+  return asking(naming, {
+    title: `${naming.label}${undoes || revives ? " of" : ""} ${t.label}?`,
     text: undoes ? "The flow goes on undoing its work. It does not try the work itself again."
-      : "The flow continues, and repeats the failed and cancelled calls that it has not handled. If it has begun to undo its work, it only continues with that.",
-    action: "Retry",
+      : revives ? `The flow goes on with its work as if nobody had cancelled it, even if you have taken that work back by hand. ${onlyUndoes}`
+      : `The flow continues, and repeats the failed and cancelled calls that it has not handled. ${onlyUndoes}`,
+    action: naming.label,
+    danger: revives,
     note: true,
     options: t.node === 0 ? [] : [downstream],
   }, async (a) => {
@@ -229,12 +264,11 @@ function retryFlow(t: Target): Action {
     if (!jobs) return { warning: `Nothing of ${t.label} runs again` };
     return undoes ? `${t.label} goes on undoing its work` : `${t.label} goes on`;
   }, (options) => ({ retry: request(options) }));
-  return { ...action, remedy: true };
 }
 
 function startOver(t: Target): Action {
   const request = (options: Options) => ({ ...address(t), fresh: true, downstream: options.downstream ?? false });
-  const action = asking("Start over", {
+  return asking({ label: "Start over", effect: "Makes all its calls again, such as a payment" }, {
     title: `Start ${t.label} over?`,
     text: "The flow forgets all its calls and makes them again. What they did is not undone first.",
     action: "Start over",
@@ -245,12 +279,11 @@ function startOver(t: Target): Action {
     await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
     return `${t.label} starts from the beginning`;
   }, (options) => ({ retry: request(options) }));
-  return { ...action, remedy: true };
 }
 
 function cancelFlow(t: Target): Action {
   const request = (options: Options) => ({ ...address(t), force: options.force ?? false });
-  const action = asking("Cancel", {
+  const action = asking({ label: "Cancel", effect: "Stops it, and undoes its work" }, {
     title: `Cancel the flow ${t.label}?`,
     text: "Its open calls are cancelled, and a running step finishes. Then the flow undoes its work.",
     action: "Cancel flow",
@@ -271,47 +304,45 @@ function cancelFlow(t: Target): Action {
 
 function waive(t: Target): Action {
   const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
-  const action = asking("Dismiss", {
+  return asking({ label: "Undo what it can", effect: "Dismisses it, so that it goes on with the undo functions that it has" }, {
     title: `Let ${t.label} go on with the undo functions that it has?`,
     text: `It owes ${plural(undosOwed, "undo function")}, and its code now registers ${undosRegistered}. What the missing ones would undo stays done, and the flow gets the mark "undo skipped".`,
-    action: "Dismiss",
+    action: "Undo what it can",
     note: true,
     danger: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) });
     return `${t.label} goes on with the undo functions that it has`;
   });
-  return { ...action, remedy: true };
 }
 
 function dismissMark(t: Target): Action {
-  const action = asking("Dismiss mark", {
-    title: `Dismiss the mark "${markText(t.trouble?.mark)}" of ${t.label}?`,
-    text: `${capital(t.trouble?.markReason ?? "")}. Dismiss the mark when you have dealt with that. It is then no longer a problem, and retention may remove the run.`,
-    action: "Dismiss mark",
+  return asking({ label: "Mark as dealt with", command: "dismiss-mark", effect: "You have undone the rest by hand" }, {
+    title: `Mark ${t.label} as dealt with?`,
+    text: `${capital(t.trouble?.markReason ?? "")}. Confirm when you have undone by hand what it has left behind. Its mark "${markText(t.trouble?.mark)}" is then no longer a problem, and retention may remove the run.`,
+    action: "Mark as dealt with",
     note: true,
   }, async (a) => {
     await call("WorkflowService/DismissMark", { ...address(t), ...noteIn(a) });
-    return `Dismissed the mark of ${t.label}`;
+    return `Marked ${t.label} as dealt with`;
   }, () => ({ dismissMark: address(t) }));
-  return { ...action, remedy: true };
 }
 
 function dismiss(t: Target): Action {
-  return asking("Dismiss", {
-    title: `Dismiss ${t.label}?`,
+  return asking({ label: "Count as succeeded", effect: "Dismisses it, and what waits for it goes on" }, {
+    title: `Count ${t.label} as succeeded?`,
     text: `It counts as succeeded from now on, and what waits for it continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} Use the note to tell others why.`,
-    action: "Dismiss",
+    action: "Count as succeeded",
     note: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...address(t), ...noteIn(a) });
-    return `Dismissed ${t.label}`;
+    return `Dismissed ${t.label}; it counts as succeeded`;
   }, () => ({ dismiss: address(t) }));
 }
 
 /** Ends a node that waits. What is no JSON is sent as text. */
 function signal(t: Target): Action {
-  return asking("Send signal", {
+  return asking({ label: "Send signal", command: "signal" }, {
     title: `Send ${t.label} its signal?`,
     text: "The workflow continues, and what comes next can read the value.",
     action: "Send",
@@ -323,7 +354,7 @@ function signal(t: Target): Action {
 }
 
 function reject(t: Target): Action {
-  return asking("Reject", {
+  return asking({ label: "Reject", effect: "Lets the wait fail" }, {
     title: `Reject ${t.label}?`,
     text: "It fails, and the workflow continues as after a failure.",
     action: "Reject",
@@ -336,7 +367,7 @@ function reject(t: Target): Action {
 }
 
 function waitAgain(t: Target): Action {
-  return asking("Wait again", {
+  return asking({ label: "Wait again", effect: "Repeats all that ran after it" }, {
     title: `Let ${t.label} wait again?`,
     text: "It forgets what it was sent, and everything that ran after it runs again.",
     action: "Wait again",
@@ -357,11 +388,12 @@ function isJSON(text: string): boolean {
 }
 
 function giveUp(t: Target): Action {
-  return asking("Give up", {
-    title: `Give up on ${t.label}?`,
+  const naming = t.held ? { label: "Give up", effect: "It stays failed, and what waits for it is skipped" } : { label: "Take off the overview", effect: "Gives it up; it stays failed" };
+  return asking({ ...naming, command: "give-up" }, {
+    title: t.held ? `Give up on ${t.label}?` : `Take ${t.label} off the overview?`,
     text: `It stays failed, and is no longer a problem on the overview.${t.held ? " Everything that waits for a decision about it is skipped." : ""}`,
-    action: "Give up",
-    danger: true,
+    action: naming.label,
+    danger: t.held ?? false,
     note: true,
   }, async (a) => {
     await call("WorkflowService/GiveUp", { ...address(t), ...noteIn(a) });
@@ -370,7 +402,7 @@ function giveUp(t: Target): Action {
 }
 
 function seal(t: Target): Action {
-  return asking("Seal", {
+  return asking({ label: "Seal", effect: "Lets it end with its last member" }, {
     title: `Seal ${t.label}?`,
     text: "Nothing more can be added from outside, and it ends once all its members have ended.",
     action: "Seal",
@@ -380,18 +412,24 @@ function seal(t: Target): Action {
   });
 }
 
+/** Ends a wait for a time. It asks first unless that only saves the wait for a further attempt. */
 export function runNow(t: Target): Action {
-  return {
-    label: "Run now",
-    remedy: true,
-    commands: [{ runNow: { id: `${t.workflowId}/${t.node}` } }],
-    run: () => void perform(() => call("JobService/RunNow", { id: `${t.workflowId}/${t.node}` }), () => (t.state === "blocked" ? `The failing jobs of ${t.label} are due now` : `${t.label} is due now`)),
+  const request = { id: `${t.workflowId}/${t.node}` };
+  const isSleep = t.kind === "heddle.sleep";
+  const naming = { label: isSleep ? "End the sleep now" : "Run now", command: "trigger", effect: isSleep ? "What follows it starts early" : "Does not wait for its time" };
+  const send = async (): Promise<string> => {
+    await call("JobService/RunNow", request);
+    return t.state === "blocked" ? `The failing jobs of ${t.label} are due now` : `${t.label} is due now`;
   };
+  if (t.state !== "scheduled" || t.trouble?.stuck) return { ...naming, commands: [{ runNow: request }], run: () => void perform(send, (text) => text) };
+  const title = isSleep ? `End the sleep ${t.label} now?` : `Run ${t.label} now?`;
+  return asking(naming, { title, text: "Its time has not come yet. You cannot take this back.", action: naming.label }, send, () => ({ runNow: request }));
 }
 
 function pause(t: Target): Action {
   return {
     label: "Pause",
+    effect: "Starts nothing new until you resume it",
     run: () => void perform(() => call("WorkflowService/Pause", { workflowId: t.workflowId }), () => `Paused ${t.label}: nothing new starts, running jobs finish`),
   };
 }
@@ -399,19 +437,27 @@ function pause(t: Target): Action {
 function resume(t: Target): Action {
   return {
     label: "Resume",
+    command: "resume",
+    effect: "Lets its jobs start again",
     run: () => void perform(() => call("WorkflowService/Resume", { workflowId: t.workflowId }), () => `Resumed ${t.label}`),
   };
 }
 
 /** An action that asks first. With command, which gives what would be sent, the question shows the engine's plan. */
-function asking(label: string, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
-  const question: Question = command ? { ...q, plan: (options, signal) => planOf(command(options), signal) } : q;
+function asking(naming: Pick<Action, "label" | "command" | "effect">, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
+  const question: Question = command ? { ...q, plan: async (options, signal) => withAmount(await planOf(command(options), signal)) } : q;
   return {
-    label,
+    ...naming,
     ...(q.danger ? { danger: true } : {}),
     ...(command ? { commands: [command({})] } : {}),
     run: () => void confirm(question).then((a) => a && perform(() => does(a), (text) => text)),
   };
+}
+
+/** Says first how much a command would change, if that is more than the node itself. */
+function withAmount(plan: Plan): Plan {
+  const jobs = Number(plan.jobs ?? 0);
+  return jobs > 1 ? { ...plan, notes: [`This changes ${plan.more ? "at least " : ""}${plural(jobs, "job")}.`, ...(plan.notes ?? [])] } : plan;
 }
 
 /** The note of a command. None is not sent: engines that do not know notes yet would refuse it. */

@@ -44,13 +44,13 @@ const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
   ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", ofFlows: "Each goes on from where it has ended.", on: ["failed", "cancelled"] },
-  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once.", ofFlows: "A flow gets its next round, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
+  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once. The sleeps of graphs among them end, so what follows those starts early.", ofFlows: "A flow gets its next round, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
   ACTION_RETRY_FROM: {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
     text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
   },
-  ACTION_DISMISS: { verb: "Dismiss", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and whatever waits for them continues as if they had. They do not run again, and what was undone stays undone.", on: ["failed", "cancelled"] },
-  ACTION_DISMISS_MARK: { verb: "Dismiss marks", does: "Dismiss the marks of", flows: true, text: "Their marks are no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
+  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and whatever waits for them continues as if they had. They do not run again, and what was undone stays undone.", on: ["failed", "cancelled"] },
+  ACTION_DISMISS_MARK: { verb: "Mark as dealt with", does: "Mark", after: " as dealt with", flows: true, text: "Confirm when you have undone by hand what they have left behind. Their marks are then no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };

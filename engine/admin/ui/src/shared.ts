@@ -7,7 +7,7 @@ export { isAdmin, isOperator, login, me } from "./access.ts";
 export { batchActions, formActions, jobActions, loneFlowActions, perform, runNow, workflowActions } from "./actions.ts";
 export { batchColumns, batchHref, batchLabel, batchProgress, BatchTags, blockersTitle, pausedBatch } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";
-export { ActionBar, useOffered } from "./components/actions.tsx";
+export { ActionBar, advisedOf, useOffered } from "./components/actions.tsx";
 export { BulkBar, listed, tickedOf } from "./components/bulk.tsx";
 export { confirm, Dialog, PlanNotes } from "./components/dialog.tsx";
 export { ErrorText, firstLine } from "./components/failure.tsx";

@@ -11,3 +11,23 @@ export const builtinKinds: readonly { name: string; shown: string; isOfLock?: bo
   {"name":"heddle-run","shown":"workflow file"},
   {"name":"template","shown":"template"},
 ];
+
+export const advice: readonly { when: string[]; command?: string; label?: string }[] = [
+  {"when":["stuck"],"command":"trigger","label":"Run now"},
+  {"when":["ended","open mark","undo failed"],"command":"retry","label":"Finish the undoing"},
+  {"when":["ended","open mark"],"command":"dismiss-mark","label":"Mark as dealt with"},
+  {"when":["settled"]},
+  {"when":["cancelled"]},
+  {"when":["succeeded"]},
+  {"when":["ended","undo failed"]},
+  {"when":["ended","undo skipped"]},
+  {"when":["failed","undone"],"command":"give-up","label":"Take off the overview"},
+  {"when":["failed","group"],"command":"retry","label":"Retry failed"},
+  {"when":["failed"],"command":"retry","label":"Retry"},
+  {"when":["ended"]},
+  {"when":["paused"],"command":"resume","label":"Resume"},
+  {"when":["has failed jobs"],"command":"retry","label":"Retry failed"},
+  {"when":["heddle.signal"],"command":"signal","label":"Send signal"},
+  {"when":["heddle.approval"],"command":"approve","label":"Decide"},
+  {"when":["retryable"],"command":"trigger","label":"Run now"},
+];

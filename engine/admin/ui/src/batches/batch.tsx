@@ -40,7 +40,7 @@ export function BatchPage({ workflowId, node }: { workflowId: string; node: numb
         const label = batchLabel(b);
         const t = tally(b.members);
         const state = stateName(b.state);
-        const target = { workflowId, node, label, state, failed: t.failed + t.cancelled, open: b.open ?? false };
+        const target = { workflowId, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false };
         const held = (b.hold ?? false) && state === "failed" && (data.after ?? []).some((r) => !r.fired && !r.died);
         return (
           <>

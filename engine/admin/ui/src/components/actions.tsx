@@ -1,21 +1,75 @@
 import type { JSX } from "preact";
-import { useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { Action } from "../actions.ts";
 import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
 import { plansOf } from "../plan.ts";
+import { Icon } from "./icon.tsx";
 
-/** Actions as buttons. "." goes to the first. */
+let menus = 0;
+
+/** So many actions on a node stay buttons if none of them is advised. */
+const FEW = 2;
+
+/** Of the actions on a node, the one that is advised. */
+export function advisedOf(actions: Action[]): Action | undefined {
+  return actions.filter((a) => a.rank).sort((a, b) => a.rank! - b.rank!)[0];
+}
+
+/** Actions as buttons. Of those on a node, the advised one stands out, and the others are under "More". "." goes to the first. */
 export function ActionBar({ actions, label = "Actions", small }: { actions: Action[]; label?: string; small?: boolean }): JSX.Element | null {
   const bar = useRef<HTMLDivElement>(null);
   useKeys(actions.length > 0 ? [{ key: ".", label: "Actions", run: () => bar.current?.querySelector("button")?.focus() }] : []);
   if (actions.length === 0) return null;
+  const best = advisedOf(actions);
+  const shown = best ? [best] : actions.length > FEW && actions.some((a) => a.effect) ? [] : actions;
+  const size = small ? "small" : "";
   return (
     <div class="row" role="group" aria-label={label} ref={bar}>
-      {actions.map((a) => (
-        <button key={a.label} type="button" class={`${small ? "small" : ""} ${a.danger ? "danger" : a.advised ? "primary" : ""}`} onClick={a.run}>{a.label}</button>
-      ))}
+      {shown.map((a) => <button key={a.label} type="button" class={`${size} ${a === best ? "primary" : a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>)}
+      {shown.length < actions.length ? <More actions={actions.filter((a) => a !== best)} size={size} /> : null}
     </div>
+  );
+}
+
+/** A button that opens a list of actions, the dangerous ones last. The browser closes that with Escape or a click elsewhere, and draws it above all panels. */
+export function More({ actions, size }: { actions: Action[]; size: string }): JSX.Element {
+  const list = useRef<HTMLDivElement>(null);
+  const button = useRef<HTMLButtonElement>(null);
+  const [id] = useState(() => `more-${++menus}`);
+  const place = (): void => {
+    const at = button.current!.getBoundingClientRect();
+    const [width, room] = [Math.min(320, innerWidth - 16), innerHeight - at.bottom];
+    const opensUp = room < 56 * actions.length && at.top > room;
+    Object.assign(list.current!.style, {
+      width: `${width}px`,
+      left: `${Math.max(8, Math.min(at.left, innerWidth - width - 16))}px`,
+      top: opensUp ? "auto" : `${at.bottom + 4}px`,
+      bottom: opensUp ? `${innerHeight - at.top + 4}px` : "auto",
+      maxHeight: `${(opensUp ? at.top : room) - 12}px`,
+    });
+  };
+  useEffect(() => {
+    const follow = (): void => void (list.current?.matches(":popover-open") && place());
+    addEventListener("scroll", follow, true);
+    return () => removeEventListener("scroll", follow, true);
+  });
+  const choose = (a: Action): void => {
+    list.current!.hidePopover();
+    button.current!.focus();
+    a.run();
+  };
+  return (
+    <>
+      <button type="button" class={size} popovertarget={id} onClick={place} ref={button}>More<Icon name="down" /></button>
+      <div id={id} class="more-actions" popover="auto" ref={list}>
+        {[...actions.filter((a) => !a.danger), ...actions.filter((a) => a.danger)].map((a) => (
+          <button key={a.label} type="button" class={a.danger ? "quiet danger" : "quiet"} onClick={() => choose(a)}>
+            <b>{a.label}</b> <span class="muted">{a.effect}</span>
+          </button>
+        ))}
+      </div>
+    </>
   );
 }
 

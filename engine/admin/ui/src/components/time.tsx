@@ -40,5 +40,5 @@ export function Sentence({ text, runs = [] }: { text: string | undefined; runs?:
 /** A link to a run, or to a flow in it. It has the run's key, or else the end of its id. */
 export function RunLink({ to: { id = "", name = "" } }: { to: RunName }): JSX.Element {
   const run = id.split("/")[0]!;
-  return <a href={href(id === run ? `/workflows/${id}` : `/jobs/${id}`)}>{name.replace(run, shortId(run))}</a>;
+  return <a class="run-link" href={href(id === run ? `/workflows/${id}` : `/jobs/${id}`)}>{name.replace(run, shortId(run))}</a>;
 }

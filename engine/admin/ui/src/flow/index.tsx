@@ -34,14 +34,13 @@ export function FlowPage(of: FlowOf): JSX.Element {
   const subject = subjectOf(of, flow);
   const actions = useOffered(flow ? actionsOn(subject, of) : [], true);
   // The ways out stand beside the error, if there is one.
-  const troubled = Boolean(subject.job.stuck || subject.job.markOpen || subject.job.state === "STATE_FAILED");
-  const remedies = actions.filter((a) => troubled && a.remedy);
+  const troubled = Boolean(subject.job.stuck || (subject.job.finishedAt && subject.job.markOpen) || subject.job.state === "STATE_FAILED");
   useSubject(subject.label);
   return (
     <div class={of.view ? "wf-page flow-page" : "stack"}>
-      <Header subject={subject} of={of} actions={actions.filter((a) => !remedies.includes(a))} />
+      <Header subject={subject} of={of} actions={troubled ? [] : actions} />
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
-      {flow ? <Status subject={subject} flow={flow} remedies={remedies} /> : null}
+      {flow ? <Status subject={subject} flow={flow} remedies={troubled ? actions : []} /> : null}
       {subject.alone ? <Views chain={Boolean(flow?.previousRun || flow?.firstRun || flow?.nextRun)} /> : null}
       {of.view ?? (subject.alone && param("view") === "runs" ? <Runs id={of.workflow.id ?? ""} />
         : flow ? <Panels subject={subject} flow={flow} of={of} before={before} />
@@ -61,7 +60,7 @@ function withFailing(flow: FlowServiceGetResponse): FlowServiceGetResponse {
 /** An earlier run has no actions, since they would change a run that the page does not show. */
 function actionsOn({ job, alone, label }: Subject, of: FlowOf): ReturnType<typeof jobActions> {
   if (job.liveRun) return [];
-  const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: job };
+  const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: { ...job, actions: of.job.actions ?? [] } };
   const own = alone ? loneFlowActions({ ...target, paused: of.workflow.paused ?? false }) : jobActions({ ...target, node: job.node ?? 1, held: of.held ?? false });
   const [last, others] = [own.filter((a) => a.label === "Delete"), own.filter((a) => a.label !== "Delete")];
   return [...others, ...formActions({ ...of.job, ...job }), ...last];

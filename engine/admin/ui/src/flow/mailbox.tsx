@@ -55,7 +55,7 @@ function Message({ m, subject }: { m: FlowMessage; subject: Subject }): JSX.Elem
         ) : null}
         <span class={`tag ${look}`}>{word}</span>
       </div>
-      <div class="muted"><Ago at={m.sentAt} />{m.sender ? <> by <RunLink to={m.sender} /></> : m.sentBy ? <> by <span class="muted">{m.sentBy}</span></> : null}</div>
+      <p class="muted"><Ago at={m.sentAt} />{m.sender ? <> by <RunLink to={m.sender} /></> : m.sentBy ? <> by <span class="muted">{m.sentBy}</span></> : null}</p>
       {m.valueSize ? <div><Value text={m.valueJson} size={m.valueSize} /></div> : null}
       {m.replySize ? <div><span class="muted">Reply: </span><Value text={m.replyJson} size={m.replySize} /></div> : null}
       {m.error ? <div class="warn-text">{m.error}</div> : null}

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { runNow, type Action } from "../actions.ts";
-import { ActionBar, useOffered } from "../components/actions.tsx";
+import { ActionBar, advisedOf, useOffered } from "../components/actions.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Dismissal } from "../components/history.tsx";
 import { Notice } from "../components/notice.tsx";
@@ -66,10 +66,7 @@ function Stuck({ subject: { job }, remedies }: Of): JSX.Element {
   );
 }
 
-/**
- * Why a flow has failed, and what became of its work. A flow that has succeeded, or was cancelled and undone, needs no notice.
- * Only Retry stands out among the ways out, since red would draw the eye to a dangerous one. The question of that one is red.
- */
+/** Why a flow has failed, and what became of its work. A flow that has succeeded, or was cancelled and undone, needs no notice. */
 function Ended({ subject, flow, remedies }: Of): JSX.Element | null {
   const { job } = subject;
   const failed = job.state === "STATE_FAILED";
@@ -89,17 +86,16 @@ function Ended({ subject, flow, remedies }: Of): JSX.Element | null {
         ) : null}
         {failed && job.error ? <ErrorText text={job.error} name="cause" /> : null}
         {job.mark === "MARK_UNDONE" ? <p><b>Undone:</b> all its undo functions have run.</p> : null}
-        {mark && job.mark !== "MARK_UNDONE" ? <p><b>{capital(mark)}:</b> {job.markReason}. {job.markOpen ? adviceOn(job, remedies) : ""}</p> : null}
-        <ActionBar actions={remedies.map((a) => ({ ...a, advised: a.label === "Retry", danger: false }))} label="Ways out" />
+        {mark && job.mark !== "MARK_UNDONE" ? <p><b>{capital(mark)}:</b> {job.markReason}. {job.markOpen ? adviceOn(remedies) : ""}</p> : null}
+        <ActionBar actions={remedies} label="Ways out" />
       </div>
     </Notice>
   );
 }
 
-function adviceOn(job: Job, remedies: Action[]): string {
-  const byHand = "by hand what the flow has left behind, and then dismiss the mark.";
-  const retries = remedies.some((a) => a.label === "Retry");
-  return job.mark === "MARK_UNDO_FAILED" && retries ? `Retry goes on with the undoing. Or undo ${byHand}` : `Undo ${byHand}`;
+function adviceOn(remedies: Action[]): string {
+  const byHand = "by hand what the flow has left behind, and then mark it as dealt with.";
+  return advisedOf(remedies)?.command === "retry" ? `Remove the cause, and finish the undoing. Or undo ${byHand}` : `Undo ${byHand}`;
 }
 
 /** The job at the cause of a failure, if that is deeper than the call that is shown. */
@@ -125,7 +121,7 @@ function Waiting({ subject, flow }: Of): JSX.Element | null {
   const circle = rest.some((r) => r.code === "circle");
   const question = flow.calls?.find((c) => c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt);
   // The plan says whether a job inside the flow is waiting to retry.
-  const parked = job.state === "STATE_BLOCKED" && isOperator.value;
+  const parked = job.state === "STATE_BLOCKED" && isOperator.value && !job.standing?.lock;
   const helps = useOffered(parked ? [runNow({ workflowId: job.workflowId ?? "", node: job.node ?? 1, label: subject.label, state: "blocked" })] : [], true);
   const listens = isOperator.value && (flow.signals?.length ?? 0) + (flow.innerFlows?.length ?? 0) > 0;
   const error = job.standing?.error;

@@ -63,6 +63,8 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
   const known = around.error || run.error || run.data || (around.data && isLone(around.data));
   const offered = useOffered(actions(j, around.data, runKey), caller !== undefined);
   const graph = graphHref(j, around.data);
+  // The ways out stand below the error.
+  const failed = state === "failed" && !j.handled;
   useSubject(jobLabel(j));
   return (
     <>
@@ -74,9 +76,17 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
         {j.unique ? <span class="muted clip" title={j.unique}>unique key {j.unique}</span> : null}
         <div class="aside row">
           {known && (caller || graph) ? <a class="button" href={caller ?? graph}>{caller ? "Show in its flow" : "Show in the graph"}</a> : null}
-          {known ? <ActionBar actions={offered} /> : null}
+          {known && !failed ? <ActionBar actions={offered} /> : null}
         </div>
       </div>
+      {failed ? (
+        <Notice kind="error">
+          <div class="stack tight">
+            <p><b>The job failed.</b> {firstLine(j.error)}</p>
+            {known ? <ActionBar actions={offered} /> : null}
+          </div>
+        </Notice>
+      ) : null}
       <Dismissal job={j} />
       {j.handled && caller ? (
         <Notice><p>Its <a href={caller}>flow</a> has handled this and has gone on, so it is not a problem and cannot be retried alone.</p></Notice>
@@ -172,9 +182,9 @@ export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Ele
 
 function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined): Action[] {
   const state = stateName(j.state);
-  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: { leftOut: j.leftOut } };
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j };
   const [own, forms] = [jobActions(t), formActions(j)];
-  const retries = (a: Action): boolean => a.label.startsWith("Retry");
+  const retries = (a: Action): boolean => a.command === "retry" || a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];
   if (isOperator.value && ended(state) && around && isLone(around)) list.push(remove(t, "job"));
   return list;

@@ -1,13 +1,20 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
+import { perform, type Action } from "../actions.ts";
+import { adviceFor } from "../advice.ts";
+import { More } from "../components/actions.tsx";
+import { confirm } from "../components/dialog.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, kindLabel, number, plural } from "../format.ts";
-import type { FailureGroup, JobFilter, Overview, Problem } from "../gen/api.ts";
+import type { JobFilter, Overview, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
-import { extentOf, startBulk, verb, type Bulk } from "../operations.ts";
+import { useLoad } from "../load.ts";
+import { startBulk, verb, type Bulk } from "../operations.ts";
 import { failedOf, outages } from "../outages.ts";
 import { href, param, withQuery } from "../router.ts";
+import { call } from "../rpc.ts";
+import { markText } from "../trouble.tsx";
 
 /** Problems that are shown before somebody asks for all. */
 const FEW = 6;
@@ -69,44 +76,62 @@ function Counted({ p }: { p: Problem }): JSX.Element | null {
   );
 }
 
-/** A button that asks about an action on all jobs that a filter finds. */
-function bulkButton(action: Bulk, filter: JobFilter): JSX.Element {
-  return <button type="button" class="small" onClick={() => void startBulk(action, { filter })}>{verb(action)}</button>;
+function bulk(action: Bulk, filter: JobFilter, command: string, effect: string): Action {
+  return { label: verb(action), command, effect, run: () => void startBulk(action, { filter }) };
 }
 
-/** What somebody can do about all jobs of a problem. */
+/** The one action that is advised for all jobs of a problem, and the others under "More". */
 function Remedy({ p }: { p: Problem }): JSX.Element | null {
-  const kind = p.subject ?? "";
-  if (p.mark) {
-    const filter: JobFilter = { kind, mark: p.mark, markOpen: true };
-    return <div class="row">{p.mark === "MARK_UNDO_FAILED" ? bulkButton("ACTION_RETRY", filter) : null}{bulkButton("ACTION_DISMISS_MARK", filter)}</div>;
-  }
-  if (p.type === "PROBLEM_TYPE_STUCK") return bulkButton("ACTION_RUN_NOW", { kind, stuck: true, ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) });
-  return p.failures ? <Again g={p.failures} /> : null;
-}
-
-/**
- * Jobs that have failed for good are retried; those with attempts left need only stop waiting, unless they are due.
- * Flows can also be dismissed, since a retry does nothing for one that has undone its work.
- */
-function Again({ g }: { g: FailureGroup }): JSX.Element | null {
-  if (!g.error?.trim()) return null; // no filter selects just these
-  const filter: JobFilter = { kind: g.kind ?? "", errorGroup: g.error };
+  const g = p.type === "PROBLEM_TYPE_FAILURES" && p.failures?.error?.trim() ? p.failures : undefined; // without an error, no filter selects just these
+  const filter: JobFilter = { kind: p.subject ?? "", ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) };
   const failed: JobFilter = { ...filter, states: ["STATE_FAILED"] };
-  return (
+  const hasFailed = g !== undefined && failedOf(g) > 0;
+  // A retry does nothing for a flow that has undone its work, so the advice goes by one of the flows.
+  const asked = hasFailed && isFlow(g.kind) ? `${g.example} ${failedOf(g)}` : "";
+  const example = useLoad(asked, (signal) => call("JobService/Get", { id: g?.example ?? "" }, signal));
+  const actions: Action[] = [];
+  let advice = adviceFor("retryable", []);
+  if (p.mark) {
+    const marked: JobFilter = { ...filter, mark: p.mark, markOpen: true };
+    if (p.mark === "MARK_UNDO_FAILED") actions.push(bulk("ACTION_RETRY", marked, "retry", ""));
+    actions.push(bulk("ACTION_DISMISS_MARK", marked, "dismiss-mark", "You have undone the rest by hand"));
+    advice = adviceFor("failed", ["open mark", markText(p.mark)]);
+  }
+  if (p.type === "PROBLEM_TYPE_STUCK") actions.push(bulk("ACTION_RUN_NOW", { ...filter, stuck: true }, "trigger", ""));
+  if (g && Number(g.retrying ?? 0) > Number(g.due ?? 0)) actions.push(bulk("ACTION_RUN_NOW", filter, "trigger", "Tries those again that have attempts left"));
+  if (hasFailed) {
+    if (asked && !example.data && !example.error) return null;
+    actions.push(bulk("ACTION_RETRY", failed, "retry", "Runs again those that have failed for good"));
+    if (failedOf(g) <= MOST_GIVEN_UP) actions.push({ label: "Take off the overview", command: "give-up", effect: "Gives them up; they stay failed", run: () => void giveUpAll({ ...failed, endedFrom: g.first ?? "" }, isFlow(g.kind) ? "flow" : "job") });
+    advice = adviceFor("failed", [["MARK_UNDONE", "MARK_UNDO_FAILED", "MARK_UNDO_SKIPPED"].includes(example.data?.job?.mark ?? "") && "undone"]); // an open mark has a row of its own
+  }
+  const row = advice.find((r) => actions.some((a) => a.command === r.command));
+  const best = actions.find((a) => a.command === row?.command);
+  const others = actions.filter((a) => a !== best);
+  return best ? (
     <div class="row">
-      {Number(g.retrying ?? 0) > Number(g.due ?? 0) ? bulkButton("ACTION_RUN_NOW", filter) : null}
-      {failedOf(g) > 0 ? bulkButton("ACTION_RETRY", failed) : null}
-      {failedOf(g) > 0 && isFlow(g.kind) ? <button type="button" class="small" onClick={() => void dismissFlows(failed)}>Dismiss</button> : null}
+      <button type="button" class="small" onClick={best.run}>{row?.label}</button>
+      {others.length > 0 ? <More actions={others} size="small" /> : null}
     </div>
-  );
+  ) : null;
 }
 
-/**
- * Asks about dismissing failed flows. One with an open mark may have the same error, and could not finish its undoing once
- * it is dismissed. No filter leaves just those out, so while there are any, only the undone flows are taken.
- */
-async function dismissFlows(failed: JobFilter): Promise<void> {
-  const marked = await extentOf("ACTION_DISMISS_MARK", { filter: failed }).catch(() => undefined);
-  await startBulk("ACTION_DISMISS", { filter: marked?.jobs === 0 ? failed : { ...failed, mark: "MARK_UNDONE" } });
+/** The most failures that are given up from the overview. The engine has no operation for that, so each takes a call. */
+const MOST_GIVEN_UP = 500;
+
+/** Asks about giving up the failures that a filter finds. */
+async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
+  await perform(async () => {
+    const { jobs: found = [] } = await call("JobService/List", { filter, pageSize: MOST_GIVEN_UP });
+    const jobs = found.filter((j) => !j.handled);
+    const answer = await confirm({
+      title: `Take ${plural(jobs.length, noun)} off the overview?`,
+      text: "They stay failed, and nothing runs again. If one is on hold, what needs its success is skipped. Open marks stay a problem.",
+      action: "Take off the overview",
+      note: true,
+    });
+    if (!answer) return 0;
+    for (const j of jobs) await call("WorkflowService/GiveUp", { workflowId: j.workflowId ?? "", node: j.node ?? 1, note: answer.note });
+    return jobs.length;
+  }, (n) => (n > 0 ? `Took ${plural(n, noun)} off the overview` : "Nothing was changed"));
 }

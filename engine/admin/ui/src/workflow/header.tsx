@@ -41,7 +41,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const open = model.running && (root.data?.batch?.batch?.open ?? false);
   const forecast = useForecast(id, 0, model.running && t.total > 1);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
-  const actions = w ? workflowActions({ workflowId: id, label: w.unique || name, state: model.state, paused: w.paused ?? false, failed: t.failed + t.cancelled, open }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: w.unique || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">

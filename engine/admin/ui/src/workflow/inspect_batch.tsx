@@ -37,7 +37,7 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
         {b.path && b.path !== b.name ? <p class="wf-inside muted">{b.path}</p> : null}
       </div>
       <div class="row">
-        <ActionBar small label={`Actions on ${label}`} actions={batchActions({ workflowId: id, node, label, state, failed: t.failed + t.cancelled, open: b.open ?? false, held })} />
+        <ActionBar small label={`Actions on ${label}`} actions={batchActions({ workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held })} />
         <Isolate node={node} />
         <a class="button small" href={href(`/batches/${id}/${node}`)}>Batch page<Icon name="out" /></a>
       </div>

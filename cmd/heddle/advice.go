@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/internal/advice"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// adviceText returns the one action that helps a node on, with its command. It is empty if none is advised.
+func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, facts []string) string {
+	for _, row := range advice.For(facts) {
+		if row.Command != "retry" || !refusesRetry(ctx, e, n) {
+			return strings.ToLower(row.Label) + ": " + p.command(row.Command, p.short(n.String()))
+		}
+	}
+	return ""
+}
+
+// refusesRetry reports whether the engine says that it would refuse a retry, as it does for a call of an open flow.
+// It does not answer a viewer, who gets the advice all the same.
+func refusesRetry(ctx context.Context, e *dial.Engine, n node) bool {
+	retry := &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: max(n.number, 0)}}
+	res, err := e.Operations.Plan(ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{{Command: retry}}}))
+	return err == nil && len(res.Msg.GetPlans()) == 1 && res.Msg.GetPlans()[0].GetRefused() != ""
+}
+
+// adviceForJob is adviceText for a job. run is its workflow if the job was submitted alone, and may be nil.
+func (p *program) adviceForJob(ctx context.Context, e *dial.Engine, j *heddlev1.Job, run *heddlev1.Workflow) string {
+	n := node{j.GetWorkflowId(), j.GetNode()}
+	if run != nil {
+		n.number = -1
+	}
+	return p.adviceText(ctx, e, n, advice.FactsOfJob(j, run.GetPaused()))
+}
+
+func (p *program) adviceForGraph(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) string {
+	return p.adviceText(ctx, e, node{w.GetId(), -1}, advice.FactsOfGroup(w.GetState(), w.GetJobs(), w.GetPaused()))
+}
+
+// lookUpAdvice reads a run or a job for its advice. That is only an aid, so it is empty after an error.
+func (p *program) lookUpAdvice(ctx context.Context, e *dial.Engine, n node) string {
+	var run *heddlev1.Workflow
+	if n.number <= 0 {
+		res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: n.workflow}))
+		if err != nil {
+			return ""
+		}
+		run = res.Msg.GetWorkflow()
+		if !isOneJob(run) {
+			return p.adviceForGraph(ctx, e, run)
+		}
+	}
+	res, err := e.Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: node{n.workflow, max(n.number, 1)}.String()}))
+	if err != nil {
+		return ""
+	}
+	return p.adviceForJob(ctx, e, res.Msg.GetJob(), run)
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+// The end of a sleep sends what was to wait for days, so a terminal asks first. The advice follows the state of the run.
+func TestAdviceAndTheEndOfASleep(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	o.write("people.csv", people("ann", "bob"))
+	o.id(o.write("offer.yaml", `name: offer
+once: offer
+jobs:
+  rest: {sleep: 3d}
+  reminder: {after: rest, each: {file: people.csv, id: email}, kind: smtp, args: {to: '${row.email}', subject: Reminder, text: Hello}}
+  paid: {after: reminder, signal: paid}
+`))
+	if shown := o.line("show offer/rest").out; strings.Contains(shown, "advice") {
+		t.Errorf("a sleep needs nobody:\n%s", shown)
+	}
+	o.want(o.heddle("n\n", "trigger", "offer/rest"), 1, `could start at once: "reminder" with about`, "nothing was changed")
+	o.want(o.line("pause offer"), 0)
+	o.want(o.line("explain offer"), 0, "advice: resume: heddle resume")
+	o.want(o.line("resume offer"), 0)
+	o.wantMails()
+
+	o.want(o.line("trigger offer/rest"), 0, "The sleep would end early")
+	o.until("explain offer/paid", "for the signal")
+	o.wantMails("ann", "bob")
+	o.want(o.line("show offer/paid"), 0, "send signal: heddle signal")
+	o.want(o.line("reject offer/paid declined"), 0)
+	o.until("show offer", "retry failed: heddle retry")
+}
