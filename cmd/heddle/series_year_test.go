@@ -201,7 +201,9 @@ func (y *year) checkMails(filesAreThere, hadKill bool) {
 	for address, mails := range y.newMails() {
 		var subjects []string
 		for _, mail := range mails {
-			subjects = append(subjects, subjectLine.FindStringSubmatch(mail)[1])
+			if strings.Contains(mail, "Hello") { // The relay also keeps a mail that a kill has cut off.
+				subjects = append(subjects, subjectLine.FindStringSubmatch(mail)[1])
+			}
 		}
 		if hadKill && len(subjects) == 2 && subjects[0] == subjects[1] {
 			subjects = subjects[:1]
