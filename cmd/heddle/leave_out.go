@@ -26,13 +26,13 @@ import (
 // leaving is one run of heddle leave-out.
 type leaving struct {
 	*program
-	e           *dial.Engine
-	all, dry    bool
-	file, note  string
-	people      []string          // as they were typed
-	typed       map[string]string // by their Identity
-	haveMatched map[string]bool   // by what was typed
-	respelled   []string          // the numbers among the people, as the run spells them
+	e             *dial.Engine
+	all, dry, yes bool
+	file, note    string
+	people        []string          // as they were typed
+	typed         map[string]string // by their Identity
+	haveMatched   map[string]bool   // by what was typed
+	respelled     []string          // the numbers among the people, as the run spells them
 
 	result leftOutResult
 	// isPreview is set for a search whose findings only become a warning. With forReceipts, it only notes the entries
@@ -105,6 +105,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 	flags.BoolVar(&l.all, "all", false, "every run with a mail that has not been sent, or a file that has not been read")
 	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with a column of them")
 	flags.BoolVar(&l.dry, "dry-run", false, "only say what would change")
+	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask before it stops invoices too")
 	flags.StringVar(&l.note, "note", "", "`why`, for the record")
 	return p.calls(cmd, l.start)
 }

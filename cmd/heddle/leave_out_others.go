@@ -103,7 +103,7 @@ func (l *leaving) confirmReceipts(ctx context.Context, targets []node) error {
 	if l.dry || !l.asks {
 		return nil
 	}
-	return l.confirm(false, "Stop those too?")
+	return l.confirm(l.yes, "Stop those too?")
 }
 
 // findReceipts notes the entries of a run that would send the people a receipt. It reads the rows only if a list has

@@ -48,12 +48,12 @@ type replyRecord struct {
 	witnesses map[string]bool // who got it since the last accepted mail; at most witnessesNeeded
 	// general says that the reply has proved to be about the account, or that a mail which got it was accepted later.
 	general bool
-	// passed says that a mail which got the reply was accepted later, or that the reply has stopped new mails in two
-	// spells. So it is a quota, whatever its code and words.
+	// passed says that a mail which got the reply was accepted later, or that the reply has stopped new mails twice, and the
+	// same letter was accepted in between. So it is a quota, whatever its code and words.
 	passed bool
-	// stops counts the spells in which witnessesNeeded mails have got the reply for their first time.
-	stops int
-	spell *spell // the latest
+	// stopped is when witnessesNeeded mails of one spell last got the reply for their first time.
+	stopped time.Time
+	spell   *spell // the latest
 }
 
 // spell says who has got a reply between two accepted mails.
@@ -167,7 +167,7 @@ func (e *evidence) weigh(r refusal) ruling {
 	proved := len(reply.witnesses) == witnessesNeeded
 	reply.general = reply.general || proved
 	if before.at.IsZero() && !r.othersTaken {
-		reply.noteNewJob()
+		reply.noteNewJob(e.beganByOrigin[r.origin])
 	}
 	// A quota or a throttle lets some mails through, so those do not speak against it.
 	isLimit := reply.general && (r.accountSuspected || r.temporary)
@@ -202,12 +202,13 @@ func (e *evidence) weigh(r refusal) ruling {
 	return f
 }
 
-// noteNewJob notes that a job has got the reply for the first time.
-func (reply *replyRecord) noteNewJob() {
+// noteNewJob notes that a job has got the reply for the first time. letterAccepted is when the newest accepted mail of its origin began.
+func (reply *replyRecord) noteNewJob(letterAccepted time.Time) {
 	reply.spell.newJobs++
 	if reply.spell.newJobs == witnessesNeeded {
-		reply.stops++
-		reply.passed = reply.passed || reply.general && reply.stops > 1
+		hasOpenedBetween := !reply.stopped.IsZero() && letterAccepted.After(reply.stopped)
+		reply.passed = reply.passed || reply.general && hasOpenedBetween
+		reply.stopped = time.Now()
 	}
 }
 

@@ -195,6 +195,21 @@ func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
 	})
 }
 
+// Mails of other runs get through now and then, but the refused letter never does. So its refusal is no quota.
+func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(50, "bad", "")
+		for range 60 {
+			c.after(time.Minute)
+			c.add(1, "receipt", "")
+		}
+		if sent, charged, last := c.after(time.Hour); sent != 60 || charged != 50 {
+			t.Errorf("%d of 60 receipts were sent, and %d of 50 letters were charged: %v", sent, charged, last)
+		}
+	})
+}
+
 // A quota that frees one mail now and then does not make the others look bad.
 func TestRollingQuotaLosesNoMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -13,9 +14,14 @@ import (
 var (
 	// noSuchAddress matches the codes for an address that does not exist. Only they remain if payloads are hidden.
 	noSuchAddress = regexp.MustCompile(`(: |answered )5\d\d 5\.1\.([1236]|10)\b`)
-	// refusedRecipient matches the error of a mail whose recipient was refused without an enhanced code.
+	// refusedRecipient matches the error of a mail whose recipient was refused without an enhanced code. That may also be a full mailbox or a quota.
 	refusedRecipient = regexp.MustCompile(`@\S+: 55[013] \D`)
 )
+
+// saysNoSuchAddress reports whether the error of a mail says that its recipient does not exist.
+func saysNoSuchAddress(failure string) bool {
+	return noSuchAddress.MatchString(failure) || refusedRecipient.MatchString(failure) && recipientWords.MatchString(strings.ToLower(failure))
+}
 
 // deadAddresses returns the addresses that earlier lists of the job's run have shown not to exist, by their Identity.
 // It knows them as the names of the failed rows.
@@ -33,8 +39,7 @@ func (r fileRunner) deadAddresses(ctx context.Context, earlier workfile.EarlierM
 			if err != nil {
 				return nil, err
 			}
-			isRefused := noSuchAddress.MatchString(row.Error) || refusedRecipient.MatchString(row.Error)
-			if address := workfile.Identity(row.Name); row.Outcome == heddle.Failed && isRefused && workfile.IsAddress(address) {
+			if address := workfile.Identity(row.Name); row.Outcome == heddle.Failed && saysNoSuchAddress(row.Error) && workfile.IsAddress(address) {
 				dead[address] = true
 			}
 		}

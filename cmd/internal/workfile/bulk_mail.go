@@ -45,6 +45,11 @@ func (e *Entry) SendsReceipts() bool {
 	return len(e.rowFiles) > 0 || !isOfPeople
 }
 
+// isLetterToItsID reports whether an entry mails the address in each row's id something other than a receipt.
+func (e *Entry) isLetterToItsID() bool {
+	return columnAt(e.recipientColumns(), e.Each.ID) >= 0 && !e.SendsReceipts()
+}
+
 // SendsReceipts is Entry.SendsReceipts for a list of a run, and for rows whose id is not their address.
 func (r Record) SendsReceipts() bool {
 	return r.List.Kind == "smtp" && r.List.ID != "" && len(r.List.Except) == 0 && letterOf(r.List.Kind, r.Args).Header("List-Unsubscribe") == ""

@@ -98,6 +98,7 @@ func TestTheColumnOfAddressesMayHaveAnotherName(t *testing.T) {
 			wantKept(t, file, "a c", "p.csv", strings.Replace(readers, "email", inList, 1), "x.csv", "id,"+inExcept+",Seller\nch_1,B@x.de,a@x.de\nch_2,,c@x.de\n")
 		}
 	}
+	wantKept(t, file, "a", "p.csv", "email,contact email\na@x.de,ann@y.de\nb@x.de,bob@y.de\n", "x.csv", "contact email,date\nbob@y.de,today\n")
 	wantKept(t, file, "a", "p.csv", "Email Address,email\nb@x.de,a@x.de\n", "x.csv", "email\n")
 	if _, err := load(t, file, "p.csv", "Email Address,Customer Email\na@x.de,b@x.de\n", "x.csv", "email\n"); err == nil || !strings.Contains(err.Error(), `no column "email"`) {
 		t.Errorf("one of two columns was guessed: %v", err)

@@ -82,11 +82,19 @@ func (r *exceptReader) read(path string) error {
 		}
 		return nil
 	}
+	if r.readTable(text, false) == nil { // a column with the very name comes before one with another usual name
+		return nil
+	}
+	return r.readTable(text, true)
+}
+
+// readTable reads the first column that the table has of the id and the list's addresses.
+func (r *exceptReader) readTable(text string, mayBeRenamed bool) error {
 	var first error
 	for _, column := range append([]string{r.each.ID}, r.addressColumns...) {
 		for _, encoding := range slices.Compact([]string{"", r.each.options.Encoding}) { // it may have been saved like the list
-			r.begin(path, column)
-			found, err := r.readColumn(column, encoding)
+			r.begin(r.path, column)
+			found, err := r.readColumn(column, encoding, mayBeRenamed)
 			if err == nil {
 				r.readAboveHeader(text, cmp.Or(found, column))
 				return nil
@@ -147,12 +155,15 @@ func trimCell(text string) string {
 
 // readColumn reads the file as a table. Hidden rows count: whoever has left stays out. found is what the file
 // calls the column, if it has another name for it.
-func (r *exceptReader) readColumn(column, encoding string) (found string, err error) {
+func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (found string, err error) {
 	for row, err := range readTable(r.path, table.Options{Columns: []string{column}, Encoding: encoding, StrictWidth: true, Ragged: true}) {
 		if err != nil {
 			return "", err
 		}
 		found = row.found
+		if found != "" && !mayBeRenamed {
+			return "", fmt.Errorf("%s has no column %q", r.path, column)
+		}
 		for _, other := range row.All() {
 			for _, address := range addressesIn(other) {
 				r.mentioned[digestOf(Identity(address))] = row.Number

@@ -337,7 +337,7 @@ func (l *listReader) judge(from tableRow, row *Row, identity digest, excepted st
 	if why := l.whyMarked(from, *row); why != "" {
 		return Marked, why
 	}
-	if l.Kind == "smtp" && len(l.file.Dead) > 0 && l.file.Dead[Identity(row.ID)] {
+	if l.Kind == "smtp" && len(l.file.Dead) > 0 && l.file.Dead[Identity(row.ID)] && l.isLetterToItsID() {
 		return Dead, "the mail server has refused an earlier mail of the run to this address"
 	}
 	for _, ref := range l.cells {
