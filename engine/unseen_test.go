@@ -164,6 +164,9 @@ var unseenScenes = map[string]func(s *unseenScene){
 		_, err = lone.Retry(s.t.Context(), heddle.RetryOptions{})
 		s.ok(err)
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, s.name)
+		_, err = night.Retry(s.t.Context(), heddle.RetryOptions{})
+		s.ok(err)
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS, s.name)
 	},
 	"hold": func(s *unseenScene) {
 		s.serve(1, nil)

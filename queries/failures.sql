@@ -70,6 +70,12 @@ SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz 
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' OFFSET 0) a
  GROUP BY 1, 2;
 
+-- name: GivenUpRuns :many
+-- Those of some runs in which somebody has given up, and no job has failed since.
+SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
+ WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at OFFSET 0);
+
 -- name: OpenWorkflowsAmong :many
 SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> 2;
 

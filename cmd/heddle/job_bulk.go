@@ -356,10 +356,18 @@ func (c *change) operate(ctx context.Context, selections []*heddlev1.Selection) 
 		if err != nil {
 			return err
 		}
-		res, err := c.e.Operations.Start(ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
+		req := &heddlev1.OperationServiceStartRequest{
 			Id: id.String(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
 			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON,
-		}))
+		}
+		res, err := c.e.Operations.Start(ctx, connect.NewRequest(req))
+		if selections[i].GetTaggedWorkflows() && connect.CodeOf(err) == connect.CodeFailedPrecondition { // an engine may be too old for them
+			selections[i].TaggedWorkflows = false
+			res, err = c.e.Operations.Start(ctx, connect.NewRequest(req))
+			if err == nil {
+				c.sayTaggedWorkflowsStay(selections[i])
+			}
+		}
 		if err != nil {
 			return err
 		}

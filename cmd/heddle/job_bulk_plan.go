@@ -115,8 +115,7 @@ func (c *change) countSelections(ctx context.Context, pl *plan) (*heddlev1.Opera
 		}
 		if sel.GetTaggedWorkflows() && lacksTaggedWorkflows(err) {
 			sel.TaggedWorkflows = false
-			c.p.say("the engine is older than this program, so workflows that have the tag stay; to see them: " +
-				c.p.command("list", "--by", "workflow", "tag:"+sel.GetFilter().GetTag()))
+			c.sayTaggedWorkflowsStay(sel)
 			res, err = c.e.Operations.Count(ctx, connect.NewRequest(req))
 		}
 		if err != nil {

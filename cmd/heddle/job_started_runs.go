@@ -25,6 +25,11 @@ func lacksTaggedWorkflows(err error) bool {
 	return dial.UnknownField(err) == "taggedWorkflows" || err != nil && strings.Contains(err.Error(), "selection has a field that this engine does not know")
 }
 
+func (c *change) sayTaggedWorkflowsStay(sel *heddlev1.Selection) {
+	c.p.say("an engine is older than this program, so workflows that have the tag stay; to see them: " +
+		c.p.command("list", "--by", "workflow", "tag:"+sel.GetFilter().GetTag()))
+}
+
 // addStartedRuns adds the started runs of one count or plan to a sum.
 func addStartedRuns(sum *heddlev1.OperationServiceCountResponse, started *heddlev1.StartedRuns) {
 	if started == nil {

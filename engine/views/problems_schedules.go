@@ -96,12 +96,12 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 			failed = append(failed, r.ID)
 		}
 	}
-	givenUp, err := v.readDB.GivenUpNodes(ctx, failed)
+	givenUp, err := v.readDB.GivenUpRuns(ctx, failed)
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, node := range givenUp { // somebody has seen the failure, so it counts as little as a cancel
-		states[node.WorkflowID] = heddlev1.State_STATE_CANCELLED
+	for _, run := range givenUp { // somebody has seen the failure, so it counts as little as a cancel
+		states[run] = heddlev1.State_STATE_CANCELLED
 	}
 	for _, s := range all {
 		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {

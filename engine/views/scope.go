@@ -116,9 +116,6 @@ func (f *jobFilter) narrowToScope(ctx context.Context, v *Views) error {
 
 func isWaitRoute(route int32) bool { return route < 0 }
 
-// maxRunsOfWaits bounds the runs that withoutForeignWaits compares with a scope, since each costs a read.
-const maxRunsOfWaits = 1000
-
 // withoutForeignWaits leaves out the waits that are not in the caller's scope. A wait is in no queue, so it is in a scope if its whole run is.
 // placeOf returns the run and the route of a row.
 func withoutForeignWaits[R any](ctx context.Context, v *Views, rows []R, placeOf func(*R) (uid.Workflow, int32)) ([]R, error) {
@@ -127,7 +124,7 @@ func withoutForeignWaits[R any](ctx context.Context, v *Views, rows []R, placeOf
 	}
 	runs := runSet{}
 	for i := range rows {
-		if run, route := placeOf(&rows[i]); isWaitRoute(route) && len(runs) < maxRunsOfWaits {
+		if run, route := placeOf(&rows[i]); isWaitRoute(route) {
 			runs[run] = true
 		}
 	}

@@ -191,6 +191,33 @@ func (q *Queries) GivenUpNodes(ctx context.Context, ids []uid.Workflow) ([]Given
 	return items, nil
 }
 
+const givenUpRuns = `-- name: GivenUpRuns :many
+SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
+ WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at OFFSET 0)
+`
+
+// Those of some runs in which somebody has given up, and no job has failed since.
+func (q *Queries) GivenUpRuns(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, givenUpRuns, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var r_id uid.Workflow
+		if err := rows.Scan(&r_id); err != nil {
+			return nil, err
+		}
+		items = append(items, r_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lastFailures = `-- name: LastFailures :many
 
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
