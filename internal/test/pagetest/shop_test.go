@@ -27,8 +27,8 @@ var (
 // shop is a site with a worker for those flows.
 type shop struct {
 	*site
-	// mended is set once the providers and the code work again.
-	mended atomic.Bool
+	// mended is set once the providers work again, and deployed once the code of returns does.
+	mended, deployed atomic.Bool
 
 	mu sync.Mutex
 	// done counts the jobs that have succeeded, by kind and order.
@@ -41,7 +41,7 @@ func newShop(t *testing.T) *shop {
 	w := heddle.NewWorker(s.client, heddle.WorkerConfig{Logger: slog.New(slog.DiscardHandler)})
 	s.handleOrders(w)
 	shopReturn.Do(w, func(*heddle.Flow, string) error {
-		if !s.mended.Load() {
+		if !s.deployed.Load() {
 			panic("no such reason")
 		}
 		return nil

@@ -191,6 +191,7 @@ func TestLookingAfterManyFlows(t *testing.T) {
 		p.act(action)
 		p.sees(question)
 		p.looked("support-all-" + kind)
+		s.deployed.Store(kind == "return") // Any earlier, the stuck flows might try again by themselves.
 		p.agree(question)
 		p.sees("0 flows")
 		for _, run := range runs {

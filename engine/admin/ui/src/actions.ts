@@ -394,6 +394,7 @@ function giveUp(t: Target): Action {
     text: `It stays failed, and is no longer a problem on the overview.${t.held ? " Everything that waits for a decision about it is skipped." : ""}`,
     action: naming.label,
     danger: t.held ?? false,
+    ...(t.held ? { plan: (_: Options, signal?: AbortSignal) => planOf({ giveUp: address(t) }, signal) } : {}),
     note: true,
   }, async (a) => {
     await call("WorkflowService/GiveUp", { ...address(t), ...noteIn(a) });

@@ -24,7 +24,7 @@ export function Header({ subject, of, actions }: { subject: Subject; of: FlowOf;
       <div class="wf-title">
         {of.crumbs ?? (
           <nav aria-label="Breadcrumbs">
-            <ol class="crumbs"><li><a href={href("/workflows")}>Workflows</a></li><li><a href={href("/flows", { kind })}>{kind}</a></li></ol>
+            <ol class="crumbs"><li><a href={href("/workflows")}>Runs</a></li><li><a href={href("/flows", { kind })}>{kind}</a></li></ol>
           </nav>
         )}
         <div class="row flow-title">
