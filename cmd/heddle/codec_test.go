@@ -72,7 +72,8 @@ func TestCodecKeysEncryptAWorkflowFile(t *testing.T) {
 		o.want(o.heddle("", args...), exitRefused, "encrypted with a key that this command lacks")
 	}
 	o.wantMails()
-	o.want(o.heddle("yes\n", "run", file, "--add-rows", "--codec-keys", keys), exitDone)
+	o.want(withKeys("run", file, "--add-rows"), exitRefused, "mails: added 1 row", "remind/mails: people.csv has 1 new row")
+	o.want(o.heddle("yes\n", "run", file, "--codec-keys", keys), exitDone)
 	o.wantMails("bob")
 
 	jobs := strings.Fields(o.heddle("", "list", "-q").out)

@@ -88,7 +88,8 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("yes\n", "run", file), exitDone, "remind/mails: 3 rows read = 2 left out + 1 succeeded")
 		o.wantMails("ann", "ann", "cy", "team")
 		o.write("people.csv", people("ann", "bob", "cy", "new", "other"))
-		o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitDone, "mails: 5 rows read = 2 left out + 3 succeeded")
+		o.want(o.heddle("", "run", file, "--add-rows"), exitRefused, "mails: added 2 rows", "remind/mails: people.csv has 2 new rows")
+		o.want(o.heddle("yes\n", "run", file), exitDone, "mails: 5 rows read = 2 left out + 3 succeeded")
 		o.wantMails("other")
 	})
 
