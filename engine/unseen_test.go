@@ -236,12 +236,12 @@ var unseenScenes = map[string]func(s *unseenScene){
 			return s.submit(w)
 		}
 		waitFor("hen", "limited egg", 0)
-		limited := waitFor("limited egg", "hen", time.Hour)
+		waitFor("limited egg", "hen", time.Hour)
 		waitFor("left", "right", 0)
 		waitFor("onlooker", "left", 0)
 		right := waitFor("right", "left", 0)
-		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE, right.ID())
-		s.showsNothing(limited.ID())
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE, "right waits for")
+		s.showsNothing("limited egg")
 		if n := len(s.problems("waiting for each other")); n != 1 {
 			s.t.Errorf("%d problems for one circle", n)
 		}

@@ -24,7 +24,7 @@ var plainReasons = []string{"ended", "running", "dispatching", "ahead", "no free
 
 func isNews(r *heddlev1.Reason) bool { return !slices.Contains(plainReasons, r.GetCode()) }
 
-var digits = regexp.MustCompile(`\d[\dhms.]*`)
+var digits = regexp.MustCompile(`\d[\dhms.]*( (second|minute|hour|day)s?)?`)
 
 // notices says, once each, what the work waits for: a decision, a repair, or whatever makes it stand
 // still. A call that fails gives no notice; the next look deals with the cause.

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -216,7 +217,10 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 	keyIsHeld := row.Holds()
 	isPlainGraph := row.Graph() && row.GraphFlags()&tables.FlagFlow == 0
 	exists := row.Open() || row.Ended() || row.Graph()
+	_, namesSender := target.ParseID(flow.SenderOfTell(post.ID))
 	switch {
+	case namesSender && !post.IsFromFlow:
+		return tables.Invalid("id is %q, which would pass for the message of a flow; choose another", post.ID)
 	case post.Start != nil && !post.IsFromFlow && builtin.IsLockKind(flowToStart(post).Kind):
 		return errPostToLock
 	case post.Start != nil && !keyIsHeld:

@@ -122,6 +122,9 @@ func (fs *failures) dropWaitsForListed(ctx context.Context, q *db.Queries) error
 		if f.route == model.RouteEnded && len(failedWaits) < maxFailedWaitsRead {
 			failedWaits = append(failedWaits, f.job)
 		}
+		if f.isUndone { // It leaves the overview by itself, and would take its waits along.
+			continue
+		}
 		if first, has := firstFailureIn[f.job.Workflow]; !has || f.last.Before(first) {
 			firstFailureIn[f.job.Workflow] = f.last
 		}

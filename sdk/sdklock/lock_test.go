@@ -216,9 +216,16 @@ func TestAHolderThatAsksAgainNeedsNoRoomInTheLine(t *testing.T) {
 	})
 	a := h.enter("a")
 	const size = 64 << 10
+	crowd := heddle.NewFlowKind[heddle.None, heddle.None]("crowd")
+	crowd.Do(h.Engine, func(f *heddle.Flow, _ heddle.None) error {
+		_, err := heddle.NewSignal[string]("requested").Tell(f, keeperKey, strings.Repeat("x", size-len(`""`))).Get()
+		return err
+	})
 	for range flow.MaxUnreadBytes / size {
-		if err := sdktest.Post(h.Find(keeperKey), heddle.NewSignal[string]("requested"), strings.Repeat("x", size-len(`""`))); err != nil {
-			t.Fatal(err)
+		run := h.Submit(crowd.Job(heddle.None{}))
+		h.Drain()
+		if outcome := run.Outcome(""); outcome != heddle.Succeeded {
+			t.Fatalf("a flow that fills the line has ended as %v", outcome)
 		}
 	}
 	h.tell(a, "fail")

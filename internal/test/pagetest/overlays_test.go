@@ -29,12 +29,13 @@ func TestWhatOpens(t *testing.T) {
 		name, path string
 		narrow     bool
 		open       string // what is pressed: the focus comes back to it
+		then       string // what is chosen in the menu that this opens, if any
 		inside     string // what opens
 		stays      bool   // Tab does not leave it
 	}{
 		{name: "question", path: graph, open: `.wf-do button`, inside: `dialog[open]`, stays: true},
-		{name: "question-with-note", path: "/jobs/" + failed.ID() + "/6", open: `.heading .aside button:nth-of-type(3)`, inside: `dialog[open]`, stays: true},
-		{name: "question-of-danger", path: graph, open: `.wf-do button.danger`, inside: `dialog[open]`, stays: true},
+		{name: "question-with-note", path: "/jobs/" + failed.ID() + "/6", open: `.notice.error button.primary`, inside: `dialog[open]`, stays: true},
+		{name: "question-of-danger", path: graph, open: `.wf-do button[popovertarget]`, then: `.wf-do .more-actions button.danger`, inside: `dialog[open]`, stays: true},
 		{name: "keys", path: "/jobs", open: `[aria-label="Show keyboard shortcuts"]`, inside: `dialog[open]`, stays: true},
 		{name: "drawer", path: "/jobs", narrow: true, open: `.menu-button`, inside: `.rail.open`, stays: true},
 		{name: "bulk", path: "/jobs?state=failed", open: `tbody input[type=checkbox]`, inside: `[aria-label="Selected jobs"]`},
@@ -51,6 +52,11 @@ func TestWhatOpens(t *testing.T) {
 				p.settled()
 				ask[bool](p, fmt.Sprintf(`document.querySelector(%q).focus(), true`, o.open))
 				p.types(" ")
+				if o.then != "" {
+					p.until(`document.querySelector(".more-actions:popover-open") !== null`)
+					ask[bool](p, fmt.Sprintf(`document.querySelector(%q).focus(), true`, o.then))
+					p.types(" ")
+				}
 				p.until(fmt.Sprintf(`document.querySelector(%q) !== null`, o.inside))
 				inside := fmt.Sprintf(`document.querySelector(%q)?.contains(document.activeElement)`, o.inside)
 				if o.name != "bulk" { // which stands beside the list and takes no focus

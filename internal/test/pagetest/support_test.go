@@ -123,7 +123,7 @@ func TestAChainIsOneFlow(t *testing.T) {
 	p.sees("a month")
 	p.opens("subscription-ben")
 	p.sees("waiting", "in 29 d")
-	p.click("Runs")
+	p.press(`a[href*="view=runs"]`)
 	p.until(`document.querySelectorAll("main tbody tr").length === 4`)
 	p.looked("support-runs")
 

@@ -88,14 +88,14 @@ func TestServicesWithTheirOwnKeysShareTheWorkOfLocks(t *testing.T) {
 	order := heddle.NewFlowKind[string, string]("lock.order")
 	own, other := heddle.NewWorker(shop, heddle.WorkerConfig{}), heddle.NewWorker(crm, heddle.WorkerConfig{})
 	order.Handle(own, func(f *heddle.Flow, secret string) (string, error) {
-		for range 2 { // the second claim gets its place only if the keeper can read the release
-			place, err := sdklock.New("stock", 1).Acquire(f, "chairs")
-			if err != nil {
-				return "", err
-			}
-			place.Release()
+		stock := sdklock.New("stock", 1)
+		place, err := stock.Acquire(f, "chairs")
+		if err != nil {
+			return "", err
 		}
-		return secret, nil
+		place.Release()
+		_, err = stock.Acquire(f, "chairs") // It gets its place only if the keeper can read the release.
+		return secret, err
 	})
 	sdklock.Register(other)
 	ctx, stop := context.WithCancel(s.ctx)
@@ -105,7 +105,9 @@ func TestServicesWithTheirOwnKeysShareTheWorkOfLocks(t *testing.T) {
 	for _, w := range []*heddle.Worker{own, other} {
 		running.Go(func() { _ = w.Run(ctx) })
 	}
-	s.ends(must(shop.Submit(s.ctx, order.Job("secret"))), heddle.Succeeded)
+	for range 2 { // The first flow ends without a release, so the keeper gets its encrypted result.
+		s.ends(must(shop.Submit(s.ctx, order.Job("secret"))), heddle.Succeeded)
+	}
 	if n := s.count(`SELECT count(*) FROM finished_jobs WHERE position('secret'::bytea IN args || result) > 0`); n != 0 {
 		t.Errorf("%d jobs have the flow's own values in clear", n)
 	}

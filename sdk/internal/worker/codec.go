@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -121,7 +122,7 @@ func (c *jobCodec) measure(value []byte) int {
 
 // decodeState returns a plain copy of a flow's state, and remembers the stored forms for encodeRound.
 func (c *jobCodec) decodeState(ctx context.Context, stored *heddlev1.FlowState) (*heddlev1.FlowState, error) {
-	plain, err := payload.TransformCopy(ctx, stored, c.job.decode)
+	plain, err := payload.TransformCopy(ctx, stored, c.job.decoderOfState(stored))
 	if err != nil {
 		return nil, err
 	}
@@ -135,6 +136,24 @@ func (c *jobCodec) decodeState(ctx context.Context, stored *heddlev1.FlowState) 
 	}
 	c.publishedSum = stored.GetPublishedSum()
 	return plain, nil
+}
+
+// decoderOfState returns the function that decodes the payloads of a flow's state. The keeper of a lock awaits flows of any
+// service, and does not read their results. So those that this worker cannot decode stay as they are.
+func (j *job) decoderOfState(state *heddlev1.FlowState) func(context.Context, []byte) ([]byte, error) {
+	if j.Lease.GetKind() != builtin.KeeperKind {
+		return j.decode
+	}
+	return func(ctx context.Context, stored []byte) ([]byte, error) {
+		isAwaitedResult := func(call *heddlev1.Call) bool {
+			return call.GetType() == heddlev1.CallType_CALL_TYPE_AWAIT && bytes.Equal(call.GetResult(), stored)
+		}
+		value, err := j.decode(ctx, stored)
+		if err != nil && slices.ContainsFunc(state.GetCalls(), isAwaitedResult) {
+			return stored, nil
+		}
+		return value, err
+	}
 }
 
 // encodeRound returns an encoded copy of what a round stores.

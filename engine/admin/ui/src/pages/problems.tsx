@@ -7,7 +7,7 @@ import { confirm } from "../components/dialog.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, kindLabel, number, plural } from "../format.ts";
-import type { JobFilter, Overview, Problem } from "../gen/api.ts";
+import type { Job, JobFilter, Overview, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { startBulk, verb, type Bulk } from "../operations.ts";
@@ -122,11 +122,16 @@ const MOST_GIVEN_UP = 500;
 /** Asks about giving up the failures that a filter finds. */
 async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
   await perform(async () => {
-    const { jobs: found = [] } = await call("JobService/List", { filter, pageSize: MOST_GIVEN_UP });
-    const jobs = found.filter((j) => !j.handled);
+    const jobs: Job[] = [];
+    let pageToken = "";
+    do {
+      const page = await call("JobService/List", { filter, pageSize: MOST_GIVEN_UP - jobs.length, pageToken });
+      jobs.push(...(page.jobs ?? []).filter((j) => !j.handled));
+      pageToken = page.nextPageToken ?? "";
+    } while (pageToken && jobs.length < MOST_GIVEN_UP);
     const answer = await confirm({
       title: `Take ${plural(jobs.length, noun)} off the overview?`,
-      text: "They stay failed, and nothing runs again. If one is on hold, what needs its success is skipped. Open marks stay a problem.",
+      text: "They stay failed. If one is on hold, what needs its success is skipped for good, and what follows its failure starts. Open marks stay a problem.",
       action: "Take off the overview",
       note: true,
     });
