@@ -107,14 +107,14 @@ func (l *leaving) confirmReceipts(ctx context.Context, targets []node) error {
 }
 
 // findReceipts notes the entries of a run that would send the people a receipt. It reads the rows only if a list has
-// receipts, since mails go on meanwhile.
+// receipts or the run is the short one of a series, since mails go on meanwhile.
 func (s *runSearch) findReceipts(ctx context.Context) error {
 	for _, reader := range s.run.Readers {
 		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED && s.readsReceipts(reader) {
 			s.noteReceipts(reader.Batch.GetPath())
 		}
 	}
-	if !slices.ContainsFunc(s.run.Lists, (*account.List).SendsReceipts) {
+	if !s.run.IsOfSeries() && !slices.ContainsFunc(s.run.Lists, (*account.List).SendsReceipts) {
 		return nil
 	}
 	return s.run.Each(ctx, false, func(line account.Line) error { return s.take(ctx, line) })
@@ -128,14 +128,28 @@ func (s *runSearch) noteReceipts(entry string) {
 
 // readsReceipts reports whether the file of a job that has not read it yet has receipts, as far as this machine can tell.
 func (s *runSearch) readsReceipts(reader account.Reader) bool {
-	file, err := workfile.ReadForJob(runArgsOf(reader.Job), nil, s.now)
-	return err == nil && slices.ContainsFunc(file.Entries, (*workfile.Entry).SendsReceipts)
+	args := runArgsOf(reader.Job)
+	file, err := workfile.ReadForJob(args, nil, s.now)
+	return err == nil && slices.ContainsFunc(file.Entries, func(e *workfile.Entry) bool {
+		return e.SendsReceipts() && (args.Entry == "" || args.Entry == e.Name)
+	})
 }
 
-// isReceipt reports whether a mail has yet to be sent, and belongs to a row that is an order or the like.
-func (s *runSearch) isReceipt(line account.Line) bool {
-	if line.List == nil || line.Job == nil || line.Job.GetLeftOut() || line.Job.GetState() == heddlev1.State_STATE_SUCCEEDED {
-		return false
+// noteIfReceipt notes the entry of a mail that has yet to be sent, and belongs to a row that is an order or the like.
+func (s *runSearch) noteIfReceipt(ctx context.Context, line account.Line) error {
+	isUnsent := line.Job != nil && !line.Job.GetLeftOut() && line.Job.GetState() != heddlev1.State_STATE_SUCCEEDED
+	if !s.forReceipts || !isUnsent || s.typed[workfile.Identity(line.Row.ID)] != "" {
+		return nil
 	}
-	return s.typed[workfile.Identity(line.Row.ID)] == "" && line.List.SendsReceipts()
+	if line.List != nil && line.List.SendsReceipts() {
+		s.noteReceipts(line.List.Name())
+	}
+	if !line.IsRowOfSeries() {
+		return nil
+	}
+	job, err := s.run.Job(ctx, line.Job.GetNode())
+	if err == nil && workfile.IsReceiptOfSeries(job) {
+		s.noteReceipts(s.batches[job.GetBatch()].GetPath())
+	}
+	return err
 }

@@ -150,7 +150,8 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 		s.found.Adding = append(s.found.Adding, s.run.PathOf(line.Job))
 	}
 	isNamedList := line.List != nil && line.List.Name() == s.onlyPath // Added rows lie beside the batch of their entry.
-	if !isNamedList && !s.covers(line.Job) || line.List == nil && line.Job.GetKind() != "smtp" {
+	isRow := line.List != nil || line.IsRowOfSeries()
+	if !isNamedList && !s.covers(line.Job) || !isRow && line.Job.GetKind() != "smtp" {
 		return nil
 	}
 	audience, err := s.audienceOf(ctx, line)
@@ -159,7 +160,7 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 	}
 	maySend := line.Job != nil && line.Status != account.Succeeded && !line.Job.GetLeftOut()
 	people := audience.Own
-	if line.Row.ID != "" && line.List != nil {
+	if line.Row.ID != "" && isRow {
 		people = append([]string{workfile.Identity(line.Row.ID)}, people...)
 	}
 	untyped := slices.DeleteFunc(slices.Clone(audience.Own), func(address string) bool { return s.typed[address] != "" })
@@ -175,12 +176,9 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 	}
 	s.add(line, s.typed[people[0]], len(audience.Own) > 1)
 	if s.isPreview {
-		if s.isReceipt(line) {
-			s.noteReceipts(line.List.Name())
-		}
-		return nil
+		return s.noteIfReceipt(ctx, line)
 	}
-	hasOtherLists := len(s.run.Readers) > 0 || len(s.run.Lists) > 1
+	hasOtherLists := !s.run.IsOfSeries() && len(s.run.Readers) > 0 || len(s.run.Lists) > 1
 	if len(untyped) > 0 && len(untyped) == len(audience.Own) && hasOtherLists && s.only == 0 {
 		s.tell("warning: %s is an id, so lists with other ids may still mail %s; to prevent that: %s",
 			s.typed[people[0]], untyped[0], s.command("leave-out", s.short(s.run.ID), output.ShellWord(untyped[0])))
@@ -190,6 +188,9 @@ func (s *runSearch) take(ctx context.Context, line account.Line) error {
 
 // audienceOf returns whom a mail goes to. A job of another kind has no audience.
 func (s *runSearch) audienceOf(ctx context.Context, line account.Line) (workfile.Audience, error) {
+	if line.List == nil && line.Job.GetKind() != "smtp" {
+		return workfile.Audience{}, nil
+	}
 	var mailing *workfile.Mailing
 	if list := line.List; list != nil {
 		if list.List.Kind != "smtp" {

@@ -67,6 +67,7 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		o.want(o.heddle("", "trigger", id+"/wait"), exitDone)
 		o.want(o.heddle("", "run", file), exitDone, "remind/mails: 3 rows read = 2 left out + 1 succeeded + 0 failed", "1 refused before")
 		o.wantMails("ann")
+		o.want(o.heddle("", "run", file, "--add-rows"), exitDone, "there is no row to add")
 
 		o.write("account.csv", o.heddle("", "export", id).out)
 		next := o.write("next.yaml", "once: next\n"+letter("Next", "{file: account.csv, id: email, where: {heddle_status: succeeded, heddle_list: mails}}"))

@@ -150,6 +150,35 @@ func TestASeries(t *testing.T) {
 		o.wantTable(o.table("once", "email", "heddle_list", "heddle_status")[2:], "bob@example.com|first|succeeded", "bob@example.com|second|left out",
 			"cy@example.com|first|succeeded", "cy@example.com|second|succeeded", "dan@example.com|first|succeeded", "dan@example.com|second|left out")
 		o.want(o.heddle("", "export", "once"), exitDone, "second: 4 rows read = 2 left out + 2 succeeded")
+
+		o.write("account.csv", o.heddle("", "export", "once").out)
+		next := o.write("next.yaml", "once: next\n"+letter("Next", "{file: account.csv, id: email, where: {heddle_status: left out}, empty: ok}"))
+		o.want(o.heddle("", "run", next, "--check"), exitDone, "2 by heddle_status")
+	})
+
+	t.Run("leave-out finds the jobs that are due, and asks before it stops an invoice", func(t *testing.T) {
+		o.t = t
+		o.write("due.csv", "order,email\n01001,gone7@example.com\n1002,gone8@example.com\n")
+		file := o.write("due.yaml", `{name: due, each: {file: due.csv, id: order}, jobs: {
+			invoice: {kind: smtp, args: {to: '${row.email}', text: Hello}},
+			offer: {kind: smtp, queue: nobody, args: {to: '${row.email}', text: Hello, headers: {List-Unsubscribe: '<https://example.com>'}}},
+			book: {kind: book, queue: nobody},
+			alarm: {after: {book: failed}, kind: smtp, args: {to: team@example.com, text: Hello}}}}`)
+		o.want(o.heddle("yes\nnew\n", "run", file), exitDone)
+		await.Until(t, "the jobs that no worker takes", func() bool {
+			_, open, _ := o.openJobs()
+			return len(open) == 4 && !slices.ContainsFunc(open, func(job *heddlev1.Job) bool { return job.GetQueue() != "nobody" })
+		})
+		asked := o.heddle("no\n", "leave-out", "--all", "gone8@example.com")
+		o.want(asked, exitRefused, "looks like invoices", "/invoice\n", "Stop those too?")
+		byID := o.heddle("", "leave-out", "due", "1001")
+		o.want(byID, exitDone, "left out: invoice/01001", "left out: offer/01001", "left out: book/01001")
+		if all := asked.err + byID.out + byID.err; strings.Contains(all, "/offer") || strings.Contains(byID.out+byID.err, "warning") || strings.Contains(all, "alarm") {
+			t.Error(all)
+		}
+		o.wantTable(o.table("due", "order", "heddle_status"), "01001|left out", "01001|left out", "01001|left out", "1002|failed", "1002|open", "1002|open")
+		o.want(o.heddle("", "cancel", "tag:series/due", "--yes"), exitDone)
+		o.settle()
 	})
 
 	t.Run("an answer counts for the rows that it was asked about", func(t *testing.T) {
@@ -236,6 +265,7 @@ func TestASeries(t *testing.T) {
 		o.write("bad-left.csv", "email\n")
 		o.nextDay()
 		o.wantIn(o.wantMails("cy", "team"), "team", "Stopped for ann@example.com")
+		o.want(o.heddle("", "watch", series.Key("bad", workfile.RowHash("bad", "ann@example.com"))), exitFailed) // Retention keeps it as failed, despite its alarm.
 		o.write("bad.csv", "email,tea\nann@example.com,Sencha\n")
 		o.want(o.heddle("", "retry", series.Key("bad", workfile.RowHash("bad", "ann@example.com"))), exitDone)
 		o.settle()

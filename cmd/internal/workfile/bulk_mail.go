@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // This file warns of letters that would embarrass their sender, or that large providers would refuse.
@@ -53,6 +55,14 @@ func (e *Entry) isLetterToItsID() bool {
 // SendsReceipts is Entry.SendsReceipts for a list of a run, and for rows whose id is not their address.
 func (r Record) SendsReceipts() bool {
 	return r.List.Kind == "smtp" && r.List.ID != "" && len(r.List.Except) == 0 && letterOf(r.List.Kind, r.Args).Header("List-Unsubscribe") == ""
+}
+
+// IsReceiptOfSeries is Entry.SendsReceipts for the job of a series' row whose id is not its address. The job does not
+// say whether its series has an except.
+func IsReceiptOfSeries(job *heddlev1.Job) bool {
+	var call struct{ Template placeholder.Template }
+	_ = json.Unmarshal(job.GetArgs(), &call) // Arguments that cannot be read offer no way to unsubscribe either.
+	return job.GetKind() == "smtp" && letterOf(job.GetKind(), call.Template.Args).Header("List-Unsubscribe") == ""
 }
 
 const oneClick = "List-Unsubscribe=One-Click"

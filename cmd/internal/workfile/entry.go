@@ -83,8 +83,11 @@ type Each struct {
 	count   int32 // the tolerance
 	percent float64
 	at      *yaml.Node
-	// onlyRow is read in place of the file, unless it is nil.
-	onlyRow *Row
+	// onlyRow is read in place of the file, unless it is nil. With afterFile, it is read as the file's last row.
+	onlyRow   *Row
+	afterFile bool
+	// hasStarted is set if the list is read for a row of a series that already has its run.
+	hasStarted bool
 }
 
 var (

@@ -61,6 +61,8 @@ type exceptFile struct {
 	forms     idForm                  // of ids
 	// mentioned has the lines of the addresses in the other columns of a table. They leave out nobody.
 	mentioned map[digest]int
+	// isOfSeries is set for the except of a series. Its list may lack rows, and its ids 42 and 042 are one.
+	isOfSeries bool
 
 	listHasRows    bool
 	comparedForms  idForm // of the cells that were compared
@@ -91,7 +93,7 @@ func (f *exceptFile) match(row tableRow, id string, recipients []string) (why st
 	f.listHasRows = true
 	hasAddresses := f.forms&addressForm != 0
 	if f.column != "" && !hasAddresses {
-		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil
+		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil || f.isOfSeries && f.loose[digestOf(cmp.Or(plainNumber(id), id))] != nil
 	} else if id != "" && (f.column == "" || IsAddress(id)) && f.find(id) {
 		why = "the id " + listedInExcept
 	}
@@ -117,10 +119,12 @@ func (f *exceptFile) match(row tableRow, id string, recipients []string) (why st
 // revise reports whether the whole list has shown that the file was compared wrongly. It then prepares the file for
 // another reading of the list.
 func (f *exceptFile) revise() bool {
+	hasIDsOfSeries := f.isOfSeries && f.column == ""
+	mayBeOfAbsentRows := f.isOfSeries && slices.ContainsFunc(f.ids, f.fits)
 	switch {
-	case slices.ContainsFunc(f.ids, func(x *exception) bool { return x.foundExactly && x.foundLoosely }):
+	case !hasIDsOfSeries && slices.ContainsFunc(f.ids, func(x *exception) bool { return x.foundExactly && x.foundLoosely }):
 		f.loose = nil // the list has both 42 and 042, so they are two ids
-	case f.column != "" && f.idIsListed && !slices.ContainsFunc(f.ids, (*exception).found):
+	case f.column != "" && f.idIsListed && !mayBeOfAbsentRows && !slices.ContainsFunc(f.ids, (*exception).found):
 		f.column = "" // the header only happens to be the name of another column
 	default:
 		return false
@@ -130,6 +134,18 @@ func (f *exceptFile) revise() bool {
 		x.foundExactly, x.foundLoosely = false, false
 	}
 	return true
+}
+
+// needsWholeList reports whether the file, which was compared with a single row, might treat that row otherwise among
+// all rows of its list.
+func (f *exceptFile) needsWholeList(recipients []string) bool {
+	switch {
+	case f.forms&addressForm != 0: // The first row says which other columns hold addresses.
+		return f.column != "" && columnAt(recipients, f.column) < 0
+	case !f.hasHeader: // Its first line may name a column that the list has gained.
+		return len(f.ids) > 1 && f.ids[0].form == wordForm
+	}
+	return f.idIsListed || f.column != "" && slices.ContainsFunc(f.ids, func(x *exception) bool { return x.foundLoosely })
 }
 
 var (
@@ -234,6 +250,7 @@ func (f *exceptFile) wayOut(x *exception, id string) string {
 type exceptions struct {
 	each       *Each
 	recipients []string
+	isOfSeries bool
 	// files is nil until the first row has shown the columns of the list.
 	files []*exceptFile
 }
@@ -297,6 +314,11 @@ func (all *exceptions) revise() bool {
 		revised = f.revise() || revised
 	}
 	return revised
+}
+
+// needWholeList reports whether the single row that was read is too little to judge it by.
+func (all *exceptions) needWholeList() bool {
+	return slices.ContainsFunc(all.files, func(f *exceptFile) bool { return f.needsWholeList(all.recipients) })
 }
 
 // report adds to the rows what each file has matched. It returns an error for a file that can match nothing.

@@ -36,6 +36,7 @@ func (all *exceptions) read(first tableRow) error {
 		if err := r.read(path); err != nil {
 			return fmt.Errorf("except: %w", err)
 		}
+		r.isOfSeries = all.isOfSeries
 		all.files = append(all.files, r.exceptFile)
 	}
 	return nil

@@ -17,6 +17,8 @@ const (
 	LeftOutLater = "left out later"
 	// listedInExcept ends the error of a row that except has left out.
 	listedInExcept = "is listed in except"
+	// ExceptedWhenDue is the error of a series' entry that except has left out for a row.
+	ExceptedWhenDue = "the row " + listedInExcept
 )
 
 // exportMarks has the ids that an export has left out for the sake of the person. The export of a chain has
@@ -56,7 +58,7 @@ func (l *listReader) readMarks(first tableRow) error {
 func (l *listReader) whyMarked(from tableRow, row Row) string {
 	why := from.Get(errorColumn)
 	isForPerson := strings.HasPrefix(why, LeftOutLater) || strings.HasSuffix(why, listedInExcept)
-	isAskedFor := slices.ContainsFunc(l.Each.where, func(c condition) bool { return fold(c.column) == statusColumn && !c.not })
+	isAskedFor := l.Each.hasStarted || slices.ContainsFunc(l.Each.where, func(c condition) bool { return fold(c.column) == statusColumn && !c.not })
 	switch {
 	case isMarked(from) && isForPerson:
 		return why // An export of this run then says the same.

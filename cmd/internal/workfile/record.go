@@ -170,7 +170,8 @@ func (k *Known) Add(r Row) {
 	if k.jobs == nil {
 		k.jobs, k.leftOut = map[digest][4]byte{}, map[digest]bool{}
 	}
-	if content := r.content(); r.Why != "" {
+	// Only the job that reads a file learns of dead addresses, so such a row would pass for a corrected one.
+	if content := r.content(); r.Why != "" && r.Reason != Dead {
 		k.leftOut[content] = true
 	} else {
 		k.jobs[r.identity()] = [4]byte(content[:])

@@ -54,7 +54,7 @@ const (
 // ReadRows reads and checks the list of an entry. It leaves out bad rows: whether that is acceptable is up to the
 // caller. Rows that are known are passed over.
 func (e *Entry) ReadRows(ctx context.Context, known *Known) error {
-	except := &exceptions{each: e.Each, recipients: e.recipientColumns()}
+	except := &exceptions{each: e.Each, recipients: e.recipientColumns(), isOfSeries: e.isSeriesList()}
 	for again := true; again; again = except.revise() {
 		if err := e.readOnce(ctx, known, except); err != nil {
 			return err

@@ -29,7 +29,7 @@ func (r *reader) series(at map[string]*yaml.Node) {
 	if at["each"] == nil {
 		return
 	}
-	f := r.file
+	f, earlierUses := r.file, len(r.uses)
 	list := &Entry{Name: f.Name, file: f, at: at["each"], Each: r.each(at["each"]), rawArgs: []byte("{}")}
 	list.args, _ = placeholder.ParseArgs("", list.rawArgs) // an empty object has no mistake
 	f.Series, f.Under = &Series{list: list}, ""            // each row's run has the entries at its top
@@ -42,11 +42,23 @@ func (r *reader) series(at map[string]*yaml.Node) {
 	if list.Each.ID == "" {
 		r.fault(at["each"], "a series knows its rows by their id; name the column, such as each: {file: people.csv, id: email}")
 	}
+	r.checkListIsFixed(r.uses[earlierUses:])
 	if at["once"] != nil {
 		r.fault(at["once"], "a series starts each row once by itself; remove once")
 	}
 	if !skipsOverlaps(f.Schedule) {
 		r.fault(at["schedule"], "%s", overlapAdvice)
+	}
+}
+
+// checkListIsFixed refuses inputs that choose the list of a series. A row would pass for the one with its id in another list.
+func (r *reader) checkListIsFixed(uses []use) {
+	for _, u := range uses {
+		if u.ref.Source == placeholder.Input && (u.what == "file" || u.what == "sheet") {
+			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, since an id that two lists have would start only once; "+
+				"give each list a workflow file with a name of its own", u.ref, u.what)
+			r.mistakes = append(r.mistakes, u.place)
+		}
 	}
 }
 
@@ -197,7 +209,19 @@ func (c ListCheck) readSeries(ctx context.Context, f *File) error {
 	for _, warning := range f.letterWarnings() {
 		c.Tell("warning: " + warning)
 	}
+	if f.hasOnlyWhereToStopLetters() {
+		c.Tell(fmt.Sprintf("warning: %s: where only says which rows start, so a later change in the column %s stops no letter; "+
+			"for those who unsubscribe, add a file such as except: unsubscribed.csv to each", f.Name, list.Each.where[0].column))
+	}
 	return err
+}
+
+// hasOnlyWhereToStopLetters reports whether a series sends other mails than receipts, and has a where but no except.
+func (f *File) hasOnlyWhereToStopLetters() bool {
+	each := f.Series.list.Each
+	return len(each.where) > 0 && len(each.except) == 0 && slices.ContainsFunc(f.Entries, func(e *Entry) bool {
+		return e.isListOfMails() && !e.SendsReceipts() && len(e.recipientColumns()) > 0
+	})
 }
 
 func (c ListCheck) tellAll(lines []string) {

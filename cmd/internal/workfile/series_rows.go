@@ -123,6 +123,13 @@ func (each *Each) source(options table.Options) iter.Seq2[tableRow, error] {
 	copy(cells, each.onlyRow.Cells)
 	_ = csv.NewWriter(&text).WriteAll([][]string{each.onlyRow.Columns, cells}) // a buffer takes everything
 	return func(yield func(tableRow, error) bool) {
+		if each.afterFile {
+			for row, err := range readTable(each.File, options) {
+				if !yield(row, err) {
+					return
+				}
+			}
+		}
 		for row, err := range table.ReadFrom(&text, table.Options{Columns: options.Columns, Delimiter: ",", HeaderRow: 1}) {
 			if !yield(tableRow{Row: row}, err) {
 				return
@@ -138,15 +145,24 @@ var errNotListed = errors.New("the list no longer has the row")
 func (e *Entry) rowFor(ctx context.Context, each Each, stored Row) (row Row, err error) {
 	list := *e.file.Series.list
 	each.where, each.hidden = nil, "use" // they only say which rows start
+	each.hasStarted = true
 	list.Each, list.Rows, list.users = &each, nil, []*Entry{e}
 	defer func() { list.Rows.close() }()
 	id := SeriesID(stored.ID)
-	err = list.ReadRows(ctx, &Known{hasID: func(other string) bool { return SeriesID(other) != id }})
+	others := &Known{hasID: func(other string) bool { return SeriesID(other) != id }}
+	err = list.ReadRows(ctx, others)
+	if err == nil && each.onlyRow != nil && list.Rows.except.needWholeList() {
+		each.afterFile = true
+		err = list.ReadRows(ctx, others)
+	}
 	switch {
 	case err != nil:
 		return row, err
 	case list.Rows.LeftOut[Excepted]+list.Rows.LeftOut[Marked] > 0:
-		return Row{Why: "the row is listed in except"}, nil
+		return Row{Why: ExceptedWhenDue}, nil
+	case each.afterFile: // The list has only helped to judge. The cells are those with which the row has started.
+		each.afterFile, each.except = false, nil
+		return e.rowFor(ctx, each, stored)
 	case list.Rows.Jobs == 0:
 		return row, errNotListed
 	}

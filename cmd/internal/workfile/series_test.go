@@ -8,6 +8,8 @@ import (
 func TestMistakesOfASeries(t *testing.T) {
 	const list, job = "each: {file: p.csv, id: email}, ", "jobs: {a: {kind: k}}"
 	for keys, want := range map[string]string{
+		"inputs: {s: a}, each: {file: '${input.s}.csv', id: n}, " + job:            "an input cannot choose the file",
+		"inputs: {s: a}, each: {file: p.xlsx, sheet: '${input.s}', id: n}, " + job: "an input cannot choose the sheet",
 		"each: p.csv, " + job:    "knows its rows by their id",
 		list + "once: o, " + job: "remove once",
 		list + "schedule: {cron: '@daily', overlap: allow}, " + job: "needs the overlap skip",
@@ -17,6 +19,135 @@ func TestMistakesOfASeries(t *testing.T) {
 	} {
 		if _, err := Read("f.yaml", "{name: n, "+keys+"}", nil, now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", keys, err, want)
+		}
+	}
+}
+
+// If this test fails, people whom a series has written to would get it again.
+func TestTheHashesOfRowsNeverChange(t *testing.T) {
+	for want, spellings := range map[string][]string{
+		"5ad2dd55d0272a94e3e18f20": {"ada@example.com", " ADA@Example.com ", "Ada <ada@example.com>", "Lee, Ada <ada@example.com>", "mailto:ada@example.com"},
+		"d99cf32dd843aa74cc659264": {"ada+tea@example.com"},
+		"24e8e415898412b28c1e33ce": {"bo@müller.example", "bo@xn--mller-kva.example", "bo@mu\u0308ller.example"},
+		"871d2d6cc09e5fab8a024a48": {"1042", "001042", "+1042", "1042.0", "1,042", "1.042E+03", "１０４２"},
+		"375744d92d863c60e62eb9d0": {"0", "000"},
+		"8199a008c80de1dff474b9f6": {"A-017", "a-017"},
+		"321a242e85fe75a662cb0417": {"10.5"},
+	} {
+		for _, id := range spellings {
+			if got := RowHash("welcome", id); got != want {
+				t.Errorf("%q has the hash %s, want %s", id, got, want)
+			}
+		}
+	}
+}
+
+// seriesOf returns a series with one letter, as a worker reads it. Its list is p.csv.
+func seriesOf(t *testing.T, eachKeys, people string) *File {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	writeFile(t, "p.csv", people)
+	writeFile(t, "x.csv", "email\n")
+	writeFile(t, "f.yaml", "{name: n, each: {file: p.csv, "+eachKeys+"}, jobs: {m: {kind: smtp, args: {to: '${row.email}', text: Hello}}}}")
+	f, err := ReadForJob(RunArgs{File: "f.yaml"}, nil, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(f.Close)
+	return f
+}
+
+// rowsToStart returns the rows that a first reading of a series would start.
+func rowsToStart(t *testing.T, f *File) (rows []Row) {
+	t.Helper()
+	if err := f.Series.list.ReadRows(t.Context(), &Known{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.EachRow(func(row Row) error { rows = append(rows, row); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return rows
+}
+
+func TestADueLetterReadsExceptAsAReadingDoes(t *testing.T) {
+	const header = "order,email,customer,name,contact\n"
+	const orders = header + "17,a@x.de,5,Ann,none\n18,b@x.de,17,Bo,c@x.de\n19,c@x.de,05,Cy,d@x.de\n20,d@x.de,,Di,\n"
+	const withShop = "order,email,shop\n17,a@x.de,1\n18,b@x.de,17\n19,c@x.de,1\n20,d@x.de,1\n"
+	for _, c := range []struct{ name, except, listNow, want string }{
+		{"an order has the number of a blocked customer", "customer\n17\n", orders, "17 19 20"},
+		{"that customer has no order", "customer\n19\n", orders, "17 18 19 20"},
+		{"the order has no customer", "customer\n20\n", orders, "17 18 19 20"},
+		{"the rows were removed", "customer\n17\n", header, "17 19 20"},
+		{"two customers differ by a zero", "customer\n5\n", orders, "18 19 20"},
+		{"the header only happens to name a column", "name\n017\n20\n", orders, "18 19"},
+		{"only some cells of that column are addresses", "contact\nb@x.de\n", orders, "17 19 20"},
+		{"the list has gained the column", "shop\n17\n", withShop, "17 19 20"},
+		{"addresses need no list", "email\nb@x.de\n", "", "17 19 20"},
+		{"ids need no list", "order\n018\n", "", "17 19 20"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := seriesOf(t, "id: order, except: x.csv", orders)
+			started := rowsToStart(t, f)
+			writeFile(t, "x.csv", c.except)
+			writeFile(t, "p.csv", c.listNow)
+			var mailed, starting []string
+			for _, row := range started {
+				graph, _, err := f.DueJob(t.Context(), "m", row)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if graph != nil {
+					mailed = append(mailed, row.ID)
+				}
+			}
+			if got := strings.Join(mailed, " "); got != c.want {
+				t.Errorf("the letters go to %q, want %q", got, c.want)
+			}
+			if len(c.listNow) <= len(header) {
+				return
+			}
+			for _, row := range rowsToStart(t, f) {
+				starting = append(starting, row.ID)
+			}
+			if got := strings.Join(starting, " "); got != c.want {
+				t.Errorf("a reading starts %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestASeriesLeavesOutEachSpellingOfAnID(t *testing.T) {
+	f := seriesOf(t, "id: n, except: x.csv", "n,email\n42,a@x.de\n042,a@x.de\n")
+	writeFile(t, "x.csv", "n\n42\n")
+	if rows := rowsToStart(t, f); len(rows) != 0 {
+		t.Errorf("a reading starts %v", rows)
+	}
+}
+
+func TestASeriesMailsTheRowsThatItHasAskedAnExportFor(t *testing.T) {
+	f := seriesOf(t, "id: email, where: {heddle_status: left out}",
+		"email,heddle_status,heddle_error\na@x.de,left out,the row is hidden\nb@x.de,left out,"+ExceptedWhenDue+"\n")
+	rows := rowsToStart(t, f)
+	if len(rows) != 1 || rows[0].ID != "a@x.de" {
+		t.Fatalf("a reading starts %v", rows)
+	}
+	if graph, why, err := f.DueJob(t.Context(), "m", rows[0]); graph == nil {
+		t.Errorf("there is no letter: %q, %v", why, err)
+	}
+}
+
+func TestTheCheckSaysThatWhereStopsNoLetter(t *testing.T) {
+	for keys, warns := range map[string]bool{
+		"id: email, where: {status: ok}":                true,
+		"id: email, where: {status: ok}, except: x.csv": false,
+		"id: order, where: {status: ok}":                false,
+		"id: email":                                     false,
+	} {
+		said := ""
+		check := ListCheck{Tell: func(line string) { said += line }}
+		err := check.readSeries(t.Context(), seriesOf(t, keys, "order,email,status\n1,a@x.de,ok\n"))
+		if err != nil || strings.Contains(said, "in the column status stops no letter") != warns {
+			t.Errorf("%s: %v: %s", keys, err, said)
 		}
 	}
 }

@@ -17,6 +17,16 @@ type SeriesLine struct {
 	Entry string
 }
 
+// IsOfSeries reports whether a run that was loaded is that of a series' row.
+func (r *Run) IsOfSeries() bool { return series.IsKey(r.Workflow.GetUnique()) }
+
+// IsRowOfSeries reports whether the job of a line is the one that a series has added for its row when an entry was due.
+// An alarm lies in no batch, and a job that a handler has added has no name.
+func (l Line) IsRowOfSeries() bool {
+	isOfSeries := l.Job.GetOptions().GetHeaders()[series.Header] != "" && l.Row.ID != ""
+	return isOfSeries && l.Job.GetBatch() != 0 && l.Job.GetName() != "" && l.Job.GetKind() != placeholder.RunKind
+}
+
 // RunsOfSeries returns the ids of the runs of a series' rows that the engine still has, oldest first. The Run only
 // lends its clients.
 func (r *Run) RunsOfSeries(ctx context.Context, name string) (ids []string, err error) {
@@ -77,7 +87,7 @@ func (r *Run) lineOfEntry(ctx context.Context, reader *heddlev1.Job, added []*he
 	}
 	line := Line{Job: reader, Row: row, Status: statusOf(reader), Error: reader.GetError()}
 	if line.Status == Succeeded {
-		line.Status, line.Error = LeftOut, "the row was listed in except when this was due"
+		line.Status, line.Error = LeftOut, workfile.ExceptedWhenDue
 	}
 	mayBeDone := false
 	for _, job := range added {
