@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -99,6 +100,9 @@ heddle export --keys attempt:cutoff created:2d`,
 			if err != nil {
 				return err
 			}
+			if err := x.findLeftOutElsewhere(cmd.Context(), run); err != nil {
+				return err
+			}
 			if results {
 				x.results, err = p.readResults(cmd.Context(), e, run, x)
 				if err != nil {
@@ -131,6 +135,8 @@ type exported struct {
 	whole   map[*account.List]bool // with the rows that were left out
 	columns []string
 	results *account.Results // nil unless they are exported
+	// leftOutOf has a list that is not exported, by the Identity of each id that was left out of it during the run.
+	leftOutOf map[string]string
 }
 
 func exportedOf(run *account.Run, batch int32) (*exported, error) {
@@ -192,7 +198,7 @@ func (x *exported) cells(l account.Line) []string {
 	}
 	list := ""
 	if l.List != nil {
-		list = l.List.Name()
+		list, l.Error = l.List.Name(), markedError(l, x.leftOutOf[workfile.Identity(l.Row.ID)])
 	}
 	return append(cells, l.Status, strconv.Itoa(int(l.Job.GetAttempt())), l.Error, l.Doubt, l.Job.GetId(), list)
 }

@@ -59,6 +59,8 @@ type change struct {
 	signal, valueJSON string
 	// repeatsOnPurpose is set if a flag asks for work to be done again that has succeeded.
 	repeatsOnPurpose bool
+	// asksForIDs is set if the ids were found by a search, and not typed.
+	asksForIDs bool
 }
 
 // plan is what a change is about to do.
@@ -94,7 +96,7 @@ func (c *change) command(cmd *cobra.Command) *cobra.Command {
 			return err
 		}
 		c.e, c.words = e, args
-		return c.run(ctx, args)
+		return c.runWithRespelledRows(ctx, args)
 	})
 }
 
@@ -222,7 +224,7 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*plan, error) {
 	if pl.many && slices.ContainsFunc(pl.named, func(s sight) bool { return s.inside != "" }) {
 		return nil, usage("a call that is not a job must be named by itself, without --state and without the ids of batches or workflows")
 	}
-	pl.asks = pl.many
+	pl.asks = pl.many || c.asksForIDs
 	return pl, nil
 }
 

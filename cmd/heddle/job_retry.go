@@ -147,6 +147,9 @@ func (r *retrying) reviewPlan(ctx context.Context, pl *plan) error {
 			return err
 		}
 	}
+	if err := r.reviewFiles(ctx, pl); err != nil {
+		return err
+	}
 	if err := r.reviewCancelledRows(ctx, pl); err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "retry", id+"/ok", "--downstream"), exitDone)
 		o.want(o.heddle("yes\n", "run", file), exitDone, "4 left out + 1 succeeded")
 		o.wantMails()
-		o.wantTable(o.table(id, "heddle_status", "heddle_error")[:2], "succeeded|", "left out|left out later: by heddle leave-out")
+		o.wantTable(o.table(id, "heddle_status", "heddle_error")[:2], "succeeded|left out later: by heddle leave-out", "left out|left out later: by heddle leave-out")
 	})
 
 	t.Run("a failed row no longer holds its stage, and corrected cells count", func(t *testing.T) {

@@ -6,14 +6,15 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // lookUp is find for a command that only shows something. It also takes a name or a tag
-// of a workflow or a job. If several have that, it takes the newest, and says so.
+// of a workflow or a job, or the id of a series' row. If several have that, it takes the newest, and says so.
 func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node, error) {
 	n, unknown := find(ctx, e, word)
-	if search.IsID(word) || !isUnknownRun(unknown) {
+	if !isUnknownRun(unknown) {
 		return n, unknown
 	}
 	newest := func(ids []string, others ...string) (node, error) {
@@ -21,6 +22,16 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 			p.say("this is the newest of several; to list them: " + p.command(append([]string{"list"}, others...)...))
 		}
 		return find(ctx, e, ids[0])
+	}
+	asRowOfSeries := func(missing error) (node, error) {
+		runs, err := runsOfRow(ctx, e, word)
+		if err != nil || len(runs) == 0 {
+			return node{}, missing
+		}
+		return newest(mapped(runs, (*heddlev1.Workflow).GetId), "--by", "workflow", "tag:"+workfile.RowTag(word))
+	}
+	if search.IsID(word) { // An order such as 0042 looks like an id too.
+		return asRowOfSeries(unknown)
 	}
 	for _, by := range []struct {
 		word string
@@ -39,10 +50,10 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 		return node{}, err
 	}
 	if len(jobs) == 0 && lastDigits.MatchString(word) {
-		return node{}, unknown
+		return asRowOfSeries(unknown)
 	}
 	if len(jobs) == 0 {
-		return node{}, fmt.Errorf("found no id, unique key, name or tag %q; to search the arguments of jobs: %s", word, p.command("list", "args:"+word))
+		return asRowOfSeries(fmt.Errorf("found no id, unique key, name or tag %q; to search the arguments of jobs: %s", word, p.command("list", "args:"+word)))
 	}
 	return newest(mapped(jobs, (*heddlev1.Job).GetId), "tag:"+word)
 }

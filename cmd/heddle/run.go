@@ -168,6 +168,7 @@ func (r *fileRun) start(ctx context.Context, path string, inputs []string) error
 		return err
 	}
 	r.file.Page = r.page()
+	r.file.KeepOrigin(inputs)
 	switch {
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {

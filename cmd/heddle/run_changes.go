@@ -266,6 +266,8 @@ func (r *fileRun) waysOut(run *account.Run, c *changes) (lines []string) {
 	switch state := run.Workflow.GetState(); {
 	case state == heddlev1.State_STATE_SUCCEEDED:
 		lines = append(lines, "it has ended, and nothing runs again; to start afresh, change once, or use: "+r.command("delete", id))
+	case hasEnded(state) && slices.ContainsFunc(r.file.Lists(), func(e *workfile.Entry) bool { return len(editsOfArguments(run, e)) > 0 }):
+		lines = append(lines, "it has ended without success, and a retry would send what the run began with, not your edits")
 	case hasEnded(state):
 		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.command("retry", id),
 			"with another once, or after heddle delete, all of it would run again")

@@ -108,12 +108,21 @@ func (r *fileRun) dropUnwanted(ctx context.Context, run *account.Run) error {
 	return nil
 }
 
-// filesOf reads the files again that jobs of the run have read, with the inputs of then.
-func (r *fileRun) filesOf(run *account.Run) (files []*workfile.File, err error) {
+// filesOf is filesReadBy, and names the files that the run has yet to read.
+func (r *fileRun) filesOf(run *account.Run) ([]*workfile.File, error) {
+	for _, reader := range run.Readers {
+		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
+			r.tell("%s has yet to read its file, and will find it as it is then", reader.Batch.GetPath())
+		}
+	}
+	return r.filesReadBy(run)
+}
+
+// filesReadBy reads the files again that jobs of the run have read, with the inputs of then.
+func (p *program) filesReadBy(run *account.Run) (files []*workfile.File, err error) {
 	for _, reader := range run.Readers {
 		path := reader.Batch.GetPath()
 		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
-			r.tell("%s has yet to read its file, and will find it as it is then", path)
 			continue
 		}
 		var result workfile.RunResult
@@ -123,7 +132,7 @@ func (r *fileRun) filesOf(run *account.Run) (files []*workfile.File, err error) 
 		if result.Read.Under != path { // A retry with downstream has replaced it.
 			continue
 		}
-		file, err := workfile.ReadForJob(*result.Read, nil, r.now)
+		file, err := workfile.ReadForJob(*result.Read, nil, p.now)
 		if err != nil {
 			return files, fmt.Errorf("%s: %w", path, err)
 		}

@@ -33,11 +33,25 @@ func isCurrent(run *account.Run, c *changes) bool {
 }
 
 func (r *fileRun) cannotReplace(run *account.Run, begun string) error {
-	first := ""
-	if !hasEnded(run.Workflow.GetState()) {
-		first = "use " + r.command("cancel", r.short(run.ID)) + ", "
+	list := ""
+	if lists := r.file.Lists(); len(lists) == 1 {
+		list = lists[0].Name
+	} else if len(lists) > 1 {
+		list = "ENTRY"
 	}
-	return fmt.Errorf("the run has begun its work (%s), so --replace cannot replace it; to use the new files for the rest, %slist those who are done in except, and change once", begun, first)
+	return fmt.Errorf("the run has begun its work (%s), so --replace cannot replace it; to use the new files for the rest, %s", begun, r.wayToNewLetter(run, list))
+}
+
+// wayToNewLetter says how a new run can do what a run has not done. list is the path of an entry with rows, if there is one.
+func (p *program) wayToNewLetter(run *account.Run, list string) string {
+	id, first := p.short(run.ID), ""
+	if !hasEnded(run.Workflow.GetState()) {
+		first = "use " + p.command("cancel", id) + ", "
+	}
+	if list == "" {
+		return first + "remove the entries that are done, and change once"
+	}
+	return fmt.Sprintf("%ssave %s > rest.csv, write file: rest.csv and where: {heddle_status: {not: succeeded}} into each, and change once", first, p.command("export", id+"/"+list))
 }
 
 // wantsReplace reports whether the run is to be replaced. If so, the lists have been read and checked.

@@ -75,6 +75,55 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		o.wantMails("ann")
 	})
 
+	t.Run("the export of one letter keeps out who was left out of the run", func(t *testing.T) {
+		o.t = t
+		o.write("three.csv", people("ann", "bob", "cy"))
+		o.write("second.yaml", letter("Second", "{file: three.csv, id: email}"))
+		id := o.id(o.write("two.yaml", "once: two\n"+letter("First", "{file: three.csv, id: email}")+"  wait: {after: mails, sleep: 1d}\n  remind: {after: wait, run: second.yaml}\n"))
+		o.client.Want(id, "mails", succeeded)
+		o.want(o.heddle("", "leave-out", id+"/remind", "BOB@example.com"), exitDone)
+		o.want(o.heddle("", "trigger", id+"/wait"), exitDone)
+		o.client.Want(id, "", succeeded)
+		o.want(o.heddle("", "leave-out", id+"/mails", "cy@example.com"), exitDone, "already sent")
+		o.wantMails("ann", "ann", "bob", "cy", "cy")
+		o.wantTable(o.table(id+"/mails", "heddle_status", "heddle_error"),
+			"succeeded|", "succeeded|left out later: in remind/mails", "succeeded|left out later: by heddle leave-out")
+		o.write("first.csv", o.heddle("", "export", id+"/mails").out)
+		o.want(o.heddle("", "run", o.write("third.yaml", "once: third\n"+letter("Third", "{file: first.csv, id: email}"))), exitDone, "2 by heddle_status")
+		o.wantMails("ann")
+	})
+
+	t.Run("a retry names the edits that it would miss, and the way to a corrected letter works", func(t *testing.T) {
+		o.t = t
+		o.write("all.csv", people("ann", "bob", "cy"))
+		o.write("left.csv", people("nobody"))
+		offer := func(subject string) string {
+			return o.write("typo.yaml", "once: typo\n"+letter(subject, "{file: all.csv, id: email, except: left.csv}")+"    stages: {sizes: 1, pause: 1d}\n")
+		}
+		id := o.id(offer("Wrong"))
+		o.client.Want(id, "mails/stage-1", succeeded)
+		o.wantMails("ann")
+		o.want(o.heddle("", "cancel", id), exitDone)
+		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
+		if got := o.heddle("", "retry", id, "--dry-run"); got.code != exitDone || strings.Contains(got.err, "warning: mails") || strings.Contains(got.err, "compared") {
+			t.Errorf("without edits: %+v", got)
+		}
+		o.write("left.csv", people("ann", "cy"))
+		file := offer("Right")
+		const where = "where: {heddle_status: {not: succeeded}}"
+		o.want(o.heddle("no\n", "retry", id), exitRefused, `subject is "Wrong" in the run, but "Right" in the file`, where,
+			"except now has 1 unsent row (cy@example.com)", "without these changes?", "nothing was changed")
+		got := o.heddle("", "run", file, "--no-wait")
+		o.want(got, exitDone, "heddle export "+id+"/mails > rest.csv", where)
+		if strings.Contains(got.err, "heddle retry") {
+			t.Errorf("it suggests a retry: %s", got.err)
+		}
+		o.write("left.csv", people("cy"))
+		o.write("rest.csv", o.heddle("", "export", id+"/mails").out)
+		o.want(o.heddle("", "run", o.write("typo.yaml", "once: typo-2\n"+letter("Right", "{file: rest.csv, id: email, except: left.csv, "+where+"}"))), exitDone)
+		o.wantIn(o.wantMails("bob"), "bob", "Subject: Right")
+	})
+
 	t.Run("a folder is copied, and then the old one is removed", func(t *testing.T) {
 		o.t = t
 		for _, folder := range []string{"old", "new"} {

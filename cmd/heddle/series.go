@@ -104,7 +104,7 @@ func (t *seriesTable) add(l account.SeriesLine) {
 	if l.Status == account.LeftOut && !l.Job.GetLeftOut() { // the attempt was that of reading the files
 		attempts = 0
 	}
-	t.ownCells = append(t.ownCells, []string{l.Status, strconv.Itoa(int(attempts)), l.Error, l.Doubt, l.Job.GetId(), l.Entry})
+	t.ownCells = append(t.ownCells, []string{l.Status, strconv.Itoa(int(attempts)), markedError(l.Line, ""), l.Doubt, l.Job.GetId(), l.Entry})
 }
 
 func (t *seriesTable) write(p *program, bom bool) (err error) {

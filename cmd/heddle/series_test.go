@@ -293,6 +293,47 @@ func TestASeries(t *testing.T) {
 		o.want(o.heddle("", "cancel", "tag:eve@example.com", "--yes"), exitDone)
 	})
 
+	t.Run("a row is found in any spelling, and other work only by its own tag", func(t *testing.T) {
+		o.t = t
+		const succeeded, cancelled = heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_CANCELLED
+		o.write("spelled.csv", "id\nW20@Example.com\nW21@Example.com\n0042\n43\n")
+		o.reads("yes\nnew\n", o.write("spelled.yaml", "{name: spelled, each: {file: spelled.csv, id: id}, jobs: {wait: {sleep: 1d}, "+
+			"mail: {after: wait, kind: smtp, args: {to: team@example.com, text: Hello}}}}"), exitDone, "started 4 rows")
+		tagged := func(tag string) string {
+			return o.id(o.write("tagged.yaml", "{name: tagged, jobs: {a: {kind: smtp, tags: ['"+tag+"'], args: {to: team@example.com, text: Hello}}}}"))
+		}
+		kept, taken := tagged("43"), tagged("0043")
+		o.client.Want(kept, "", succeeded)
+		o.client.Want(taken, "", succeeded)
+		o.want(o.heddle("", "cancel", "tag:w21@EXAMPLE.com"), exitUsage, "add --yes")
+		for listed, typed := range map[string]string{"W20@Example.com": "W20@Example.com", "W21@Example.com": "w21@EXAMPLE.com", "0042": "42", "43": "0043"} {
+			id := strings.TrimSpace(o.heddle("", "show", series.Key("spelled", workfile.RowHash("spelled", listed)), "-q").out)
+			o.want(o.heddle("", "show", typed, "-q"), exitDone, id)
+			o.want(o.heddle("", "cancel", "tag:"+typed, "--yes"), exitDone)
+			o.client.Want(id, "", cancelled)
+			o.want(o.heddle("", "delete", "tag:"+typed, "--yes"), exitDone)
+			o.want(o.heddle("", "show", id), exitRefused)
+		}
+		o.want(o.heddle("", "show", kept), exitDone)
+		o.want(o.heddle("", "show", taken), exitRefused)
+		o.wantMails("team", "team")
+	})
+
+	t.Run("a rounded order gets no receipt, and a dead address is corrected", func(t *testing.T) {
+		o.t = t
+		o.write("receipts.csv", "order,email\n5123456789012,gone@example.com\n")
+		file := o.write("receipts.yaml", "{name: receipts, each: {file: receipts.csv, id: order}, jobs: {mail: {kind: smtp, args: {to: '${row.email}', text: Hello}}}}")
+		o.reads("yes\nnew\n", file, exitDone)
+		o.write("receipts.csv", "order,email\n5.12346E+12,here@example.com\n")
+		o.reads("", file, exitFailed, "1 bad row", "a spreadsheet has rounded")
+		o.wantMails()
+		job := o.table("receipts", "heddle_job")[0]
+		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "goes again as it was", job+" --set")
+		o.want(o.heddle("", "retry", job, "--set", "email=here@example.com", "--wait"), exitDone)
+		o.wantMails("here")
+		o.wantTable(o.table("receipts", "heddle_status", "heddle_error"), `succeeded|retried with other values: {"email":"here@example.com"}`)
+	})
+
 	t.Run("a letter reads the result of an earlier job, and another file runs the series", func(t *testing.T) {
 		o.t = t
 		o.write("results.csv", people("ann"))

@@ -103,8 +103,8 @@ var (
 	markedWord = regexp.MustCompile(`«([^«»]+)»|<<([^<>]+)>>|&lt;&lt;([^&]+)&gt;&gt;|\{([^{}]+)\}|\[([^\[\]]+)\](?:[^(]|$)`)
 )
 
-// mergeTagWarning names the first tag of another mail program in a letter, or returns an empty text.
-func (e *Entry) mergeTagWarning() string {
+// mergeTagWarnings names each tag of another mail program in a letter.
+func (e *Entry) mergeTagWarnings() (warnings []string) {
 	l := e.letter()
 	texts := append([]string{l.Subject, l.Text, l.HTML}, slices.Sorted(maps.Values(l.Headers))...)
 	text := ownPlaceholder.ReplaceAllString(strings.Join(texts, "\n"), "\n")
@@ -112,26 +112,31 @@ func (e *Entry) mergeTagWarning() string {
 	if e.Rows != nil {
 		columns = e.Rows.Columns
 	}
-	tags := mergeTag.FindAllStringSubmatch(text, -1)
-	for _, found := range slices.Concat(tags, markedWord.FindAllStringSubmatch(text, -1)) {
+	words := markedWord.FindAllStringSubmatch(mergeTag.ReplaceAllString(text, "\n"), -1)
+	for _, found := range slices.Concat(mergeTag.FindAllStringSubmatch(text, -1), words) {
+		tag, warning := found[0], ""
+		if strings.HasPrefix(tag, "[") && !strings.HasPrefix(tag, "[[") {
+			tag = tag[:strings.IndexByte(tag, ']')+1]
+		}
 		if at := columnAt(columns, strings.Join(found[1:], "")); at >= 0 {
-			tag := found[0]
-			if strings.HasPrefix(tag, "[") && !strings.HasPrefix(tag, "[[") {
-				tag = tag[:strings.IndexByte(tag, ']')+1]
-			}
-			return fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", tag, fold(columns[at]))
+			warning = fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", tag, fold(columns[at]))
+		} else if mergeTag.MatchString(tag) {
+			warning = tag + " would be sent as it is; if it is the merge tag of another program, write a placeholder such as ${row.first name} in its place"
+		}
+		if warning != "" && !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
 		}
 	}
-	if len(tags) > 0 {
-		return tags[0][0] + " would be sent as it is; if it is the merge tag of another program, write a placeholder such as ${row.first name} in its place"
+	if len(warnings) > faultsShown {
+		return append(warnings[:faultsShown], "and "+Count(len(warnings)-faultsShown, "more merge tag"))
 	}
-	return ""
+	return warnings
 }
 
 // letterWarnings returns the warnings about the file's mails. The rows must have been read.
 func (f *File) letterWarnings() (warnings []string) {
 	for _, e := range f.Entries {
-		for _, warning := range []string{e.mergeTagWarning(), e.unsubscribeWarning()} {
+		for _, warning := range append(e.mergeTagWarnings(), e.unsubscribeWarning()) {
 			if warning != "" {
 				warnings = append(warnings, e.Name+": "+warning)
 			}

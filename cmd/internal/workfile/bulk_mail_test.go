@@ -182,3 +182,12 @@ func checkPublished(t *testing.T, path string, f *File) (lists int) {
 	}
 	return lists
 }
+
+func TestEachMergeTagIsNamedOnce(t *testing.T) {
+	got := told(t, mailsTo("p.csv", "text: '*|FNAME|* {{ name }} *|FNAME|* [Name] %%CITY%%'"), "p.csv", "email,name\na@x.de,A\n")
+	for _, tag := range []string{"*|FNAME|*", "{{ name }}", "[Name]", "%%CITY%%"} {
+		if !strings.Contains(got, tag+" would be sent") || strings.Count(got, "would be sent") != 4 {
+			t.Errorf("%s: %s", tag, got)
+		}
+	}
+}

@@ -43,10 +43,10 @@ func (l *listReader) readMarks(first tableRow) error {
 			return err
 		}
 		switch id, why := Identity(row.Get(l.Each.ID)), row.Get(errorColumn); {
-		case !isMarked(row), id == "":
-		case strings.HasPrefix(why, LeftOutLater):
+		case id == "":
+		case strings.HasPrefix(why, LeftOutLater): // The row itself may have succeeded before.
 			l.marks.later[id] = true
-		case strings.HasSuffix(why, listedInExcept):
+		case isMarked(row) && strings.HasSuffix(why, listedInExcept):
 			l.marks.excepted[id] = true
 		}
 	}
@@ -60,7 +60,7 @@ func (l *listReader) whyMarked(from tableRow, row Row) string {
 	isForPerson := strings.HasPrefix(why, LeftOutLater) || strings.HasSuffix(why, listedInExcept)
 	isAskedFor := l.Each.hasStarted || slices.ContainsFunc(l.Each.where, func(c condition) bool { return fold(c.column) == statusColumn && !c.not })
 	switch {
-	case isMarked(from) && isForPerson:
+	case isMarked(from) && isForPerson, from.Get(statusColumn) != "" && strings.HasPrefix(why, LeftOutLater):
 		return why // An export of this run then says the same.
 	case len(l.marks.later) > 0 && l.marks.later[Identity(row.ID)]:
 		return LeftOutLater + ": another row of the export says so"

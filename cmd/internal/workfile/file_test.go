@@ -191,7 +191,7 @@ func TestRows(t *testing.T) {
 			}
 		}
 	}
-	if f, err := load(t, strings.Replace(list, "${row.name}", "Hi {{ name }}", 1)+"p.csv", "p.csv", people); err != nil || !strings.Contains(f.Entries[0].mergeTagWarning(), "write ${row.name}") {
+	if f, err := load(t, strings.Replace(list, "${row.name}", "Hi {{ name }}", 1)+"p.csv", "p.csv", people); err != nil || !strings.Contains(strings.Join(f.Entries[0].mergeTagWarnings(), "\n"), "write ${row.name}") {
 		t.Errorf("no warning of another program's placeholder: %v", err)
 	}
 	const short = "email,name,more\na@x.de,A,1\nb@x.de,B\nc@x.de,C,3\n"

@@ -2,6 +2,7 @@ package workfile
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -35,6 +36,7 @@ func formOf(identity string) idForm {
 var (
 	wholeNumber = regexp.MustCompile(`^['+]*(\d+|\d{1,3}(?:[,.' ]\d{3})+)(?:[.,]00?)?$`)
 	exponential = regexp.MustCompile(`^(\d)[.,](\d+)e\+?(\d+)$`)
+	rounded     = regexp.MustCompile(`^'?\d(?:[.,]\d+)?[eE]\+\d+$`)
 	separators  = strings.NewReplacer(",", "", ".", "", "'", "", " ", "")
 )
 
@@ -71,3 +73,13 @@ func formattedDigits(text string) string {
 
 // PlainNumber returns the one spelling of ids such as 42, 0042 and 42.0, or an empty text if the id is not a whole number.
 func PlainNumber(id string) string { return plainNumber(Identity(id)) }
+
+// isRounded reports whether an id is a long number of which a spreadsheet has dropped digits, such as 5.12346E+12.
+func isRounded(id string) bool {
+	return strings.Contains(id, "+") && rounded.MatchString(id) && PlainNumber(id) == ""
+}
+
+// whyRounded says what is wrong with such an id.
+func whyRounded(id, column string) string {
+	return fmt.Sprintf("the id %q is a number that a spreadsheet has rounded; get the list again, and import the column %q as text", id, column)
+}

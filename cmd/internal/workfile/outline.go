@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,8 +23,29 @@ type Outline struct {
 	Entries map[string]settings `json:"entries"`
 	// Order is for the rows that are added later.
 	Order order `json:"order"`
+	// Origin is nil if the file cannot be read again, and in the runs of earlier releases.
+	Origin *Origin `json:"origin,omitempty"`
 	// Partial is set if the run has not kept an outline. Then only the keys that are there can be compared.
 	Partial bool `json:"-"`
+}
+
+// Origin is what a command needs to read the file of a run again.
+type Origin struct {
+	File string `json:"file"`
+	// Inputs are those of the command line, as KEY=VALUE.
+	Inputs []string `json:"inputs,omitempty"`
+}
+
+// KeepOrigin lets the file's run remember where the file is, and with which inputs it was read.
+func (f *File) KeepOrigin(inputs []string) {
+	path, err := filepath.Abs(f.Path)
+	if err != nil || f.Path == "-" || f.outline == nil {
+		return
+	}
+	f.outline.Origin = &Origin{File: path, Inputs: inputs}
+	if len(placeholder.JSON(f.outline)) > maxRow { // The rest of the outline matters more.
+		f.outline.Origin = nil
+	}
 }
 
 // settings has the values of keys: a short one in double quotes, and of a long one its digest.
@@ -204,6 +226,17 @@ func (f *File) Differences(run *Outline) []string {
 		}
 	}
 	return lines
+}
+
+// ArgumentDifferences returns a line for each argument that the entry has differently than the first record of its list in a run.
+func (e *Entry) ArgumentDifferences(record *Record) []string {
+	if record.Args == nil {
+		return nil
+	}
+	ofRun, ofFile := settings{}, settings{}
+	ofRun.setArguments(record.Args)
+	ofFile.setArguments(e.rawArgs)
+	return differences(ofRun, ofFile, func(string) bool { return true }, e.Kind)
 }
 
 // differences compares the keys of the top, or of an entry of a kind. wouldHave reports whether the run's

@@ -130,6 +130,7 @@ type listReader struct {
 	// inOneLine are the cells in html that have had no line break so far.
 	inOneLine         []*placeholder.Ref
 	warnedOfExtraCell bool
+	warnedOfRoundedID bool
 
 	// addressCells are the placeholders in to, cc and bcc.
 	addressCells []*placeholder.Ref
@@ -226,6 +227,10 @@ func (l *listReader) notice(from tableRow, row Row) {
 			l.warnedOfTags = append(l.warnedOfTags, c.column)
 			l.Rows.Warnings = append(l.Rows.Warnings, c.tagsWarning(from.Where(), cell, value))
 		}
+	}
+	if !l.warnedOfRoundedID && !l.isSeriesList() && isRounded(row.ID) {
+		l.warnedOfRoundedID = true
+		l.Rows.Warnings = append(l.Rows.Warnings, from.Where()+": "+whyRounded(row.ID, l.Each.ID))
 	}
 	if from.ExtraCell && !l.warnedOfExtraCell {
 		l.warnedOfExtraCell = true
@@ -332,6 +337,8 @@ func (l *listReader) judge(from tableRow, row *Row, identity digest, excepted st
 			return Bad, fmt.Sprintf("the id in the column %q is empty", l.Each.ID)
 		} else if excepted != "" {
 			return Excepted, excepted
+		} else if l.isSeriesList() && isRounded(row.ID) { // It would pass for a new row, and hide those that are rounded alike.
+			return Bad, whyRounded(row.ID, l.Each.ID)
 		}
 	}
 	if why := l.whyMarked(from, *row); why != "" {

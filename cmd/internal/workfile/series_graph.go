@@ -71,7 +71,7 @@ func (f *File) RowRun(row Row, reading RunArgs, queue string, freedGroups []stri
 	}
 	hash := RowHash(f.Name, row.ID)
 	run := &heddlev1.Submission{
-		Name: f.Name, Tags: []string{series.Tag(f.Name), row.tag()}, Work: &heddlev1.Submission_Graph{Graph: graph},
+		Name: f.Name, Tags: append([]string{series.Tag(f.Name)}, row.tags()...), Work: &heddlev1.Submission_Graph{Graph: graph},
 		Unique: series.Key(f.Name, hash), UniqueFor: durationpb.New(forever),
 		OnConflict: heddlev1.OnConflict_ON_CONFLICT_REFUSE, // each join would store a row
 	}
@@ -81,8 +81,24 @@ func (f *File) RowRun(row Row, reading RunArgs, queue string, freedGroups []stri
 	return run, nil
 }
 
-// tag returns the tag by which people find the run of a row.
-func (r Row) tag() string { return Row{ID: Identity(r.ID)}.name() }
+// RowTag returns the tag that the run of a series' row has, however its id is spelled. It is empty for an empty id.
+func RowTag(id string) string {
+	id = SeriesID(id)
+	if id == "" {
+		return ""
+	}
+	return Row{ID: id}.name()
+}
+
+// tags returns the tags by which people find the run of a row. The last is its id as the list spells it.
+func (r Row) tags() (tags []string) {
+	for _, tag := range []string{RowTag(r.ID), Row{ID: Identity(r.ID)}.name(), r.name()} {
+		if tag != "" && !slices.Contains(tags, tag) {
+			tags = append(tags, tag)
+		}
+	}
+	return tags
+}
 
 func (f *File) headersOf(row Row) map[string]string {
 	headers := row.headers()
@@ -105,8 +121,10 @@ func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *hed
 	if err != nil {
 		return nil, "", err
 	}
-	if tags := job.GetOptions().GetTags(); len(tags) < bounds.Tags && !slices.Contains(tags, row.tag()) {
-		job.Options.Tags = append(tags, row.tag())
+	for _, tag := range row.tags() {
+		if tags := job.GetOptions().GetTags(); len(tags) < bounds.Tags && !slices.Contains(tags, tag) {
+			job.Options.Tags = append(tags, tag)
+		}
 	}
 	return &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Name: row.name(), Node: &heddlev1.NodeSpec_Job{Job: job}}}}, "", nil
 }

@@ -140,3 +140,19 @@ func TestWhereNotKeepsAllOthers(t *testing.T) {
 		t.Errorf("%d rows: %v", rows.Jobs, rows.Samples)
 	}
 }
+
+func TestAnIDThatASpreadsheetHasRounded(t *testing.T) {
+	const why = "is a number that a spreadsheet has rounded"
+	for id, want := range map[string]bool{"5.12346E+12": true, "5,1235e+12": true, "5E+12": true, "1.001E+3": false, "5e12": false, "+4930": false} {
+		list := "order;email\n" + id + ";a@x.de\n"
+		got := told(t, "{name: n, once: o, jobs: {a: {kind: k, each: {file: p.csv, id: order}}}}", "p.csv", list)
+		if strings.Contains(got, why) != want || !strings.Contains(got, "1 row") || strings.Contains(got, "left out") {
+			t.Errorf("%s in a list: %s", id, got)
+		}
+		const series = "{name: n, each: {file: p.csv, id: order}, jobs: {a: {kind: k}}}"
+		got = told(t, series, "p.csv", list, "f.yaml", series)
+		if strings.Contains(got, why) != want || strings.Contains(got, "gets no run") != want {
+			t.Errorf("%s in a series: %s", id, got)
+		}
+	}
+}

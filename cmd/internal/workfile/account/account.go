@@ -365,7 +365,8 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 				line.Error = a.GetError()
 			}
 		}
-		if len(whole.GetFormerArgs()) > 0 && line.List != nil { // its cells are those that were read
+		isOfSeries := line.Row.Columns != nil
+		if len(whole.GetFormerArgs()) > 0 && (line.List != nil || isOfSeries) { // its cells are those that were read
 			line.Error = strings.TrimSuffix("retried with other values: "+string(valuesOf(whole))+"; "+line.Error, "; ")
 		}
 	}

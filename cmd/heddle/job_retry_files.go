@@ -1,0 +1,211 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/series"
+)
+
+// mostRunsCompared is how many runs one retry holds against their files.
+const mostRunsCompared = 10
+
+// retriedRows are the rows that a retry reaches.
+type retriedRows struct {
+	// jobs has the ids of the jobs, and runs those of their runs. Rows of a series are in neither.
+	jobs, runs map[string]bool
+	// more is set if there were too many jobs to look at all.
+	more bool
+	// letterOfSeries is the id of a failed mail of a series, if there is one.
+	letterOfSeries string
+}
+
+func (r *retrying) findRetriedRows(ctx context.Context, pl *plan) (*retriedRows, error) {
+	rows := &retriedRows{jobs: map[string]bool{}, runs: map[string]bool{}}
+	searched := 0
+	for _, sel := range pl.selections {
+		f := proto.CloneOf(sel.GetFilter())
+		if !pl.many { // What was skipped waits again.
+			f.States = slices.Concat(f.GetStates(), []heddlev1.State{heddlev1.State_STATE_SKIPPED})
+		}
+		err := r.eachJob(ctx, f, func(j *heddlev1.Job) error {
+			headers := j.GetOptions().GetHeaders()
+			_, isRow := workfile.RowOf(headers)
+			switch {
+			case !isRow || j.GetLeftOut():
+			case headers[series.Header] == "":
+				rows.jobs[j.GetId()], rows.runs[j.GetWorkflowId()] = true, true
+			case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_FAILED:
+				rows.letterOfSeries = j.GetId()
+			}
+			searched++
+			if searched > mostSearched {
+				return errSearchedEnough
+			}
+			return nil
+		})
+		if errors.Is(err, errSearchedEnough) {
+			rows.more = true
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// mayRun reports whether the job of a line may run after the retry.
+func (rows *retriedRows) mayRun(line account.Line) bool {
+	switch line.Status {
+	case account.Failed, account.Cancelled:
+		return rows.more || rows.jobs[line.Job.GetId()]
+	case account.Open, account.Skipped:
+		return true
+	}
+	return false
+}
+
+// reviewFiles warns if the files have been edited since the rows were read, because a retry does not read them again.
+// On a terminal, it then asks.
+func (r *retrying) reviewFiles(ctx context.Context, pl *plan) error {
+	rows, err := r.findRetriedRows(ctx, pl)
+	if err != nil {
+		return err
+	}
+	if rows.letterOfSeries != "" && r.args == "" && len(r.set) == 0 {
+		r.p.say("a failed mail of a series goes again as it was, whatever the list, the letter and except say now",
+			"  to correct its address: "+r.p.command("retry", r.p.short(rows.letterOfSeries), "--set", "email=ADDRESS"))
+	}
+	runs := slices.Sorted(maps.Keys(rows.runs))
+	if len(runs) > mostRunsCompared {
+		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except of then; to compare a run with its files, retry it by itself", len(runs)))
+		return nil
+	}
+	isStale := false
+	for _, id := range runs {
+		warnings, err := r.editsSince(ctx, id, rows)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		r.p.say(warnings...)
+		if err != nil {
+			r.p.say(fmt.Sprintf("the rows of %s keep the letter and the except of then, and cannot be compared with the files: %v", r.p.short(id), err))
+		}
+		isStale = isStale || len(warnings) > 0
+	}
+	if !isStale || !r.p.asks || r.dryRun {
+		return nil
+	}
+	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
+	return r.p.confirm(r.yes, "Retry the rows as they were, without these changes?")
+}
+
+// editsSince returns warnings about the edits that the rows of a run would miss. With an error, there may be more.
+func (r *retrying) editsSince(ctx context.Context, id string, rows *retriedRows) (warnings []string, err error) {
+	run, err := r.p.loadRun(ctx, r.e, id)
+	if err != nil {
+		return nil, err
+	}
+	files, unread := r.p.filesReadBy(run)
+	own, err := r.p.submittedFile(ctx, run)
+	if own != nil {
+		files = append(files, own)
+	}
+	unread = errors.Join(unread, err)
+	comparisons, check := map[string]*workfile.RowComparison{}, workfile.ListCheck{Tell: func(string) {}}
+	var entries []*workfile.Entry
+	for _, file := range files {
+		defer file.Close()
+		for _, e := range file.Lists() {
+			lists := mapped(listsOf(run, e.Path()), func(l *account.List) *workfile.List { return l.List })
+			if len(lists) == 0 {
+				continue
+			}
+			entries = append(entries, e)
+			comparisons[e.Path()], err = check.Compare(ctx, e, lists)
+			unread = errors.Join(unread, err)
+		}
+	}
+	excepted := map[string]*rowGroup{} // for each list of which a row may run
+	err = run.Each(ctx, false, func(line account.Line) error {
+		if line.List == nil || !rows.mayRun(line) {
+			return nil
+		}
+		name := line.List.Name()
+		if excepted[name] == nil {
+			excepted[name] = &rowGroup{}
+		}
+		current, err := run.CurrentRow(ctx, line)
+		if c := comparisons[name]; err == nil && c != nil && c.Of(line.List.List, line.Row, current).Reason == workfile.Excepted {
+			excepted[name].add(line.Row, true)
+		}
+		return err
+	})
+	for _, e := range entries {
+		if g := excepted[e.Path()]; g != nil {
+			warnings = append(warnings, r.warningsOfList(run, e, g)...)
+		}
+	}
+	return warnings, errors.Join(unread, err)
+}
+
+func (r *retrying) warningsOfList(run *account.Run, e *workfile.Entry, excepted *rowGroup) (warnings []string) {
+	edits := editsOfArguments(run, e)
+	for _, edit := range edits {
+		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a retry uses what the run has", e.Path(), edit))
+	}
+	if len(edits) > 0 {
+		warnings = append(warnings, "  to use the new files for the rest, "+r.p.wayToNewLetter(run, e.Path()))
+	}
+	if excepted.count > 0 {
+		warnings = append(warnings,
+			fmt.Sprintf("warning: %s: except now has %s %s, but a retry does not read it again", e.Path(), workfile.Count(excepted.count, "unsent row"), excepted.names()),
+			"  to keep them out, first run the file with --drop-rows, or use: "+r.p.command("leave-out", r.p.short(run.ID), "ADDRESS"))
+	}
+	return warnings
+}
+
+// editsOfArguments says how the letter of an entry with rows, or its other arguments, differ from those in a run.
+func editsOfArguments(run *account.Run, e *workfile.Entry) []string {
+	lists := listsOf(run, e.Path())
+	if len(lists) == 0 {
+		return nil
+	}
+	return e.ArgumentDifferences(&lists[0].Record)
+}
+
+// submittedFile reads the file again from which a command has made a run. It is nil if that file has no lists.
+func (p *program) submittedFile(ctx context.Context, run *account.Run) (*workfile.File, error) {
+	first := slices.IndexFunc(run.Lists, func(l *account.List) bool { return l.Batch.GetParent() == 0 })
+	if first < 0 {
+		return nil, nil
+	}
+	record, err := run.Job(ctx, run.Lists[first].Batch.GetNode()+1)
+	if err != nil {
+		return nil, err
+	}
+	outline := workfile.OutlineOf(record.GetOptions().GetHeaders())
+	if outline == nil || outline.Origin == nil {
+		return nil, errors.New("the run does not say where its file is")
+	}
+	path := outline.Origin.File
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("there is no file %s", path)
+	}
+	text, err := p.text(path)
+	if err != nil {
+		return nil, err
+	}
+	return p.workflowFile(workfile.Read, path, text, outline.Origin.Inputs)
+}

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/search"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/series"
+)
+
+// runsOfRow returns the runs of the rows that have an id in any spelling, in all series, newest first.
+func runsOfRow(ctx context.Context, e *dial.Engine, id string) (runs []*heddlev1.Workflow, err error) {
+	req := &heddlev1.ListRequest{Tag: workfile.RowTag(id), PageSize: 100}
+	for more := req.GetTag() != ""; more; more = req.GetPageToken() != "" {
+		res, err := listWholeFlows(ctx, e, req)
+		if isDenied(err) {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
+		}
+		for _, run := range res.Msg.GetWorkflows() {
+			if series.IsKey(run.GetUnique()) {
+				runs = append(runs, run)
+			}
+		}
+		req.PageToken = res.Msg.GetNextPageToken()
+	}
+	return runs, nil
+}
+
+// loneTag returns the tag of a cancel or a delete that has no other condition, or an empty text.
+func (c *change) loneTag(args []string) string {
+	if !c.removesWork() || len(args) != 1 || len(c.states) > 0 || c.all {
+		return ""
+	}
+	f, err := search.Read(args, c.p.now)
+	if err != nil { // The plan says what is wrong.
+		return ""
+	}
+	return f.GetTag()
+}
+
+// runWithRespelledRows is run, except that a lone tag also takes the rows of series whose id it spells in another way.
+// Those are named by their ids, since other work that has their tag is not meant.
+func (c *change) runWithRespelledRows(ctx context.Context, args []string) error {
+	tag := c.loneTag(args)
+	if tag == "" || tag == workfile.RowTag(tag) {
+		return c.run(ctx, args)
+	}
+	runs, err := runsOfRow(ctx, c.e, tag)
+	if err != nil {
+		return err
+	}
+	runs = slices.DeleteFunc(runs, func(run *heddlev1.Workflow) bool {
+		return slices.Contains(run.GetTags(), tag) || c.action == heddlev1.Action_ACTION_CANCEL && hasEnded(run.GetState())
+	})
+	if len(runs) == 0 {
+		return c.run(ctx, args)
+	}
+	isUsed, err := isTagOfWork(ctx, c.e, tag)
+	if err != nil {
+		return err
+	}
+	for _, run := range runs {
+		c.p.say(fmt.Sprintf("the series %s has %s in another spelling, in the run %s", run.GetName(), tag, c.p.short(run.GetId())))
+	}
+	c.asksForIDs = true
+	err = c.run(ctx, mapped(runs, (*heddlev1.Workflow).GetId))
+	if !isUsed || ctx.Err() != nil {
+		return err
+	}
+	return errors.Join(err, c.run(ctx, args))
+}
+
+// isTagOfWork reports whether a workflow or a job may have exactly this tag.
+func isTagOfWork(ctx context.Context, e *dial.Engine, tag string) (bool, error) {
+	res, err := listWholeFlows(ctx, e, &heddlev1.ListRequest{Tag: tag, PageSize: 1})
+	if err != nil {
+		return false, err
+	}
+	if len(res.Msg.GetWorkflows()) > 0 || res.Msg.GetNextPageToken() != "" {
+		return true, nil
+	}
+	jobs, next, err := jobPages(ctx, e, &heddlev1.JobFilter{Tag: &tag}, false)(1, "")
+	return len(jobs) > 0 || next != "", err
+}
