@@ -1,4 +1,4 @@
--- Locks no table.
+-- Takes no lock on a table.
 CREATE OR REPLACE FUNCTION heddle_first_run(run uuid) RETURNS uuid LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN coalesce((SELECT f.origin FROM flows f WHERE f.workflow_id = run AND f.node = 1), run);

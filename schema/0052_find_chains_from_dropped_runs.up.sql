@@ -1,4 +1,4 @@
--- The id of any run of a chain finds the chain, also after retention has dropped that run. Locks no table.
+-- The id of any run of a chain finds the chain, also after retention has dropped that run. Takes no lock on a table.
 -- engine/internal/flows/run_id.go makes those ids, and describes their bits.
 
 -- The first 32 bits of the SHA-256 of some bytes.
