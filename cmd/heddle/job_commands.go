@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/series"
 )
 
 // answered returns the message of a response with a sentence about it.
@@ -150,6 +151,8 @@ func (p *program) delete() *cobra.Command {
 				return usage("%s is part of a workflow, which can only be deleted as a whole: %s", s.node, p.command("delete", id))
 			case !hasEnded(w.GetState()):
 				return fmt.Errorf("%s has not ended; cancel it first: %s", id, p.command("cancel", id))
+			case series.IsKey(w.GetUnique()):
+				pl.warnings = append(pl.warnings, "the series still knows the row, and does not start it again; to change that: "+p.command("free", "SERIES", "ID"))
 			case w.GetUnique() != "":
 				pl.warnings = append(pl.warnings, fmt.Sprintf("without %s, nothing holds its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 				shared, err := keyHadOtherRuns(ctx, c.e, w)

@@ -311,7 +311,11 @@ func TestASeries(t *testing.T) {
 			o.want(o.heddle("", "show", typed, "-q"), exitDone, id)
 			o.want(o.heddle("", "cancel", "tag:"+typed, "--yes"), exitDone)
 			o.client.Want(id, "", cancelled)
-			o.want(o.heddle("", "delete", "tag:"+typed, "--yes"), exitDone)
+			deleted := o.heddle("", "delete", "tag:"+typed, "--yes")
+			o.want(deleted, exitDone)
+			if strings.Contains(deleted.err, "can run again") {
+				o.t.Errorf("the series still has the key of %s, but: %s", typed, deleted.err)
+			}
 			o.want(o.heddle("", "show", id), exitRefused)
 		}
 		o.want(o.heddle("", "show", kept), exitDone)

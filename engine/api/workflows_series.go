@@ -21,7 +21,8 @@ type Series interface {
 	FreeRows(ctx context.Context, name string, rows []string) (int64, error)
 }
 
-// FindRows says which rows are new to a series. A restricted caller learns no more than from Find: that a key is taken.
+// FindRows says which rows are new to a series. Series share their names between teams, as unique keys do. So a restricted
+// caller can learn that a row is taken, and how many have started on the busiest day.
 func (s *workflowService) FindRows(ctx context.Context, req *connect.Request[heddlev1.FindRowsRequest]) (*connect.Response[heddlev1.FindRowsResponse], error) {
 	if err := checkSeriesRows(req.Msg.GetName(), req.Msg.GetRows()); err != nil {
 		return nil, err
