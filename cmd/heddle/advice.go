@@ -25,8 +25,16 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, facts 
 // It does not answer a viewer, who gets the advice all the same.
 func refusesRetry(ctx context.Context, e *dial.Engine, n node) bool {
 	retry := &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: max(n.number, 0)}}
-	res, err := e.Operations.Plan(ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{{Command: retry}}}))
-	return err == nil && len(res.Msg.GetPlans()) == 1 && res.Msg.GetPlans()[0].GetRefused() != ""
+	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry}).GetRefused() != ""
+}
+
+// planOrNil returns the plan of one command, for a remark that may be left out. It is nil if the engine gives none.
+func planOrNil(ctx context.Context, e *dial.Engine, command *heddlev1.PlannedCommand) *heddlev1.Plan {
+	res, err := e.Operations.Plan(ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}}))
+	if err != nil || len(res.Msg.GetPlans()) == 0 {
+		return nil
+	}
+	return res.Msg.GetPlans()[0]
 }
 
 // adviceForJob is adviceText for a job. run is its workflow if the job was submitted alone, and may be nil.

@@ -241,12 +241,7 @@ The id of an open workflow is enough if one of its batches is on hold.`,
 
 // giveUpNotes returns the notes that say what would still start after a give-up. An engine of an earlier release has none.
 func giveUpNotes(ctx context.Context, e *dial.Engine, req *heddlev1.GiveUpRequest) []string {
-	command := &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_GiveUp{GiveUp: req}}
-	res, err := e.Operations.Plan(ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}}))
-	if err != nil || len(res.Msg.GetPlans()) == 0 {
-		return nil
-	}
-	return res.Msg.GetPlans()[0].GetNotes()
+	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_GiveUp{GiveUp: req}}).GetNotes()
 }
 
 // heldIn returns the number of the node that give-up means.
