@@ -18,7 +18,7 @@ jobs:
   paid: {after: reminder, signal: paid}
 `))
 	if shown := o.line("show offer/rest").out; strings.Contains(shown, "advice") {
-		t.Errorf("a sleep needs nobody:\n%s", shown)
+		t.Errorf("a sleep should get no advice:\n%s", shown)
 	}
 	o.want(o.heddle("n\n", "trigger", "offer/rest"), 1, `could start at once: "reminder" with about`, "nothing was changed")
 	o.want(o.line("pause offer"), 0)

@@ -233,7 +233,7 @@ The id of an open workflow is enough if one of its batches is on hold.`,
 		}
 		req := &heddlev1.GiveUpRequest{WorkflowId: s.node.workflow, Node: number, Note: note}
 		p.say(giveUpNotes(ctx, e, req)...)
-		return answered(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; what needs its success is skipped, and the failure is no longer a problem")
+		return answered(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that needs it to succeed is skipped, and the failure is no longer a problem")
 	})
 	cmd.Flags().StringVar(&note, "note", "", "`why`, for the record")
 	return cmd

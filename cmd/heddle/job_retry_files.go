@@ -89,7 +89,7 @@ func (r *retrying) reviewFiles(ctx context.Context, pl *plan) error {
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
 	if len(runs) > mostRunsCompared {
-		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except of then; to compare a run with its files, retry it by itself", len(runs)))
+		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except list that they began with; to compare a run with its files, retry it by itself", len(runs)))
 		return nil
 	}
 	isStale := false
@@ -100,7 +100,7 @@ func (r *retrying) reviewFiles(ctx context.Context, pl *plan) error {
 		}
 		r.p.say(warnings...)
 		if err != nil {
-			r.p.say(fmt.Sprintf("the rows of %s keep the letter and the except of then, and cannot be compared with the files: %v", r.p.short(id), err))
+			r.p.say(fmt.Sprintf("the rows of %s keep the letter and the except list that they began with, and cannot be compared with the files: %v", r.p.short(id), err))
 		}
 		isStale = isStale || len(warnings) > 0
 	}
@@ -137,7 +137,7 @@ func (r *retrying) editsSince(ctx context.Context, id string, rows *retriedRows)
 			unread = errors.Join(unread, err)
 		}
 	}
-	excepted := map[string]*rowGroup{} // for each list of which a row may run
+	excepted := map[string]*rowGroup{} // by list, for the lists that have a row that may run
 	err = run.Each(ctx, false, func(line account.Line) error {
 		if line.List == nil || !rows.mayRun(line) {
 			return nil
@@ -201,7 +201,7 @@ func (p *program) submittedFile(ctx context.Context, run *account.Run) (*workfil
 	}
 	path := outline.Origin.File
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("there is no file %s", path)
+		return nil, fmt.Errorf("the file %s does not exist", path)
 	}
 	text, err := p.text(path)
 	if err != nil {
