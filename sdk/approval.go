@@ -95,12 +95,16 @@ func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 // DecisionOf returns what was decided at a node of the same workflow. It works only inside
 // a handler; path and errors are those of [Kind.Result].
 func DecisionOf(ctx context.Context, path string) (Decision, error) {
-	return readResult[Decision](ctx, handlerSource(ctx), path)
+	var d Decision
+	err := readResult(ctx, handlerSource(ctx), path, &d)
+	return d, err
 }
 
 // Decision returns what was decided at a node. It works anywhere.
 func (r *Run) Decision(ctx context.Context, path string) (Decision, error) {
-	return readResult[Decision](ctx, r, path)
+	var d Decision
+	err := readResult(ctx, r, path, &d)
+	return d, err
 }
 
 // Approve says yes to the question at the path, with a Note and Values if you like. Set By

@@ -37,13 +37,19 @@ func (e *OutcomeError) Unwrap() error {
 
 // Err returns nil if the member has succeeded. Otherwise it returns an error in which [errors.Is] finds
 // [ErrTimeout], and the errors from [NewError] that the member's last error has wrapped.
+//
+//go:noinline
 func (m Member[R]) Err() error {
-	if m.Outcome == Succeeded {
+	return memberError(m.Node, m.Outcome, m.Error, m.codes)
+}
+
+func memberError(node int, outcome Outcome, text string, codes errcode.Set) error {
+	if outcome == Succeeded {
 		return nil
 	}
-	err := fmt.Errorf("node %d %s", m.Node, m.Outcome)
-	if m.Error != "" {
-		err = fmt.Errorf("%v: %s", err, m.Error)
+	err := fmt.Errorf("node %d %s", node, outcome)
+	if text != "" {
+		err = fmt.Errorf("%v: %s", err, text)
 	}
-	return attempt.WithCodes(err, m.codes.List())
+	return attempt.WithCodes(err, codes.List())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"log/slog"
 	"time"
@@ -35,16 +34,26 @@ var (
 // Make every kind [FlowKind.Strict]. Wrap each change of its calls in [Flow.Since], and run
 // [Worker.Preview] before you deploy it.
 type FlowKind[A, R any] struct {
-	kind  Kind[A, R]
+	_     [0]*A // these two prevent conversions between kinds with different types
+	_     [0]*R
+	kind  untypedKind
 	rules round.Rules
+}
+
+// asFlow returns the kind as that of a flow. FlowKind does not store the flag, so that its zero value is a flow too.
+func (k untypedKind) asFlow() untypedKind {
+	k.isFlow = true
+	return k
 }
 
 // NewFlowKind returns a kind of flow. The name has 1 to 195 bytes. Of the options, Retry,
 // Timeout and HeartbeatTimeout apply to each step, and Deadline to the whole flow. Uses is
 // refused: give it to the jobs that the flow starts. Those inherit its priority, key, tenant
 // and headers, but not its queue.
+//
+//go:noinline
 func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
-	return FlowKind[A, R]{kind: NewKind[A, R](name, defaults...)}
+	return FlowKind[A, R]{kind: newUntypedKind(name, defaults)}
 }
 
 // Strict returns the kind with a rule that protects open flows from releases. Use it for every kind. A flow that is
@@ -72,13 +81,10 @@ func (k FlowKind[A, R]) Resident() FlowKind[A, R] {
 func (k FlowKind[A, R]) Name() string { return k.kind.name }
 
 // Job returns the flow as work: to submit, to schedule, or to add to a graph.
+//
+//go:noinline
 func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
-	j := k.kind.Job(args, opts...)
-	j.isFlow = true
-	if j.err == nil && len(j.opts.Uses) > 0 {
-		j.err = fmt.Errorf("flow %q: uses %q: a flow holds nothing while it waits; give Uses to the jobs that it starts", k.kind.name, j.opts.Uses)
-	}
-	return j
+	return k.kind.asFlow().job(args, opts)
 }
 
 // Handle registers the function. Unlike the error of a job's handler, an error that it returns
@@ -88,12 +94,16 @@ func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
 // A panic or a lost worker never ends a flow. Its round is tried again, with the delays of its retry
 // policy. A flow whose code fails is stuck until the code is corrected. A cancel ends it too, if the
 // function has registered all the undo functions that the flow owes by the time it fails.
+//
+//go:noinline
 func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) {
 	if fn == nil {
-		w.Register(flow.Prefix+k.kind.name, nil)
+		k.kind.registerFlow(w, k.rules, nil)
 		return
 	}
-	k.register(w, func(f *Flow, args A) ([]byte, error) {
+	k.kind.registerFlow(w, k.rules, func(f *Flow, raw []byte) ([]byte, error) {
+		var args A
+		k.kind.decodeFlowArgs(f, raw, &args)
 		result, err := fn(f, args)
 		if err != nil {
 			return nil, err
@@ -103,25 +113,39 @@ func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) 
 }
 
 // Do registers a function that has no result.
+//
+//go:noinline
 func (k FlowKind[A, R]) Do(w Registry, fn func(f *Flow, args A) error) {
 	if fn == nil {
-		w.Register(flow.Prefix+k.kind.name, nil)
+		k.kind.registerFlow(w, k.rules, nil)
 		return
 	}
-	k.register(w, func(f *Flow, args A) ([]byte, error) { return nil, fn(f, args) })
+	k.kind.registerFlow(w, k.rules, func(f *Flow, raw []byte) ([]byte, error) {
+		var args A
+		k.kind.decodeFlowArgs(f, raw, &args)
+		return nil, fn(f, args)
+	})
 }
 
-func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, error)) {
-	w.Register(flow.Prefix+k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
-		return round.Run(ctx, k.rules, func(r *round.Round) ([]byte, error) {
-			args, err := decode[A](r.Args(raw))
-			if err != nil {
-				r.ExitStuck("%v", k.kind.argsError(withoutValues(err)))
-			}
-			r.CheckArgs(gapsOf[A](r.Args(raw)))
-			return fn(&Flow{round: r}, args)
+// registerFlow registers a handler that runs one round of fn. If fn is nil, the registry reports the mistake.
+func (k untypedKind) registerFlow(w Registry, rules round.Rules, fn func(f *Flow, args []byte) ([]byte, error)) {
+	if fn == nil {
+		w.Register(flow.Prefix+k.name, nil)
+		return
+	}
+	w.Register(flow.Prefix+k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
+		return round.Run(ctx, rules, func(r *round.Round) ([]byte, error) {
+			return fn(&Flow{round: r}, r.Args(raw))
 		})
 	})
+}
+
+// decodeFlowArgs decodes the arguments of a flow. If they do not fit the type, the flow is stuck.
+func (k untypedKind) decodeFlowArgs(f *Flow, raw []byte, into any) {
+	if err := decode(raw, into); err != nil {
+		f.round.ExitStuck("%v", k.argsError(withoutValues(err)))
+	}
+	f.round.CheckArgs(gapsOf(raw, pointeeType(into)))
 }
 
 // Again returns an error that lets the flow begin anew with these arguments, once its children
@@ -131,9 +155,16 @@ func (k FlowKind[A, R]) register(w Registry, fn func(f *Flow, args A) ([]byte, e
 // A flow that was submitted alone continues as a new run. That has its unique key, unread messages,
 // published state, deadline and schedule. Calls on the old [Run] follow to the new one for as long as the
 // engine keeps the old one; after that, use [Client.Find]. In a graph, a flow begins anew in its place.
+//
+//go:noinline
 func (k FlowKind[A, R]) Again(args A) error {
+	return k.kind.again(args)
+}
+
+//go:noinline
+func (k untypedKind) again(args any) error {
 	body, err := encode(args)
-	return &round.AgainError{Kind: k.kind.name, Args: body, ArgsErr: err}
+	return &round.AgainError{Kind: k.name, Args: body, ArgsErr: err}
 }
 
 // AgainWith is [FlowKind.Again] with other options. Again keeps those of the flow. AgainWith replaces them by the
@@ -141,9 +172,15 @@ func (k FlowKind[A, R]) Again(args A) error {
 //
 // It can change Queue, Priority, Key, Tenant, Timeout, HeartbeatTimeout, Retry, Tags and Headers. The name, the times and the
 // unique key belong to the whole flow, so the flow is stuck if opts set one of them.
+//
+//go:noinline
 func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
-	job := k.Job(args, opts...)
-	again := &round.AgainError{Kind: k.kind.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
+	return k.kind.asFlow().againWith(args, opts)
+}
+
+func (k untypedKind) againWith(args any, opts []JobOptions) error {
+	job := k.job(args, opts)
+	again := &round.AgainError{Kind: k.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
 	for _, o := range opts {
 		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.uniqueOptions() != (uniqueOptions{}) {
 			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key stay as they were submitted; leave them out")
@@ -155,67 +192,104 @@ func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
 }
 
 // Call submits the flow and waits for its result, as [Kind.Call] does. Inside a flow, use Run.
+//
+//go:noinline
 func (k FlowKind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
-	return k.kind.call(ctx, c, k.Job(args, opts...))
+	var result R
+	err := k.kind.asFlow().call(ctx, c, args, opts, &result)
+	return result, err
 }
 
 // Result is [Kind.Result] for a flow.
+//
+//go:noinline
 func (k FlowKind[A, R]) Result(ctx context.Context, path string) (R, error) {
-	return k.kind.Result(ctx, path)
+	var result R
+	err := readResult(ctx, handlerSource(ctx), path, &result)
+	return result, err
 }
 
 // Results is [Kind.Results] for a batch of flows.
+//
+//go:noinline
 func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return k.kind.Results(ctx, path)
+	return readMembers[R](ctx, handlerSource(ctx), path)
 }
 
 // ResultOf is [Kind.ResultOf] for a flow. After Again, it returns the result of the last run.
+//
+//go:noinline
 func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
+	var result R
+	err := readFlowResult(ctx, run, path, &result)
+	return result, err
+}
+
+// readFlowResult is readResult for a flow, which it follows through Again.
+func readFlowResult(ctx context.Context, run *Run, path string, into any) error {
 	if path != "" {
-		return k.kind.ResultOf(ctx, run, path)
+		return readResult(ctx, run, path, into)
 	}
-	var zero R
-	body, err := readResult[json.RawMessage](ctx, run, "")
+	var body json.RawMessage
+	err := readResult(ctx, run, "", &body)
 	_, continued := flow.ContinuedBy(body)
 	mayBeDropped := errors.Is(err, ErrNotFound) && run.c != nil // the flow can outlive retention
 	if continued || mayBeDropped {
 		live, err := run.liveRun(ctx)
 		if err != nil {
-			return zero, err
+			return err
 		}
-		return k.kind.ResultOf(ctx, live, "")
+		return readResult(ctx, live, "", into)
 	}
 	if err != nil {
-		return zero, err
+		return err
 	}
-	value, err := decode[R](body)
-	if err != nil { // Kind.ResultOf fails in the same way, with a better error
-		return k.kind.ResultOf(ctx, run, "")
+	if decode(body, into) != nil { // readResult fails in the same way, with a better error
+		setZero(into)
+		return readResult(ctx, run, "", into)
 	}
-	return value, nil
+	return nil
 }
 
 // ResultsOf is [Kind.ResultsOf] for a batch of flows.
+//
+//go:noinline
 func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return k.kind.ResultsOf(ctx, run, path)
+	return readMembers[R](ctx, run, path)
 }
 
 // ArgsOf is [Kind.ArgsOf] for a flow.
-func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) { return k.kind.ArgsOf(m) }
+//
+//go:noinline
+func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) {
+	var args A
+	err := k.kind.decodeMemberArgs(m.Node, m.args, &args)
+	return args, err
+}
 
 // Start is [Kind.Start] for a flow inside another.
+//
+//go:noinline
 func (k FlowKind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return startChild[A, R](f, args, k.Job(args, opts...))
+	return &Future[R]{future: k.kind.asFlow().start(f, args, pointeeType((*A)(nil)), opts)}
 }
 
 // Run is Start and Get. Outside a flow, use Call.
+//
+//go:noinline
 func (k FlowKind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
-	return k.Start(f, args, opts...).Get()
+	var result R
+	err := k.kind.asFlow().run(f, args, pointeeType((*A)(nil)), opts, &result)
+	return result, err
 }
 
 // Map is [Kind.Map] for flows inside another.
+//
+//go:noinline
 func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
-	return mapAll[A, R](f, k.Job, args, opts)
+	var results []R
+	err := k.kind.asFlow().mapAll(f, args, opts, &results)
+	return results, err
 }
 
 // Flow is what the function of a flow makes its calls with. Only the function's own goroutine

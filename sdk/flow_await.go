@@ -3,7 +3,6 @@ package heddle
 import (
 	"cmp"
 	"encoding/json"
-	"reflect"
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/errtext"
@@ -19,13 +18,21 @@ import (
 //	rows, err := Import.Await(f, id).Get()
 //
 // The kind gives the result its type. Heddle does not check that the other run is of this kind.
+//
+//go:noinline
 func (k Kind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
-	return startAwait[R](f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...))
+	return &Future[R]{future: k.kind.await(f, id, opts)}
 }
 
 // Await is [Kind.Await] for a flow. It follows that flow through Again.
+//
+//go:noinline
 func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
-	return k.kind.Await(f, id, opts...)
+	return &Future[R]{future: k.kind.await(f, id, opts)}
+}
+
+func (k untypedKind) await(f *Flow, id string, opts []EndedOptions) untypedFuture {
+	return startAwait(f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...))
 }
 
 // Await lets a flow wait for the end of another run, which [Ended] or [EndedKey] names. R is the type of
@@ -41,11 +48,13 @@ func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[
 //
 // The call is named "await", and numbered if it is repeated, unless the wait has a Name. If a numbered call
 // names another run than in an earlier round, or if the id is malformed, the flow is stuck.
+//
+//go:noinline
 func Await[R any](f *Flow, ended Job) *Future[R] {
-	return startAwait[R](f, "await", ended)
+	return &Future[R]{future: startAwait(f, "await", ended)}
 }
 
-func startAwait[R any](f *Flow, defaultName string, ended Job) *Future[R] {
+func startAwait(f *Flow, defaultName string, ended Job) untypedFuture {
 	awaited := ended.wait.GetEnded()
 	if awaited == nil {
 		f.round.ExitStuck("Await needs a wait from Ended or EndedKey; to run a job and wait for it, use Kind.Run")
@@ -62,7 +71,7 @@ func startAwait[R any](f *Flow, defaultName string, ended Job) *Future[R] {
 		},
 		BuildNode: nodeBuilder(f, ended),
 	})
-	return &Future[R]{call: c, readAnswer: func(c *round.Call) (R, error) { return answerOfAwait[R](f, c) }}
+	return untypedFuture{call: c, readAnswer: func(c *round.Call, into any) error { return readAnswerOfAwait(f, c, into) }}
 }
 
 // targetDifference says how the arguments of a stored wait differ from a target, or returns "" if they name the same.
@@ -82,21 +91,21 @@ func targetDifference(storedArgs []byte, awaited *heddlev1.Target, codecs payloa
 	return ""
 }
 
-// answerOfAwait reads the answer of an Await that has ended.
-func answerOfAwait[R any](f *Flow, c *round.Call) (R, error) {
-	var zero R
+// readAnswerOfAwait reads the answer of an Await that has ended.
+func readAnswerOfAwait(f *Flow, c *round.Call, into any) error {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		failure := newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 		if errtext.IsDeniedWait(f.ID(), c.GetError()) {
 			failure.sentinel = ErrDenied
 		}
-		return zero, failure
+		return failure
 	}
-	if reflect.TypeFor[R]() == reflect.TypeFor[None]() {
-		return zero, nil // a result that the other run has lost must not hold up a flow that ignores it
+	if pointsToNone(into) {
+		return nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
 	if len(c.GetResult()) == 0 && !c.Guessed() {
 		f.round.Warn("the awaited run has no result, so the flow reads zero; await it with its own kind, or with heddle.None", "call", c.GetName())
 	}
-	return decodeOrExitStuck[R](c, c.GetResult()), nil
+	decodeOrExitStuck(c, c.GetResult(), into)
+	return nil
 }

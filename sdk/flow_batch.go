@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -25,17 +26,21 @@ func (f *Flow) Batch(name string, fill func(ctx context.Context, g *Group), opts
 		f.round.ExitStuck("batch %q: the function is nil", name)
 	}
 	c := f.round.Batch(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_BATCH}, fillerOf(f, fill, opts))
-	return &Future[Counts]{call: c, readAnswer: func(c *round.Call) (Counts, error) {
-		counts := countsOf(c.GetCounts())
-		if c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
-			return counts, nil
-		}
-		why := c.GetError()
-		if why == "" {
-			why = fmt.Sprintf("of its %d members, %d failed, %d were cancelled and %d were skipped", counts.Total, counts.Failed, counts.Cancelled, counts.Skipped)
-		}
-		return counts, newCallError(c, c.GetName(), c.GetOutcome(), why)
-	}}
+	return &Future[Counts]{future: untypedFuture{call: c, readAnswer: readCounts}}
+}
+
+// readCounts reads the answer of a batch that has ended. It sets the Counts that into points to even if it returns an error.
+func readCounts(c *round.Call, into any) error {
+	counts := countsOf(c.GetCounts())
+	*into.(*Counts) = counts
+	if c.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED {
+		return nil
+	}
+	why := c.GetError()
+	if why == "" {
+		why = fmt.Sprintf("of its %d members, %d failed, %d were cancelled and %d were skipped", counts.Total, counts.Failed, counts.Cancelled, counts.Skipped)
+	}
+	return newCallError(c, c.GetName(), c.GetOutcome(), why)
 }
 
 // fillerOf returns the round.Fill that runs the user's fill on a new batch, and encodes the result.
@@ -141,25 +146,33 @@ func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph 
 // results in order, or the error of the first that did not succeed. The call is named as in [Kind.Start].
 // With a Name, the same arguments may come in another order in a later round, and the results follow them.
 // If each job needs an Undo, use Start in a loop. For more than 10,000, use [Flow.Batch].
+//
+//go:noinline
 func (k Kind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
-	return mapAll[A, R](f, k.Job, args, opts)
+	var results []R
+	err := k.kind.mapAll(f, args, opts, &results)
+	return results, err
 }
 
-func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []JobOptions) ([]R, error) {
-	if len(args) == 0 {
-		return []R{}, nil
+// mapAll implements Map. argsSlice is the slice of arguments, and into points to the slice of results.
+func (k untypedKind) mapAll(f *Flow, argsSlice any, opts []JobOptions, into any) error {
+	args := reflect.ValueOf(argsSlice)
+	results := reflect.ValueOf(into).Elem()
+	if args.Len() == 0 {
+		results.Set(reflect.MakeSlice(results.Type(), 0, 0))
+		return nil
 	}
-	first := job(args[0], opts...)
+	first := k.job(args.Index(0).Interface(), opts)
 	key := callKeyOf(f, &first, heddlev1.CallType_CALL_TYPE_MAP)
-	if len(args) > flow.Calls {
-		f.round.ExitTooLarge("the call %q has %d arguments, but Map takes at most %d; use Flow.Batch", key.Name, len(args), flow.Calls)
+	if args.Len() > flow.Calls {
+		f.round.ExitTooLarge("the call %q has %d arguments, but Map takes at most %d; use Flow.Batch", key.Name, args.Len(), flow.Calls)
 	}
 	nameless := *first.opts
 	nameless.Name = ""
 	c := f.round.Batch(key, fillerOf(f, func(_ context.Context, g *Group) {
 		g.AddAll(func(yield func(Job) bool) {
-			for _, a := range args {
-				j := job(a)
+			for i := range args.Len() {
+				j := k.job(args.Index(i).Interface(), nil)
 				j.opts = &nameless
 				j.hasOwnName = false
 				if !yield(j) {
@@ -170,39 +183,42 @@ func mapAll[A, R any](f *Flow, job func(A, ...JobOptions) Job, args []A, opts []
 	}, nil))
 	c.Await()
 	if c.Guessed() {
-		return make([]R, len(args)), nil
+		results.Set(reflect.MakeSlice(results.Type(), args.Len(), args.Len()))
+		return nil
 	}
 	members := c.GetMembers()
 	total := int(c.GetCounts().GetTotal())
-	cancelledWhileFilling := total < len(args) && c.GetOutcome() == heddlev1.Outcome_OUTCOME_CANCELLED
+	cancelledWhileFilling := total < args.Len() && c.GetOutcome() == heddlev1.Outcome_OUTCOME_CANCELLED
 	switch {
 	case c.GetCounts() == nil || cancelledWhileFilling:
-		return nil, newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
-	case total != len(args):
-		c.ExitOtherArgs("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, len(args))
+		return newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
+	case total != args.Len():
+		c.ExitOtherArgs("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, args.Len())
 	case len(members) < total:
 		f.round.ExitTooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
 	}
-	encoded := make([][]byte, len(args))
-	for i, a := range args {
-		encoded[i] = job(a).args
+	encoded := make([][]byte, args.Len())
+	for i := range encoded {
+		encoded[i] = k.job(args.Index(i).Interface(), nil).args
 	}
-	i, difference := firstDifferingArgs[A](members, encoded)
+	argsType := args.Type().Elem()
+	i, difference := firstDifferingArgs(members, encoded, argsType)
 	if difference != "" && key.IsExact {
-		members = inOrderOf[A](encoded, members)
-		i, difference = firstDifferingArgs[A](members, encoded)
+		members = inOrderOf(encoded, members, argsType)
+		i, difference = firstDifferingArgs(members, encoded, argsType)
 	}
 	if difference != "" {
 		c.NoteOtherArgs(key.IsExact, fmt.Sprintf("job %d of the call", i+1), difference)
 	}
-	results := make([]R, len(args))
+	decoded := reflect.MakeSlice(results.Type(), args.Len(), args.Len())
 	for i, m := range members {
 		if m.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 			failure := newCallError(c, fmt.Sprintf("job %d of %s", i+1, c.GetName()), m.GetOutcome(), m.GetError())
 			failure.end.codes = c.VisibleCodes(m.GetErrorCodes())
-			return nil, failure
+			return failure
 		}
-		results[i] = decodeOrExitStuck[R](c, m.GetResult())
+		decodeOrExitStuck(c, m.GetResult(), decoded.Index(i).Addr().Interface())
 	}
-	return results, nil
+	results.Set(decoded)
+	return nil
 }

@@ -21,22 +21,45 @@ import (
 // Future is a job or a batch that a flow has started, a question that it has asked, a message that it has sent, or an [Await]. It is
 // valid in the round that made it: keep it in a local variable of the function.
 type Future[R any] struct {
-	call       *round.Call
-	readAnswer func(*round.Call) (R, error)
+	_      [0]*R // prevents conversions between futures with different types
+	future untypedFuture
+}
+
+// untypedFuture implements Future without its type parameter.
+type untypedFuture struct {
+	call *round.Call
+	// readAnswer reads the answer of the call after it has ended. into points to a variable of the future's type.
+	readAnswer func(c *round.Call, into any) error
 }
 
 // Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
 // the handler's error. [errors.Is] finds [ErrTimeout] and errors from [NewError] in it, but no others.
+//
+//go:noinline
 func (x *Future[R]) Get() (R, error) {
+	var result R
+	err := x.future.get(&result)
+	return result, err
+}
+
+func (x untypedFuture) get(into any) error {
 	x.call.Await()
-	return x.readAnswer(x.call)
+	return x.readAnswer(x.call, into)
 }
 
 // Cancel asks the job, batch, question or wait to stop. It may still succeed: Get has the outcome.
-func (x *Future[R]) Cancel() { x.call.Cancel() }
+//
+//go:noinline
+func (x *Future[R]) Cancel() { x.future.call.Cancel() }
 
 // Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.Results] and [PostOptions].
+//
+//go:noinline
 func (x *Future[R]) Path() string {
+	return x.future.path()
+}
+
+func (x untypedFuture) path() string {
 	if flowPath := x.call.Round().Path(); flowPath != "" {
 		return flowPath + "/" + x.call.GetName()
 	}
@@ -96,21 +119,21 @@ func (e *callError) Is(target error) bool {
 // isPlainError reports whether an error comes from errors.New.
 func isPlainError(err error) bool { return reflect.TypeOf(err) == reflect.TypeOf(ErrRejected) }
 
-// answerOf reads the answer of a call that has ended.
-func answerOf[R any](c *round.Call) (R, error) {
+// readAnswer reads the answer of a call that has ended.
+func readAnswer(c *round.Call, into any) error {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
-		var zero R
-		return zero, newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
+		return newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 	}
-	return decodeOrExitStuck[R](c, c.GetResult()), nil
+	decodeOrExitStuck(c, c.GetResult(), into)
+	return nil
 }
 
 // decodeOrExitStuck decodes a stored result. If that does not fit the type, the flow is stuck. Returning an error
 // instead would let the function take the call for failed, although its work is done.
-func decodeOrExitStuck[R any](c *round.Call, stored []byte) R {
-	v, err := decodeResult[R](stored)
-	if err == nil && bytes.IndexByte(stored, '{') >= 0 && reflect.TypeFor[R]() != reflect.TypeFor[None]() {
-		err = checkNotRenamed(stored, reflect.TypeFor[R]())
+func decodeOrExitStuck(c *round.Call, stored []byte, into any) {
+	err := decodeResult(stored, into)
+	if err == nil && bytes.IndexByte(stored, '{') >= 0 && !pointsToNone(into) {
+		err = checkNotRenamed(stored, pointeeType(into))
 	}
 	if err != nil {
 		what := "job"
@@ -118,9 +141,8 @@ func decodeOrExitStuck[R any](c *round.Call, stored []byte) R {
 			what = "step"
 		}
 		c.ExitUnreadable("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
-			c.GetName(), reflect.TypeFor[R](), withoutValues(err), what)
+			c.GetName(), pointeeType(into), withoutValues(err), what)
 	}
-	return v
 }
 
 // asReplayed returns a copy of the job that is not refused for arguments which JSON empties. An earlier release may have
@@ -161,8 +183,10 @@ func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 //
 // If a numbered call has other arguments than in an earlier round, the flow is stuck. So in a loop over a
 // map, sort the keys.
+//
+//go:noinline
 func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
-	return startChild[A, R](f, args, k.Job(args, opts...))
+	return &Future[R]{future: k.kind.start(f, args, pointeeType((*A)(nil)), opts)}
 }
 
 // warnOfDroppedField warns if a value that a flow stores has an unexported field that is set.
@@ -175,32 +199,44 @@ func warnOfDroppedField(f *Flow, value any) {
 	}
 }
 
-func startChild[A, R any](f *Flow, args A, job Job) *Future[R] {
-	difference := func(stored []byte) string { return argsDifference[A](stored, job.args) }
+func (k untypedKind) start(f *Flow, args any, argsType reflect.Type, opts []JobOptions) untypedFuture {
+	job := k.job(args, opts)
+	difference := func(stored []byte) string { return argsDifference(stored, job.args, argsType) }
 	c := f.round.Start(round.ChildSpec{CallKey: callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeBuilder(f, job)})
 	warnOfDroppedField(f, args)
-	return &Future[R]{call: c, readAnswer: answerOf[R]}
+	return untypedFuture{call: c, readAnswer: readAnswer}
 }
 
 // Run is [Kind.Start] and [Future.Get]. Outside a flow, use [Kind.Call].
+//
+//go:noinline
 func (k Kind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
-	return k.Start(f, args, opts...).Get()
+	var result R
+	err := k.kind.run(f, args, pointeeType((*A)(nil)), opts, &result)
+	return result, err
+}
+
+func (k untypedKind) run(f *Flow, args any, argsType reflect.Type, opts []JobOptions, into any) error {
+	return k.start(f, args, argsType, opts).get(into)
 }
 
 // Ask puts the question to people. As in [Approval.Wait], a limit of 0 waits for ever. The error
 // of Get wraps [ErrRejected] or [ErrUndecided]. A question that is open when the flow ends is withdrawn.
 func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decision] {
 	c := f.round.Start(round.ChildSpec{CallKey: round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, BuildNode: nodeBuilder(f, a.Wait(limit))})
-	return &Future[Decision]{call: c, readAnswer: func(c *round.Call) (Decision, error) {
-		d, err := answerOf[Decision](c)
-		if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
-			failure.sentinel = ErrRejected
-			if errtext.IsUndecided(failure.end.Message) {
-				failure.sentinel = ErrUndecided
-			}
+	return &Future[Decision]{future: untypedFuture{call: c, readAnswer: readDecision}}
+}
+
+// readDecision reads the answer of an approval that has ended.
+func readDecision(c *round.Call, into any) error {
+	err := readAnswer(c, into)
+	if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
+		failure.sentinel = ErrRejected
+		if errtext.IsUndecided(failure.end.Message) {
+			failure.sentinel = ErrUndecided
 		}
-		return d, err
-	}}
+	}
+	return err
 }
 
 // RunStep runs do in this worker, and stores its result before it returns. If do fails, the flow's retry policy
@@ -209,11 +245,19 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 //
 // If the worker dies before the result is stored, the step runs again, so pass that key on. The next step may run
 // on another machine. A cancel of the flow lets a running step finish.
+//
+//go:noinline
 func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
+	var result T
+	err := runFlowStep(f, name, untypedStep(do), &result)
+	return result, err
+}
+
+func runFlowStep(f *Flow, name string, do func(context.Context) (any, error), into any) error {
 	if do == nil {
 		f.round.ExitStuck("step %q: the function is nil", name)
 	}
-	return answerOf[T](f.round.Step(name, func(ctx context.Context) ([]byte, error) {
+	c := f.round.Step(name, func(ctx context.Context) ([]byte, error) {
 		v, err := do(ctx)
 		if err != nil {
 			return nil, err
@@ -224,7 +268,8 @@ func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error
 		}
 		warnOfDroppedField(f, v)
 		return body, nil
-	}))
+	})
+	return readAnswer(c, into)
 }
 
 // DoStep is [RunStep] for work without a result.
@@ -246,17 +291,23 @@ type timeEvent struct {
 	isAt  bool
 }
 
+//go:noinline
 func (x *Future[R]) event() round.Event {
 	if x == nil {
 		return round.Event{Call: &round.Call{}}
 	}
-	return round.Event{Call: x.call}
+	return round.Event{Call: x.future.call}
 }
 
+//go:noinline
 func (s Signal[T]) event() round.Event {
+	return untypedSignal(s).event(pointeeType((*T)(nil)))
+}
+
+//go:noinline
+func (s untypedSignal) event(valueType reflect.Type) round.Event {
 	return round.Event{Signal: s.name, IsSignal: true, CheckValue: func(value []byte) error {
-		_, err := decode[T](value)
-		return err
+		return decode(value, reflect.New(valueType).Interface())
 	}}
 }
 
@@ -295,35 +346,52 @@ func (f *Flow) sleep(name string, e Event) {
 
 // Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
 // is none. [Signal.Post] puts messages there. A message that does not fit the type T is rejected.
+//
+//go:noinline
 func (s Signal[T]) Receive(f *Flow) T {
-	v, _ := s.receive(f, s.event())
-	return v
+	var value T
+	untypedSignal(s).receive(f, nil, &value)
+	return value
 }
 
 // ReceiveWithin is Receive, but returns false if no message comes within d. With zero or less,
 // it takes only what is there.
+//
+//go:noinline
 func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {
-	return s.receive(f, s.event(), For(d).event())
+	var value T
+	ok := untypedSignal(s).receive(f, &d, &value)
+	return value, ok
 }
 
-func (s Signal[T]) receive(f *Flow, events ...round.Event) (v T, ok bool) {
-	winner, c := f.round.Wait(s.callKey(), events)
+// receive waits for a message and decodes it. It reports whether one has come in time. If timeout is nil, there is no limit.
+func (s untypedSignal) receive(f *Flow, timeout *time.Duration, into any) bool {
+	var events [2]round.Event
+	winner, c := f.round.Wait(s.callKey(), s.appendEvents(events[:0], timeout, pointeeType(into)))
 	if winner != 0 {
-		return v, false
+		return false
 	}
-	return s.valueOf(c), true
+	decodeMessage(c, into)
+	return true
 }
 
-func (s Signal[T]) callKey() round.CallKey {
+// appendEvents appends the events that end the wait for a message: first the message, and then the timeout unless it is nil.
+func (s untypedSignal) appendEvents(events []round.Event, timeout *time.Duration, valueType reflect.Type) []round.Event {
+	events = append(events, s.event(valueType))
+	if timeout != nil {
+		events = append(events, For(*timeout).event())
+	}
+	return events
+}
+
+func (s untypedSignal) callKey() round.CallKey {
 	return round.CallKey{Name: s.name, Type: heddlev1.CallType_CALL_TYPE_RECEIVE, Kind: s.name}
 }
 
-// valueOf decodes the message that a call has received. If that no longer fits the type, the flow is stuck.
-func (s Signal[T]) valueOf(c *round.Call) T {
-	v, err := decode[T](c.GetResult())
-	if err != nil {
-		c.ExitUnreadable("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), reflect.TypeFor[T](), withoutValues(err))
+// decodeMessage decodes the message that a call has received. If that no longer fits the type, the flow is stuck.
+func decodeMessage(c *round.Call, into any) {
+	if err := decode(c.GetResult(), into); err != nil {
+		c.ExitUnreadable("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), pointeeType(into), withoutValues(err))
 	}
-	c.Round().CheckMessage(c, gapsOf[T](c.GetResult()))
-	return v
+	c.Round().CheckMessage(c, gapsOf(c.GetResult(), pointeeType(into)))
 }

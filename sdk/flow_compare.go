@@ -14,11 +14,11 @@ import (
 )
 
 // gapsOf compares the stored arguments of a flow, or a message, with the type that reads them.
-func gapsOf[T any](stored []byte) typedJSON {
-	if bytes.IndexByte(stored, '{') < 0 || reflect.TypeFor[T]() == reflect.TypeFor[None]() {
+func gapsOf(stored []byte, t reflect.Type) typedJSON {
+	if bytes.IndexByte(stored, '{') < 0 || t == reflect.TypeFor[None]() {
 		return typedJSON{}
 	}
-	return typedJSON{stored, reflect.TypeFor[T]()}
+	return typedJSON{stored, t}
 }
 
 // withoutValues returns an error of decoding without the values that it may quote. The error of a stuck flow is
@@ -44,18 +44,18 @@ func withoutValues(err error) error {
 
 // argsDifference says how the stored arguments of a child differ from those that it has now, without quoting a
 // value. It returns "" if today's type reads both as the same.
-func argsDifference[A any](stored, current []byte) string {
+func argsDifference(stored, current []byte, argsType reflect.Type) string {
 	if bytes.Equal(stored, current) {
 		return ""
 	}
-	before, err := decode[A](stored)
+	before, err := decodeAs(stored, argsType)
 	if err == nil {
-		err = gapsOf[A](stored).Renamed(nil)
+		err = gapsOf(stored, argsType).Renamed(nil)
 	}
 	if err != nil {
 		return withoutValues(err).Error()
 	}
-	after, err := decode[A](current)
+	after, err := decodeAs(current, argsType)
 	if err != nil {
 		return withoutValues(err).Error()
 	}
@@ -67,7 +67,7 @@ func argsDifference[A any](stored, current []byte) string {
 	if errA == nil && errB == nil && bytes.Equal(a, b) {
 		return ""
 	}
-	return describeFirstDifference(a, b, elemType(reflect.TypeFor[A]()))
+	return describeFirstDifference(a, b, elemType(argsType))
 }
 
 // describeFirstDifference names the first field of a struct in which two of its encodings differ. It names no
@@ -86,9 +86,9 @@ func describeFirstDifference(a, b []byte, t reflect.Type) string {
 
 // firstDifferingArgs returns the index of the first job of a Map that was started with other arguments than it has
 // now, and how they differ. The text is empty if there is none.
-func firstDifferingArgs[A any](members []*heddlev1.CallMember, args [][]byte) (index int, difference string) {
+func firstDifferingArgs(members []*heddlev1.CallMember, args [][]byte, argsType reflect.Type) (index int, difference string) {
 	for i, m := range members {
-		if difference := argsDifference[A](m.GetArgs(), args[i]); difference != "" {
+		if difference := argsDifference(m.GetArgs(), args[i], argsType); difference != "" {
 			return i, difference
 		}
 	}
@@ -97,7 +97,7 @@ func firstDifferingArgs[A any](members []*heddlev1.CallMember, args [][]byte) (i
 
 // inOrderOf returns the jobs of a Map in the order of today's arguments, if those are the stored ones in another
 // order. Otherwise it returns them as they are.
-func inOrderOf[A any](args [][]byte, members []*heddlev1.CallMember) []*heddlev1.CallMember {
+func inOrderOf(args [][]byte, members []*heddlev1.CallMember, argsType reflect.Type) []*heddlev1.CallMember {
 	byArgs := make(map[string][]int, len(members))
 	for i, m := range members {
 		byArgs[string(m.GetArgs())] = append(byArgs[string(m.GetArgs())], i)
@@ -112,10 +112,10 @@ func inOrderOf[A any](args [][]byte, members []*heddlev1.CallMember) []*heddlev1
 		}
 	}
 	// The remaining arguments have other bytes than the stored ones, but may decode to the same values.
-	values := map[int]A{}
+	values := map[int]any{}
 	for i, m := range members {
 		if !taken[i] {
-			values[i], _ = decode[A](m.GetArgs())
+			values[i], _ = decodeAs(m.GetArgs(), argsType)
 		}
 	}
 	left := slices.Sorted(maps.Keys(values))
@@ -123,7 +123,7 @@ func inOrderOf[A any](args [][]byte, members []*heddlev1.CallMember) []*heddlev1
 		if ordered[i] != nil {
 			continue
 		}
-		value, err := decode[A](a)
+		value, err := decodeAs(a, argsType)
 		k := slices.IndexFunc(left, func(member int) bool { return reflect.DeepEqual(values[member], value) })
 		if k < 0 || err != nil {
 			return members

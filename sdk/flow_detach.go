@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"sync/atomic"
 
 	"github.com/heddle-io/heddle/internal/bounds"
@@ -18,16 +19,21 @@ import (
 // The call is named "detach" and the kind, or has the Name in the options. The job passes ClientConfig.Middleware and gets the headers of
 // the propagators, but inherits no options. If a run holds its unique key, Detach returns the id of that run, or [ErrAlreadyExists] with
 // ConflictRefuse. The flow is stuck with any other OnConflict, and if its worker's token may not submit.
+//
+//go:noinline
 func (k Kind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
-	return detach[A](f, k.Job(args, opts...))
+	return k.kind.detach(f, args, pointeeType((*A)(nil)), opts)
 }
 
 // Detach is [Kind.Detach] for a flow. [Signal.TellAt] takes the id that it returns.
+//
+//go:noinline
 func (k FlowKind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
-	return detach[A](f, k.Job(args, opts...))
+	return k.kind.asFlow().detach(f, args, pointeeType((*A)(nil)), opts)
 }
 
-func detach[A any](f *Flow, job Job) (string, error) {
+func (k untypedKind) detach(f *Flow, args any, argsType reflect.Type, opts []JobOptions) (string, error) {
+	job := k.job(args, opts)
 	key := callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_DETACH)
 	if !key.IsExact {
 		key.Name = textcut.Prefix("detach "+key.Name, bounds.Text)
@@ -43,7 +49,7 @@ func detach[A any](f *Flow, job Job) (string, error) {
 		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; for the others, submit the job in a step", key.Name)
 	}
 	c := f.round.Send(round.DeliverySpec{
-		ChildSpec: round.ChildSpec{CallKey: key, Args: job.args, Difference: func(stored []byte) string { return argsDifference[A](stored, job.args) }},
+		ChildSpec: round.ChildSpec{CallKey: key, Args: job.args, Difference: func(stored []byte) string { return argsDifference(stored, job.args, argsType) }},
 		Build: func() (*heddlev1.Delivery, error) {
 			ctx := f.round.Context()
 			child, err := deferredSubmission(ctx, clientOfHandler(ctx), job)

@@ -35,7 +35,13 @@ type PostOptions struct {
 // ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages of this signal, or 16 MiB of them.
 // A child flow has a mailbox only once its parent has started it. Until then, Post returns ErrNotFound.
 // For a node of a graph that waits for the signal, use [Signal.Send].
+//
+//go:noinline
 func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOptions) error {
+	return untypedSignal(s).postToRun(ctx, run, value, opts)
+}
+
+func (s untypedSignal) postToRun(ctx context.Context, run *Run, value any, opts []PostOptions) error {
 	c, err := run.client()
 	if err != nil {
 		return err
@@ -48,7 +54,13 @@ func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOpti
 
 // PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does. If that run is stopping
 // and does not receive the message, the run that is waiting for the key gets it.
+//
+//go:noinline
 func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, opts ...PostOptions) error {
+	return untypedSignal(s).postToKey(ctx, c, key, value, opts)
+}
+
+func (s untypedSignal) postToKey(ctx context.Context, c *Client, key string, value any, opts []PostOptions) error {
 	if key == "" {
 		return invalid(fmt.Errorf("post %s: the key is empty; pass the JobOptions.Unique of the flow", s.name))
 	}
@@ -67,7 +79,13 @@ func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, o
 // Without Reply, a message that a failed run has left unread goes to the next run that PostOrStart starts, ahead of later ones.
 //
 // ClientConfig.Middleware sees the flow as a submission, also if a run holds the key. The run is also returned with an error about the reply.
+//
+//go:noinline
 func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
+	return untypedSignal(s).postOrStart(ctx, c, flow, value, opts)
+}
+
+func (s untypedSignal) postOrStart(ctx context.Context, c *Client, flow Job, value any, opts []PostOptions) (*Run, error) {
 	switch {
 	case ctx == nil:
 		return nil, fmt.Errorf("post: %w", invalid(errNoContext))
@@ -96,7 +114,7 @@ type preparedPost struct {
 }
 
 // prepare checks and encodes a message, and passes it through the message middleware to deliver. m says whom it is for.
-func (s Signal[T]) prepare(ctx context.Context, c *Client, m OutgoingMessage, value T, opts []PostOptions, deliver func(context.Context, preparedPost) error) (err error) {
+func (s untypedSignal) prepare(ctx context.Context, c *Client, m OutgoingMessage, value any, opts []PostOptions, deliver func(context.Context, preparedPost) error) (err error) {
 	var o PostOptions
 	if len(opts) > 0 {
 		o = opts[len(opts)-1]
@@ -122,7 +140,7 @@ func (s Signal[T]) prepare(ctx context.Context, c *Client, m OutgoingMessage, va
 
 // postThroughMiddleware lets the client's middleware see the flow as a submission. It waits for a reply only after that,
 // since neither the wait nor a rejection belongs to the submission.
-func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Job, p preparedPost) (*Run, error) {
+func (s untypedSignal) postThroughMiddleware(ctx context.Context, c *Client, flow Job, p preparedPost) (*Run, error) {
 	withoutReply := p
 	withoutReply.Reply = nil
 	var posted atomic.Bool
@@ -153,7 +171,7 @@ func (s Signal[T]) postThroughMiddleware(ctx context.Context, c *Client, flow Jo
 }
 
 // postWithStart is PostOrStart without middleware. waitsLater is true if a second post will wait for the reply.
-func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, p preparedPost, waitsLater bool) (*Run, error) {
+func (s untypedSignal) postWithStart(ctx context.Context, c *Client, flow Job, p preparedPost, waitsLater bool) (*Run, error) {
 	start, err := newSubmission(ctx, c, flow, codecsFor(ctx, c))
 	if err != nil {
 		return nil, err
@@ -175,7 +193,7 @@ func (s Signal[T]) postWithStart(ctx context.Context, c *Client, flow Job, p pre
 
 // post sends a message. To wait for a reply, it repeats the request with the same id until there is one.
 // res is not nil once the engine has the message, even if err is not nil either.
-func (s Signal[T]) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, p preparedPost) (res *heddlev1.PostResponse, err error) {
+func (s untypedSignal) post(ctx context.Context, c *Client, req *heddlev1.PostRequest, p preparedPost) (res *heddlev1.PostResponse, err error) {
 	op := "post " + s.name
 	req.Value = p.value
 	req.Signal = s.name

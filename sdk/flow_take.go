@@ -21,23 +21,40 @@ type Message[T any] struct {
 
 // Take is [Signal.Receive], but the message stays open while the flow receives others. A sender who has asked for
 // a reply waits for [Message.Reply]. If the flow ends or returns Again before that, the sender gets [ErrNoResult].
+//
+//go:noinline
 func (s Signal[T]) Take(f *Flow) *Message[T] {
-	m, _ := s.takeMessage(f, s.event())
+	m, _ := takeMessage[T](f, untypedSignal(s), nil)
 	return m
 }
 
 // TakeWithin is Take, but returns nil and false if no message comes within d. With zero or less, it
 // takes only what is there.
+//
+//go:noinline
 func (s Signal[T]) TakeWithin(f *Flow, d time.Duration) (*Message[T], bool) {
-	return s.takeMessage(f, s.event(), For(d).event())
+	return takeMessage[T](f, untypedSignal(s), &d)
 }
 
-func (s Signal[T]) takeMessage(f *Flow, events ...round.Event) (*Message[T], bool) {
-	winner, c := f.round.Take(s.callKey(), events)
-	if winner != 0 {
+//go:noinline
+func takeMessage[T any](f *Flow, s untypedSignal, timeout *time.Duration) (*Message[T], bool) {
+	m := new(Message[T])
+	m.call, m.Sent, m.Headers = s.takeMessage(f, timeout, &m.Value)
+	if m.call == nil {
 		return nil, false
 	}
-	return &Message[T]{Value: s.valueOf(c), Sent: time.UnixMicro(c.SentUs()).UTC(), Headers: maps.Clone(c.GetNotes().GetMessageHeaders()), call: c}, true
+	return m, true
+}
+
+// takeMessage is receive for a message that stays open. If none has come in time, the call is nil.
+func (s untypedSignal) takeMessage(f *Flow, timeout *time.Duration, into any) (c *round.Call, sent time.Time, headers map[string]string) {
+	var events [2]round.Event
+	winner, c := f.round.Take(s.callKey(), s.appendEvents(events[:0], timeout, pointeeType(into)))
+	if winner != 0 {
+		return nil, time.Time{}, nil
+	}
+	decodeMessage(c, into)
+	return c, time.UnixMicro(c.SentUs()).UTC(), maps.Clone(c.GetNotes().GetMessageHeaders())
 }
 
 // Reply answers the message: with v, or with err if that is not nil. Only the first reply counts. It is sent before the
@@ -45,8 +62,15 @@ func (s Signal[T]) takeMessage(f *Flow, events ...round.Event) (*Message[T], boo
 // no longer open, so its Reply does nothing.
 //
 // A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
+//
+//go:noinline
 func (m *Message[T]) Reply(v any, err error) {
-	if m.call != nil {
-		m.call.Reply(func() ([]byte, error) { return encode(v) }, err)
+	replyToMessage(m.call, v, err)
+}
+
+//go:noinline
+func replyToMessage(c *round.Call, v any, err error) {
+	if c != nil {
+		c.Reply(func() ([]byte, error) { return encode(v) }, err)
 	}
 }

@@ -29,7 +29,9 @@ func (f *Flow) Address() string { return f.round.Address() }
 
 // Address returns the address of a child, for [Signal.TellAt]. The child has a mailbox from then on, even if it has not begun.
 // The address is empty for a Tell, and for a child that a cancel has kept from being started.
-func (x *Future[R]) Address() string { return x.call.NodeAddress() }
+//
+//go:noinline
+func (x *Future[R]) Address() string { return x.future.call.NodeAddress() }
 
 // Tell sends a message from a flow to the flow that holds a unique key, and does not wait. The message arrives once, and
 // after the earlier ones of this signal that the flow has sent to that key. A full mailbox delays it.
@@ -39,31 +41,43 @@ func (x *Future[R]) Address() string { return x.call.NodeAddress() }
 // message was not delivered. The error wraps [ErrNotFound] if there is no such flow, or if it has ended.
 //
 // If a numbered call names another recipient than in an earlier round, the flow is stuck. It is also stuck if its worker's token may not submit.
+//
+//go:noinline
 func (s Signal[T]) Tell(f *Flow, key string, value T, opts ...TellOptions) *Future[string] {
-	return s.tell(f, &recipient{key: key}, value, opts)
+	return untypedSignal(s).tell(f, &recipient{key: key}, value, opts)
 }
 
 // TellAt is [Signal.Tell] for the flow at an address: the id of its run, or what [Flow.Address] or [Future.Address] has returned.
 // Within the flow's own run, the worker's token needs no right to submit.
+//
+//go:noinline
 func (s Signal[T]) TellAt(f *Flow, address string, value T, opts ...TellOptions) *Future[string] {
-	return s.tell(f, &recipient{address: address}, value, opts)
+	return untypedSignal(s).tell(f, &recipient{address: address}, value, opts)
 }
 
 // TellParent is [Signal.TellAt] for the flow that has started this one with Start, Run, Map or Batch. A detached child has no parent.
+//
+//go:noinline
 func (s Signal[T]) TellParent(f *Flow, value T, opts ...TellOptions) *Future[string] {
-	return s.tell(f, &recipient{isParent: true}, value, opts)
+	return untypedSignal(s).tell(f, &recipient{isParent: true}, value, opts)
 }
 
 // TellOrStart is [Signal.Tell] for the run that holds the unique key of a flow, and starts the flow if no run does. As with
 // [Signal.PostOrStart], a message that the run leaves unread starts another run.
+//
+//go:noinline
 func (s Signal[T]) TellOrStart(f *Flow, flow Job, value T, opts ...TellOptions) *Future[string] {
+	return untypedSignal(s).tellOrStart(f, flow, value, opts)
+}
+
+func (s untypedSignal) tellOrStart(f *Flow, flow Job, value any, opts []TellOptions) *Future[string] {
 	if err := flow.asReplayed().checkStartedByMessage(); err != nil {
 		f.round.ExitStuck("tell %s: %v", s.name, err)
 	}
 	return s.tell(f, &recipient{start: &flow}, value, opts)
 }
 
-func (s Signal[T]) tell(f *Flow, to *recipient, value T, opts []TellOptions) *Future[string] {
+func (s untypedSignal) tell(f *Flow, to *recipient, value any, opts []TellOptions) *Future[string] {
 	var o TellOptions
 	if len(opts) > 0 {
 		o = opts[len(opts)-1]
@@ -74,11 +88,11 @@ func (s Signal[T]) tell(f *Flow, to *recipient, value T, opts []TellOptions) *Fu
 	spec := round.DeliverySpec{Recipient: to.describe(), Build: func() (*heddlev1.Delivery, error) { return s.buildDelivery(f, to, value) }}
 	name := cmp.Or(o.Name, textcut.Prefix("tell "+s.name, bounds.Text))
 	spec.CallKey = round.CallKey{Name: name, IsExact: o.Name != "", Type: heddlev1.CallType_CALL_TYPE_TELL, Kind: s.name}
-	return &Future[string]{call: f.round.Send(spec), readAnswer: deliveredTo}
+	return &Future[string]{future: untypedFuture{call: f.round.Send(spec), readAnswer: readAnswerOfTell}}
 }
 
 // buildDelivery passes the message of a Tell through the middleware of the worker's client.
-func (s Signal[T]) buildDelivery(f *Flow, to *recipient, value T) (*heddlev1.Delivery, error) {
+func (s untypedSignal) buildDelivery(f *Flow, to *recipient, value any) (*heddlev1.Delivery, error) {
 	body, err := encode(value)
 	if err != nil {
 		f.round.ExitStuck("tell %s: the value cannot be encoded: %v", s.name, err)
@@ -96,6 +110,13 @@ func (s Signal[T]) buildDelivery(f *Flow, to *recipient, value T) (*heddlev1.Del
 		return to.addTo(ctx, c, message)
 	})
 	return &heddlev1.Delivery{ToParent: to.isParent, Content: &heddlev1.Delivery_Message{Message: message}}, err
+}
+
+// readAnswerOfTell stores the address of the recipient in the string that into points to.
+func readAnswerOfTell(c *round.Call, into any) error {
+	address, err := deliveredTo(c)
+	*into.(*string) = address
+	return err
 }
 
 // deliveredTo reads the answer of a Tell or a Detach.

@@ -13,8 +13,6 @@ import (
 	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/noresult"
-	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
@@ -25,24 +23,37 @@ type None struct{}
 // its arguments A and its result R. Both are sent as JSON ([encoding/json]).
 // Create a Kind with [NewKind] and share it between producers and workers.
 type Kind[A, R any] struct {
+	kind untypedKind
+}
+
+// untypedKind implements Kind and FlowKind without their type parameters. See untyped.go for the reason.
+type untypedKind struct {
 	name     string
 	defaults *JobOptions
+	isFlow   bool // set by asFlow
 }
 
 // NewKind returns a kind with this name, which has 1 to 200 bytes. The name is
 // stored with every job, so do not change it while jobs of the kind are
 // unfinished. The defaults apply to every job that is made with this value. To have
 // them apply to jobs from other programs too, call [Client.PutKind].
+//
+//go:noinline
 func NewKind[A, R any](name string, defaults ...JobOptions) Kind[A, R] {
+	return Kind[A, R]{kind: newUntypedKind(name, defaults)}
+}
+
+//go:noinline
+func newUntypedKind(name string, defaults []JobOptions) untypedKind {
 	var o JobOptions
 	for i := range defaults {
 		o.merge(&defaults[i])
 	}
-	return Kind[A, R]{name: name, defaults: &o}
+	return untypedKind{name: name, defaults: &o}
 }
 
 // Name returns the name of the kind.
-func (k Kind[A, R]) Name() string { return k.name }
+func (k Kind[A, R]) Name() string { return k.kind.name }
 
 // Job is one unit of work to submit or to put into a graph. Create it with
 // [Kind.Job]; it can be used any number of times.
@@ -68,8 +79,14 @@ var noOptions JobOptions
 // as JSON, Submit returns the error. An engine accepts up to 1 MiB of encoded
 // arguments unless it was started with another limit (engine --max-body); for
 // more, Submit returns ErrInvalid.
+//
+//go:noinline
 func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
-	j := Job{kind: k.name, opts: k.defaults}
+	return k.kind.job(args, opts)
+}
+
+func (k untypedKind) job(args any, opts []JobOptions) Job {
+	j := Job{kind: k.name, opts: k.defaults, isFlow: k.isFlow}
 	if j.opts == nil {
 		j.opts = &noOptions
 	}
@@ -92,6 +109,9 @@ func (k Kind[A, R]) Job(args A, opts ...JobOptions) Job {
 	j.setPath = jsonvalue.FindSet(args, j.args)
 	if d := k.defaults; d != nil && !d.uniqueOptions().canBeDefaults() {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
+	}
+	if k.isFlow && j.err == nil && len(j.opts.Uses) > 0 {
+		j.err = fmt.Errorf("flow %q: uses %q: a flow holds nothing while it waits; give Uses to the jobs that it starts", k.name, j.opts.Uses)
 	}
 	return j
 }
@@ -142,15 +162,17 @@ func (j Job) Options() JobOptions {
 // A job may run more than once, for example when its worker dies, so handlers
 // should be safe to repeat. The goroutine of a handler runs other handlers
 // afterwards: a handler that locks its OS thread has to unlock it.
+//
+//go:noinline
 func (k Kind[A, R]) Handle(w Registry, fn func(ctx context.Context, args A) (R, error)) {
 	if fn == nil {
-		w.Register(k.name, nil)
+		w.Register(k.kind.name, nil)
 		return
 	}
-	w.Register(k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
-		args, err := decode[A](raw)
-		if err != nil {
-			return nil, k.argsError(err)
+	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
+		var args A
+		if err := k.kind.decodeArgs(raw, &args); err != nil {
+			return nil, err
 		}
 		result, err := fn(ctx, args)
 		if err != nil {
@@ -162,23 +184,33 @@ func (k Kind[A, R]) Handle(w Registry, fn func(ctx context.Context, args A) (R, 
 
 // Do registers a handler that has no result. As with [Kind.Handle], returning
 // nil means that the job has succeeded, even after it was cancelled.
+//
+//go:noinline
 func (k Kind[A, R]) Do(w Registry, fn func(ctx context.Context, args A) error) {
 	if fn == nil {
-		w.Register(k.name, nil)
+		w.Register(k.kind.name, nil)
 		return
 	}
-	w.Register(k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
-		args, err := decode[A](raw)
-		if err != nil {
-			return nil, k.argsError(err)
+	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
+		var args A
+		if err := k.kind.decodeArgs(raw, &args); err != nil {
+			return nil, err
 		}
 		return nil, fn(ctx, args)
 	})
 }
 
+// decodeArgs decodes the arguments of a job for its handler.
+func (k untypedKind) decodeArgs(raw []byte, into any) error {
+	if err := decode(raw, into); err != nil {
+		return k.argsError(err)
+	}
+	return nil
+}
+
 // argsError returns the error for arguments that the handler cannot decode. It is not final,
 // because during an upgrade another worker may understand them.
-func (k Kind[A, R]) argsError(err error) error {
+func (k untypedKind) argsError(err error) error {
 	return fmt.Errorf("arguments of kind %q: %w; use the same type for them where the jobs are submitted and where they run", k.name, err)
 }
 
@@ -186,31 +218,34 @@ func (k Kind[A, R]) argsError(err error) error {
 // succeeding, Call returns an [*OutcomeError]. If ctx ends first, the job keeps
 // running. If the job adds nodes, with [Then] for example, Call waits for them too,
 // and they have to succeed. Before you use Call inside a handler, read [Run.Wait].
+//
+//go:noinline
 func (k Kind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
-	return k.call(ctx, c, k.Job(args, opts...))
+	var result R
+	err := k.kind.call(ctx, c, args, opts, &result)
+	return result, err
 }
 
-func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
-	var zero R
-	run, err := c.Submit(ctx, job)
+func (k untypedKind) call(ctx context.Context, c *Client, args any, opts []JobOptions, into any) error {
+	run, err := c.Submit(ctx, k.job(args, opts))
 	if err != nil {
-		return zero, err
+		return err
 	}
 	end, err := run.wait(ctx, "", true)
 	if err != nil {
-		return zero, err
+		return err
 	}
 	if o := stateOf(end.GetState()).Outcome(); o != Succeeded {
-		return zero, &OutcomeError{
+		return &OutcomeError{
 			WorkflowID: cmp.Or(end.GetContinuedBy(), run.ID()), Outcome: o, Message: end.GetError(),
 			MayHaveRun: end.GetMayHaveRun(), codes: errcode.SetOf(end.GetErrorCodes()),
 		}
 	}
-	v, err := decodeResult[R](end.GetResult())
-	if err != nil {
-		return zero, fmt.Errorf("result of kind %q, job %s: %w", k.name, run.ID(), err)
+	if err := decodeResult(end.GetResult(), into); err != nil {
+		setZero(into)
+		return fmt.Errorf("result of kind %q, job %s: %w", k.name, run.ID(), err)
 	}
-	return v, nil
+	return nil
 }
 
 // Result returns the result of another job of the same workflow, by its name or
@@ -218,8 +253,12 @@ func (k Kind[A, R]) call(ctx context.Context, c *Client, job Job) (R, error) {
 // the running job first, then in the batches around it. Result returns
 // ErrNoResult if the job has not ended or did not succeed, and ErrNotFound if
 // there is no such node.
+//
+//go:noinline
 func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
-	return readResult[R](ctx, handlerSource(ctx), path)
+	var result R
+	err := readResult(ctx, handlerSource(ctx), path, &result)
+	return result, err
 }
 
 // Results iterates over the jobs directly inside a batch, in the order of their
@@ -227,6 +266,8 @@ func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 // handler. Jobs that failed, were skipped or were cancelled are included, with
 // their outcome; jobs that have not ended are left out. The path is looked up
 // as in [Kind.Result]. An error ends the iteration.
+//
+//go:noinline
 func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, handlerSource(ctx), path)
 }
@@ -234,78 +275,39 @@ func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R
 // ResultOf returns the result of a job of a run, by its path. Unlike
 // [Kind.Result] it works anywhere; the errors are the same. The empty path is
 // the job of a run that was submitted as a single job.
+//
+//go:noinline
 func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
-	return readResult[R](ctx, run, path)
+	var result R
+	err := readResult(ctx, run, path, &result)
+	return result, err
 }
 
 // ResultsOf iterates over the jobs directly inside a batch of a run; the empty
 // path is the workflow itself. Unlike [Kind.Results] it works anywhere. If the
 // jobs are of several kinds, use a Kind whose result is a [json.RawMessage]: it
 // accepts them all.
+//
+//go:noinline
 func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, run, path)
 }
 
 // ArgsOf returns the arguments of a member of a batch, as [Kind.Results] or
 // [Kind.ResultsOf] yielded it. So a report can name the jobs that failed.
+//
+//go:noinline
 func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
-	args, err := decode[A]([]byte(m.args))
-	if err != nil {
-		return args, fmt.Errorf("arguments of node %d as those of kind %q: %w", m.Node, k.name, err)
-	}
-	return args, nil
+	var args A
+	err := k.kind.decodeMemberArgs(m.Node, m.args, &args)
+	return args, err
 }
 
-// encode returns the JSON of a value, or an error if that would leave a part of it empty. For None, it returns no bytes.
-func encode[T any](v T) ([]byte, error) {
-	if _, none := any(v).(None); none {
-		return nil, nil
+func (k untypedKind) decodeMemberArgs(node int, args string, into any) error {
+	if err := decode([]byte(args), into); err != nil {
+		return fmt.Errorf("arguments of node %d as those of kind %q: %w", node, k.name, err)
 	}
-	return jsonvalue.Marshal(v)
-}
-
-// decode reads a value from JSON. If raw is empty, it returns the zero value.
-func decode[T any](raw []byte) (T, error) {
-	var v T
-	if len(raw) == 0 {
-		return v, nil
-	}
-	if _, none := any(v).(None); none {
-		return v, nil
-	}
-	err := unmarshalPayload(raw, &v)
-	return v, err
-}
-
-// encodeResult returns the JSON of a handler's result or, if that cannot be encoded, a stand-in that says why.
-// The work is done by then, and a value that JSON cannot hold is no reason to do it again.
-func encodeResult[R any](ctx context.Context, v R) (body []byte) {
-	lost := func(why any) []byte {
-		Logger(ctx).Warn("job succeeded, but its result cannot be encoded", "error", why)
-		return attempt.LostResult(fmt.Sprintf("the result cannot be encoded: %v", why))
-	}
-	defer func() {
-		if p := recover(); p != nil {
-			body = lost(fmt.Sprintf("panic: %v", p))
-		}
-	}()
-	body, err := encode(v)
-	if err != nil {
-		return lost(err)
-	}
-	if field, warning := jsonvalue.NewlyDroppedField(v); field != "" {
-		Logger(ctx).Warn(warning, "field", field)
-	}
-	return body
-}
-
-// decodeResult is decode for a result, which may have been lost.
-func decodeResult[R any](raw []byte) (R, error) {
-	if why, lost := attempt.WhyLost(raw); lost {
-		var zero R
-		return zero, fmt.Errorf("%w: %w: %s", ErrNoResult, noresult.ErrLost, why)
-	}
-	return decode[R](raw)
+	return nil
 }
 
 // check returns an error if the job has no valid kind, or a mistake was found when it was made.

@@ -20,23 +20,26 @@ import (
 type AnyKind interface {
 	// Name returns the name of the kind.
 	Name() string
-	// declaration returns the name as engines store it, and the defaults.
-	declaration() (kind string, defaults *JobOptions)
-	// argsType returns the type of the arguments.
-	argsType() reflect.Type
+	// declaration returns the kind without its type parameters, and the type of its arguments.
+	declaration() (kind untypedKind, argsType reflect.Type)
 }
 
-func (Kind[A, R]) argsType() reflect.Type { return reflect.TypeFor[A]() }
-
-func (FlowKind[A, R]) argsType() reflect.Type { return reflect.TypeFor[A]() }
-
-func (k Kind[A, R]) declaration() (string, *JobOptions) {
-	return k.name, cmp.Or(k.defaults, &noOptions)
+//go:noinline
+func (k Kind[A, R]) declaration() (untypedKind, reflect.Type) {
+	return k.kind, pointeeType((*A)(nil))
 }
 
-func (k FlowKind[A, R]) declaration() (string, *JobOptions) {
-	name, defaults := k.kind.declaration()
-	return flow.Prefix + name, defaults
+//go:noinline
+func (k FlowKind[A, R]) declaration() (untypedKind, reflect.Type) {
+	return k.kind.asFlow(), pointeeType((*A)(nil))
+}
+
+// storedName returns the name of the kind as engines store it.
+func (k untypedKind) storedName() string {
+	if k.isFlow {
+		return flow.Prefix + k.name
+	}
+	return k.name
 }
 
 const kindsFeature = "stored defaults of kinds"
@@ -51,12 +54,14 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 	if kind == nil || kind.Name() == "" {
 		return invalid(errors.New("kind: empty; create it with NewKind or NewFlowKind, and give it a name"))
 	}
-	name, o := kind.declaration()
+	declared, argsType := kind.declaration()
+	name := declared.storedName()
+	o := cmp.Or(declared.defaults, &noOptions)
 	if err := errors.Join(checkText("kind", name), o.check(), o.checkStorable()); err != nil {
 		return invalid(withLocation(fmt.Sprintf("defaults of kind %q", kind.Name()), err))
 	}
 	if o.UniqueByValues {
-		warnOfSet(c, name, jsonvalue.FindSetInType(kind.argsType()))
+		warnOfSet(c, name, jsonvalue.FindSetInType(argsType))
 	}
 	defaults := &heddlev1.KindDefaults{
 		Kind: name, Queue: o.Queue, Priority: int32(o.Priority), Key: o.Key, Tenant: o.Tenant, Uses: o.Uses, Options: o.proto(),

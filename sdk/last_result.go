@@ -3,9 +3,7 @@ package heddle
 import (
 	"context"
 	"fmt"
-	"reflect"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -17,21 +15,31 @@ import (
 //
 // Once a job has asked, retention keeps the run that has the last result. Each call reads anew, so if runs may overlap,
 // call it in a step to get the same value in every attempt.
-func (k Kind[A, R]) LastResult(ctx context.Context) (R, error) { return lastResult[R](ctx, k.name) }
+//
+//go:noinline
+func (k Kind[A, R]) LastResult(ctx context.Context) (R, error) {
+	var result R
+	err := k.kind.lastResult(ctx, &result)
+	return result, err
+}
 
 // LastResult is [Kind.LastResult] for a flow. After Again, it is the result with which the chain has ended. Make it a step:
 //
 //	last, err := heddle.RunStep(f, "last result", Sync.LastResult)
+//
+//go:noinline
 func (k FlowKind[A, R]) LastResult(ctx context.Context) (R, error) {
-	return lastResult[R](ctx, flow.Prefix+k.kind.name)
+	var result R
+	err := k.kind.asFlow().lastResult(ctx, &result)
+	return result, err
 }
 
-func lastResult[R any](ctx context.Context, kind string) (R, error) {
-	var zero R
+func (k untypedKind) lastResult(ctx context.Context, into any) error {
+	kind := k.storedName()
 	op := fmt.Sprintf("last result of %q", kind)
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {
-		return zero, fmt.Errorf("%s: %w; pass the context that the handler was given", op, ErrNotInHandler)
+		return fmt.Errorf("%s: %w; pass the context that the handler was given", op, ErrNotInHandler)
 	}
 	name := ""
 	if a.Lease.GetKind() == kind {
@@ -40,20 +48,21 @@ func lastResult[R any](ctx context.Context, kind string) (R, error) {
 	res, err := a.Backend.LastResult(ctx, kind, name)
 	switch {
 	case err != nil:
-		return zero, fmt.Errorf("%s: %w", op, err)
+		return fmt.Errorf("%s: %w", op, err)
 	case !res.GetScheduled():
-		return zero, NoRetry(fmt.Errorf("%s: %w: this run belongs to no schedule; to start a run by hand, trigger its schedule", op, ErrNoResult))
+		return NoRetry(fmt.Errorf("%s: %w: this run belongs to no schedule; to start a run by hand, trigger its schedule", op, ErrNoResult))
 	case res.GetAmbiguous():
-		return zero, NoRetry(fmt.Errorf("%s: %w: run %s has several such jobs; give each its own Name, and let it ask for its own result", op, ErrInvalid, res.GetWorkflowId()))
+		return NoRetry(fmt.Errorf("%s: %w: run %s has several such jobs; give each its own Name, and let it ask for its own result", op, ErrInvalid, res.GetWorkflowId()))
 	case res.GetWorkflowId() == "":
-		return zero, nil
+		return nil
 	}
-	value, err := decodeResult[R](res.GetResult())
+	err = decodeResult(res.GetResult(), into)
 	if err == nil && len(res.GetResult()) > 0 {
-		err = checkNotRenamed(res.GetResult(), reflect.TypeFor[R]())
+		err = checkNotRenamed(res.GetResult(), pointeeType(into))
 	}
 	if err != nil {
-		return zero, fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to pass over its result", op, reflect.TypeFor[R](), withoutValues(err), res.GetWorkflowId())
+		setZero(into)
+		return fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to pass over its result", op, pointeeType(into), withoutValues(err), res.GetWorkflowId())
 	}
-	return value, nil
+	return nil
 }

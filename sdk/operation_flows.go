@@ -57,7 +57,13 @@ func (c *Client) RunJobsNow(ctx context.Context, f JobFilter) (*Operation, error
 //
 // It returns once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
 // It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+//
+//go:noinline
 func (s Signal[T]) PostToAll(ctx context.Context, c *Client, f JobFilter, value T) (*Operation, error) {
+	return untypedSignal(s).postToAll(ctx, c, f, value)
+}
+
+func (s untypedSignal) postToAll(ctx context.Context, c *Client, f JobFilter, value any) (*Operation, error) {
 	op := "post " + s.name
 	encoded, err := encode(value)
 	if err != nil {

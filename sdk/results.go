@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 
 	"connectrpc.com/connect"
 
@@ -87,6 +88,8 @@ func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each
 }
 
 // handlerSource returns the source for the handler whose context this is. Outside a handler, reading from it fails.
+//
+//go:noinline
 func handlerSource(ctx context.Context) resultSource {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {
@@ -108,9 +111,8 @@ func (noSource) results(context.Context, string, func(*heddlev1.ResultsResponse)
 }
 
 // readResult reads the result of one job.
-func readResult[R any](ctx context.Context, from resultSource, path string) (R, error) {
+func readResult(ctx context.Context, from resultSource, path string, into any) error {
 	var (
-		zero  R
 		found *heddlev1.Result
 		batch bool
 	)
@@ -134,11 +136,11 @@ func readResult[R any](ctx context.Context, from resultSource, path string) (R, 
 	}
 	switch {
 	case err != nil && !errors.Is(err, errStopReading):
-		return zero, fmt.Errorf("result of %q: %w", path, err)
+		return fmt.Errorf("result of %q: %w", path, err)
 	case batch:
-		return zero, fmt.Errorf("result of %q: %w: it is a batch, use Results", path, ErrInvalid)
+		return fmt.Errorf("result of %q: %w: it is a batch, use Results", path, ErrInvalid)
 	case found == nil || found.GetOutcome() == heddlev1.Outcome_OUTCOME_UNSPECIFIED:
-		return zero, fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
+		return fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
 		outcome := Outcome(found.GetOutcome())
 		if path == "" && outcome == Skipped {
@@ -150,42 +152,72 @@ func readResult[R any](ctx context.Context, from resultSource, path string) (R, 
 			why = ": " + why
 		}
 		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, outcome, why)
-		return zero, attempt.WithCodes(err, found.GetErrorCodes())
+		return attempt.WithCodes(err, found.GetErrorCodes())
 	}
-	v, err := decodeResult[R](found.GetResult())
-	if err != nil {
-		return zero, fmt.Errorf("result of %q: %w", path, err)
+	if err := decodeResult(found.GetResult(), into); err != nil {
+		setZero(into)
+		return fmt.Errorf("result of %q: %w", path, err)
 	}
-	return v, nil
+	return nil
 }
 
 // readMembers streams the members of a batch.
+//
+//go:noinline
 func readMembers[R any](ctx context.Context, from resultSource, path string) iter.Seq2[Member[R], error] {
 	return func(yield func(Member[R], error) bool) {
-		err := from.results(ctx, path, func(res *heddlev1.ResultsResponse) error {
-			if !res.GetBatch() {
-				return fmt.Errorf("%w: it is a job, use Result", ErrInvalid)
-			}
-			for _, r := range res.GetResults() {
-				m := Member[R]{Node: int(r.GetNode()), Name: r.GetName(), Outcome: Outcome(r.GetOutcome()), Error: r.GetError(), args: string(r.GetArgs())}
-				m.codes = errcode.SetOf(r.GetErrorCodes())
-				if m.Outcome == Succeeded {
-					var err error
-					m.Value, err = decodeResult[R](r.GetResult())
-					if errors.Is(err, ErrNoResult) {
-						m.Error = err.Error() // one lost result must not hide those of the other members
-					} else if err != nil {
-						return fmt.Errorf("result of node %d: %w", r.GetNode(), err)
-					}
-				}
-				if !yield(m, nil) {
-					return errStopReading
-				}
-			}
-			return nil
+		streamMembers(ctx, from, path, pointeeType((*R)(nil)), func(m untypedMember, err error) bool {
+			return yield(Member[R]{Node: m.node, Name: m.name, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes}, err)
 		})
-		if err != nil && !errors.Is(err, errStopReading) {
-			yield(Member[R]{}, fmt.Errorf("results of %q: %w", path, err))
-		}
 	}
+}
+
+// untypedMember is a Member without its type parameter.
+type untypedMember struct {
+	node      int
+	name      string
+	outcome   Outcome
+	value     any // a pointer to the result, never nil
+	errorText string
+	args      string
+	codes     errcode.Set
+}
+
+// streamMembers yields the members of a batch, with their results decoded as resultType. An error is yielded last, with an empty member.
+func streamMembers(ctx context.Context, from resultSource, path string, resultType reflect.Type, yield func(untypedMember, error) bool) {
+	err := from.results(ctx, path, func(res *heddlev1.ResultsResponse) error {
+		if !res.GetBatch() {
+			return fmt.Errorf("%w: it is a job, use Result", ErrInvalid)
+		}
+		for _, r := range res.GetResults() {
+			m, err := decodeMember(r, resultType)
+			if err != nil {
+				return err
+			}
+			if !yield(m, nil) {
+				return errStopReading
+			}
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errStopReading) {
+		yield(untypedMember{value: reflect.New(resultType).Interface()}, fmt.Errorf("results of %q: %w", path, err))
+	}
+}
+
+func decodeMember(r *heddlev1.Result, resultType reflect.Type) (untypedMember, error) {
+	m := untypedMember{
+		node: int(r.GetNode()), name: r.GetName(), outcome: Outcome(r.GetOutcome()), value: reflect.New(resultType).Interface(),
+		errorText: r.GetError(), args: string(r.GetArgs()), codes: errcode.SetOf(r.GetErrorCodes()),
+	}
+	if m.outcome != Succeeded {
+		return m, nil
+	}
+	err := decodeResult(r.GetResult(), m.value)
+	if errors.Is(err, ErrNoResult) {
+		m.errorText = err.Error() // one lost result must not hide those of the other members
+	} else if err != nil {
+		return untypedMember{}, fmt.Errorf("result of node %d: %w", r.GetNode(), err)
+	}
+	return m, nil
 }

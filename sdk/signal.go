@@ -26,6 +26,9 @@ import (
 //	wf.Add(Remind.Job(order)).After(paid.On(heddle.Failed)) // nobody has paid in time
 type Signal[T any] struct{ name string }
 
+// untypedSignal implements Signal without its type parameter. See untyped.go for the reason.
+type untypedSignal struct{ name string }
+
 // NewSignal returns a signal with this name, which has 1 to 200 bytes. The name is stored
 // with every node that waits, so do not change it while there are some.
 func NewSignal[T any](name string) Signal[T] { return Signal[T]{name: name} }
@@ -36,7 +39,13 @@ func (s Signal[T]) Name() string { return s.name }
 // Wait returns a node that waits for the signal and needs no worker. Its result is what is
 // sent. If the signal does not come within the limit, the node fails; 0 waits for ever. Of
 // the options, only a Name is allowed, which [Signal.Send] needs to find the node.
+//
+//go:noinline
 func (s Signal[T]) Wait(limit time.Duration, opts ...JobOptions) Job {
+	return untypedSignal(s).wait(limit, opts)
+}
+
+func (s untypedSignal) wait(limit time.Duration, opts []JobOptions) Job {
 	w := &heddlev1.WaitSpec{Signal: s.name}
 	if limit > 0 && limit < Forever {
 		w.For = durationpb.New(limit)
@@ -56,14 +65,22 @@ func (s Signal[T]) Wait(limit time.Duration, opts ...JobOptions) Job {
 // and Send can be repeated: it returns nil if the node has taken one. Send returns ErrRefused
 // with the reason if the node has ended without a signal, or if the run has ended and the
 // node has taken another value.
+//
+//go:noinline
 func (s Signal[T]) Send(ctx context.Context, run *Run, path string, value T) error {
-	_, err := s.Offer(ctx, run, path, value)
+	_, err := untypedSignal(s).offer(ctx, run, path, value)
 	return err
 }
 
 // Offer is Send, and also reports whether this value is the one that counts. It is not if
 // another one came first. Engines of earlier releases do not compare values.
+//
+//go:noinline
 func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (taken bool, err error) {
+	return untypedSignal(s).offer(ctx, run, path, value)
+}
+
+func (s untypedSignal) offer(ctx context.Context, run *Run, path string, value any) (taken bool, err error) {
 	body, err := encode(value)
 	if err != nil {
 		return false, invalid(fmt.Errorf("signal %q: %w", s.name, err))
@@ -78,13 +95,21 @@ func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (t
 
 // Result returns what was sent to a node of the same workflow. It works only inside a
 // handler; path and errors are those of [Kind.Result].
+//
+//go:noinline
 func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
-	return readResult[T](ctx, handlerSource(ctx), path)
+	var value T
+	err := readResult(ctx, handlerSource(ctx), path, &value)
+	return value, err
 }
 
 // ResultOf returns what was sent to a node of a run. It works anywhere.
+//
+//go:noinline
 func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, error) {
-	return readResult[T](ctx, run, path)
+	var value T
+	err := readResult(ctx, run, path, &value)
+	return value, err
 }
 
 // Reject makes the node at the path, which waits for a signal, fail with this reason. If

@@ -34,26 +34,43 @@ import (
 // [RetryOptions] says Fresh, or Downstream runs the job again. Once the job has succeeded they are dropped. A job can store
 // 10,000 steps, with 16 MiB in all, and each result may be as large as that of a job.
 // Results are sent as JSON; what Step returns has been through it, also the first time.
+//
+//go:noinline
 func Step[T any](ctx context.Context, name string, do func(ctx context.Context) (T, error)) (T, error) {
-	var zero T
+	var result T
+	err := runJobStep(ctx, name, untypedStep(do), &result)
+	return result, err
+}
+
+// untypedStep returns the function of a step with an untyped result. It returns nil if do is nil.
+//
+//go:noinline
+func untypedStep[T any](do func(context.Context) (T, error)) func(context.Context) (any, error) {
+	if do == nil {
+		return nil
+	}
+	return func(ctx context.Context) (any, error) { return do(ctx) }
+}
+
+func runJobStep(ctx context.Context, name string, do func(context.Context) (any, error), into any) error {
 	a := attempt.From(ctx)
 	switch {
 	case a == nil || a.Backend == nil:
-		return zero, fmt.Errorf("step %q: %w; pass the context that the handler was given", name, ErrNotInHandler)
+		return fmt.Errorf("step %q: %w; pass the context that the handler was given", name, ErrNotInHandler)
 	case name == "":
-		return zero, fmt.Errorf("step: %w", invalid(errors.New("name: empty; later attempts find the result by it")))
+		return fmt.Errorf("step: %w", invalid(errors.New("name: empty; later attempts find the result by it")))
 	case do == nil:
-		return zero, fmt.Errorf("step %q: %w", name, invalid(errors.New("the function is nil")))
+		return fmt.Errorf("step %q: %w", name, invalid(errors.New("the function is nil")))
 	}
 	if _, marked := failedstep.Cut(name); marked {
-		return zero, fmt.Errorf("step: %w", invalid(fmt.Errorf("name %q: begins with a control character that marks failures; choose another name", name)))
+		return fmt.Errorf("step: %w", invalid(fmt.Errorf("name %q: begins with a control character that marks failures; choose another name", name)))
 	}
 	if err := checkText("name", name); err != nil {
-		return zero, fmt.Errorf("step: %w", invalid(err))
+		return fmt.Errorf("step: %w", invalid(err))
 	}
 	var (
 		sent  []byte
-		value T
+		value reflect.Value // points to the decoded result; step middleware may repeat or abandon the function
 		ran   bool
 	)
 	stored, err := a.Step(ctx, name, func(ctx context.Context) ([]byte, error) {
@@ -62,9 +79,10 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 			return nil, err
 		}
 		ran = true
+		value = reflect.New(pointeeType(into))
 		sent, err = encode(v)
 		if err == nil {
-			value, err = decode[T](sent)
+			err = decode(sent, value.Interface())
 		}
 		if err != nil {
 			// The next attempt would do the work again, for nothing.
@@ -73,19 +91,21 @@ func Step[T any](ctx context.Context, name string, do func(ctx context.Context) 
 		return sent, nil
 	})
 	if err != nil {
-		return zero, err
+		return err
 	}
 	if ran && bytes.Equal(stored, sent) {
-		return value, nil
+		reflect.ValueOf(into).Elem().Set(value.Elem())
+		return nil
 	}
-	value, err = decode[T](stored)
+	err = decode(stored, into)
 	if err == nil {
-		err = checkNotRenamed(stored, reflect.TypeFor[T]())
+		err = checkNotRenamed(stored, pointeeType(into))
 	}
 	if err != nil {
-		return zero, fmt.Errorf("step %q: what an earlier attempt has stored does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, reflect.TypeFor[T](), err)
+		setZero(into)
+		return fmt.Errorf("step %q: what an earlier attempt has stored does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, pointeeType(into), err)
 	}
-	return value, nil
+	return nil
 }
 
 // IdempotencyKey returns a key for the running step or, outside a step, for the running job. Pass it to

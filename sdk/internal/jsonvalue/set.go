@@ -10,7 +10,7 @@ const maxSetDepth = 32
 
 // FindSet returns the path of a set with members in the arguments of a job, such as "args.Items" for a map[string]struct{}, or ""
 // if there is none. body is the JSON of the arguments, in which the members of a set look like empty fields.
-func FindSet[A any](args A, body []byte) string {
+func FindSet(args any, body []byte) string {
 	if !bytes.Contains(body, []byte(":{}")) {
 		return ""
 	}
