@@ -60,9 +60,14 @@ type messageKey struct {
 // ErrRejected or ErrNoResult. Any other error is that of middleware. If the flow needs time for its reply, post the message with an ID,
 // call Advance, and post it again with Reply.
 func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions) error {
+	r.e.t.Helper()
+	return r.postValue(s.Name(), value, opts)
+}
+
+func (r *Run) postValue(signal string, value any, opts []heddle.PostOptions) error {
 	e := r.e
 	e.t.Helper()
-	m, o := e.compose(s.Name(), value, opts)
+	m, o := e.compose(signal, value, opts)
 	if err := e.passHooks(m, heddle.OutgoingMessage{Method: "Post", RunID: r.ID(), Path: o.Path}); err != nil {
 		return err
 	}
@@ -89,7 +94,12 @@ func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions
 // received the message, [Engine.Find] returns the run that the message starts then.
 func PostOrStart[T any](e *Engine, s heddle.Signal[T], job heddle.Job, value T, opts ...heddle.PostOptions) (*Run, error) {
 	e.t.Helper()
-	m, o := e.compose(s.Name(), value, opts)
+	return e.postValueOrStart(s.Name(), job, value, opts)
+}
+
+func (e *Engine) postValueOrStart(signal string, job heddle.Job, value any, opts []heddle.PostOptions) (*Run, error) {
+	e.t.Helper()
+	m, o := e.compose(signal, value, opts)
 	start, _ := e.encode(job)
 	switch {
 	case start.GetFlow() == nil:
@@ -106,7 +116,7 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], job heddle.Job, value T, 
 	m.followsKey = flow.Posting{AsksForStart: true, WaitsForReply: o.Reply != nil}.FollowsKey()
 	m, started, err := e.postOrStart(start, m, o.ID)
 	if err != nil {
-		e.t.Fatalf("sdktest: post %s: %v", s.Name(), err)
+		e.t.Fatalf("sdktest: post %s: %v", signal, err)
 	}
 	submitted := "joined"
 	if started {
@@ -120,15 +130,20 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], job heddle.Job, value T, 
 // test ends if there is nothing yet.
 func Published[T any](r *Run, path string) T {
 	r.e.t.Helper()
+	var state T
+	r.decodePublished(path, &state)
+	return state
+}
+
+func (r *Run) decodePublished(path string, into any) {
+	r.e.t.Helper()
 	defer r.e.lock()()
 	id := r.findFlow(path)
-	var state T
 	if raw := r.jobs[id].flow.published; raw == nil {
 		r.e.t.Fatalf("sdktest: %s has not published anything yet; call Drain first, and Flow.Publish in its function", r.called(id))
-	} else if err := json.Unmarshal(raw, &state); err != nil {
+	} else if err := json.Unmarshal(raw, into); err != nil {
 		r.e.t.Fatalf("sdktest: decode what %s has published: %v", r.called(id), err)
 	}
-	return state
 }
 
 // findFlow is find for what only flows have.

@@ -512,18 +512,23 @@ func (r *Run) command(event dag.Event) error {
 // did not succeed.
 func Result[A, R any](r *Run, k AnyKind[A, R], path string) R {
 	r.e.t.Helper()
+	var result R
+	r.decodeResult(k, path, &result)
+	return result
+}
+
+func (r *Run) decodeResult(k namedKind, path string, into any) {
+	r.e.t.Helper()
 	defer r.e.lock()()
 	if o := r.outcome(cmp.Or(path, attempt.LoneJobPath)); o != heddle.Succeeded {
 		r.e.t.Fatalf("sdktest: result of %q: it %s", path, strings.TrimSuffix(word(o)+": "+r.why(cmp.Or(path, attempt.LoneJobPath)), ": "))
 	}
-	var v R
 	if raw := r.jobs[r.findJob(path)].result; len(raw) > 0 {
 		if why, lost := attempt.WhyLost(raw); lost {
 			r.e.t.Fatalf("sdktest: result of %q: the job succeeded, but its result was lost: %s", path, why)
 		}
-		if err := json.Unmarshal(raw, &v); err != nil {
+		if err := json.Unmarshal(raw, into); err != nil {
 			r.e.t.Fatalf("sdktest: decode the result of %q as one of kind %q: %v", path, k.Name(), err)
 		}
 	}
-	return v
 }

@@ -27,12 +27,17 @@ type sent struct {
 // another value.
 func Send[T any](r *Run, s heddle.Signal[T], path string, value T) {
 	r.e.t.Helper()
-	body := r.e.value(s.Name(), value)
-	if err := r.e.passHooks(&message{signal: s.Name(), value: body}, heddle.OutgoingMessage{Method: "Send", RunID: r.ID(), Path: path}); err != nil {
-		r.e.t.Fatalf("sdktest: send %s: %v", s.Name(), err)
+	r.sendValue(s.Name(), path, value)
+}
+
+func (r *Run) sendValue(signal, path string, value any) {
+	r.e.t.Helper()
+	body := r.e.value(signal, value)
+	if err := r.e.passHooks(&message{signal: signal, value: body}, heddle.OutgoingMessage{Method: "Send", RunID: r.ID(), Path: path}); err != nil {
+		r.e.t.Fatalf("sdktest: send %s: %v", signal, err)
 	}
 	defer r.e.lock()()
-	r.signal(path, approval.Signal{Name: s.Name(), Value: body}, dag.Succeeded)
+	r.signal(path, approval.Signal{Name: signal, Value: body}, dag.Succeeded)
 }
 
 // value encodes what is sent with a signal.

@@ -15,6 +15,9 @@ type AnyKind[A, R any] interface {
 	ArgsOf(heddle.Member[R]) (A, error)
 }
 
+// namedKind is an AnyKind for code without type parameters. See sdk/untyped.go for why the generic functions are thin.
+type namedKind interface{ Name() string }
+
 // Stub gives a kind a handler that does nothing but return the result. A flow then makes no calls.
 func Stub[A, R any](e *Engine, k AnyKind[A, R], result R) {
 	handle(e, k, result, nil)
@@ -49,11 +52,16 @@ func handle[A, R any](e *Engine, k AnyKind[A, R], result R, err error) {
 		f.Handle(e, func(*heddle.Flow, A) (R, error) { return result, err })
 		return
 	}
-	e.Register(k.Name(), func(context.Context, []byte) ([]byte, error) {
+	e.registerStub(k.Name(), result, err)
+}
+
+// registerStub sets the handler of a job kind that returns err or, if that is nil, the result.
+func (e *Engine) registerStub(kind string, result any, err error) {
+	e.Register(kind, func(context.Context, []byte) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, none := any(result).(heddle.None); none {
+		if _, none := result.(heddle.None); none {
 			return nil, nil
 		}
 		return jsonvalue.Marshal(result)
@@ -65,17 +73,23 @@ func handle[A, R any](e *Engine, k AnyKind[A, R], result R, err error) {
 func Calls[A, R any](e *Engine, k AnyKind[A, R]) []A {
 	e.t.Helper()
 	defer e.lock()()
-	kind := kindOf(k)
-	all := make([]A, len(e.calls[kind]))
-	for i, raw := range e.calls[kind] {
-		if len(raw) == 0 {
-			continue
-		}
-		if err := json.Unmarshal(raw, &all[i]); err != nil {
-			e.t.Fatalf("sdktest: arguments of kind %q: %v", k.Name(), err)
-		}
+	calls := e.calls[kindOf(k)]
+	all := make([]A, len(calls))
+	for i, raw := range calls {
+		e.decodeArgs(k, raw, &all[i])
 	}
 	return all
+}
+
+// decodeArgs decodes the arguments of a job, if it has any. The test ends if they do not fit the type.
+func (e *Engine) decodeArgs(k namedKind, raw []byte, into any) {
+	e.t.Helper()
+	if len(raw) == 0 {
+		return
+	}
+	if err := json.Unmarshal(raw, into); err != nil {
+		e.t.Fatalf("sdktest: arguments of kind %q: %v", k.Name(), err)
+	}
 }
 
 // called notes an attempt, and returns its arguments. first is false for the later rounds of a flow.

@@ -49,11 +49,7 @@ func Submitted[A, R any](e *Engine, k AnyKind[A, R]) []SubmittedJob[A] {
 			continue
 		}
 		job := SubmittedJob[A]{Options: j.Options, Workflow: j.Workflow, Run: j.Run}
-		if len(j.Args) > 0 {
-			if err := json.Unmarshal(j.Args, &job.Args); err != nil {
-				e.t.Fatalf("sdktest: arguments of kind %q: %v", k.Name(), err)
-			}
-		}
+		e.decodeArgs(k, j.Args, &job.Args)
 		all = append(all, job)
 	}
 	return all
