@@ -68,7 +68,7 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle
 // order of the works. If one of the works is refused, none is written, and the error names
 // its index.
 func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, works []W, opts ...Options) ([]*heddle.Run, error) {
-	return inbox.SubmitAll(ctx, queries(tx), works, chosen(opts))
+	return inbox.SubmitAll(ctx, queries(tx), len(works), func(i int) heddle.Work { return works[i] }, chosen(opts))
 }
 
 // chosen are the options that count.

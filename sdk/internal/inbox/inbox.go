@@ -53,23 +53,23 @@ type encodedWork struct {
 
 // Submit writes one job or workflow.
 func Submit(ctx context.Context, tx Tx, w heddle.Work, o Options) (*heddle.Run, error) {
-	runs, err := SubmitAll(ctx, tx, []heddle.Work{w}, o)
+	runs, err := SubmitAll(ctx, tx, 1, func(int) heddle.Work { return w }, o)
 	if err != nil {
 		return nil, err
 	}
 	return runs[0], nil
 }
 
-// SubmitAll writes all works, or none if one of them is invalid.
-func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, all []W, o Options) ([]*heddle.Run, error) {
-	if len(all) == 0 {
+// SubmitAll writes count works, or none if one of them is invalid. workAt returns the work with an index.
+func SubmitAll(ctx context.Context, tx Tx, count int, workAt func(i int) heddle.Work, o Options) ([]*heddle.Run, error) {
+	if count == 0 {
 		return nil, nil
 	}
-	works := make([]encodedWork, len(all))
-	runs := make([]*heddle.Run, len(all))
-	indexByID := make(map[string]int, len(all))
-	err := checkEach(len(all), func(i int) (err error) {
-		works[i], err = encode(ctx, o.Client, all[i])
+	works := make([]encodedWork, count)
+	runs := make([]*heddle.Run, count)
+	indexByID := make(map[string]int, count)
+	err := checkEach(count, func(i int) (err error) {
+		works[i], err = encode(ctx, o.Client, workAt(i))
 		if err != nil {
 			return err
 		}
