@@ -13,8 +13,6 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-
-	embedded "github.com/fergusstrange/embedded-postgres"
 )
 
 // MinMajor is the oldest PostgreSQL release that Heddle works on.
@@ -22,24 +20,24 @@ const MinMajor = 15
 
 var versionDigits = regexp.MustCompile(`\d+`)
 
-// downloaded is the release that download fetches.
-const downloaded = 17
-
 // binaries finds the folder that holds postgres and initdb: on PATH, then in
 // the places where Debian, Homebrew, the RPM packages and Postgres.app put
 // them, the newest first. Data that exist take those of the release that made
-// them. Where there are no binaries it downloads a distribution into cache, with
-// github.com/fergusstrange/embedded-postgres.
-func binaries(ctx context.Context, cache, data string) (string, error) {
+// them. It skips programs that the user cred cannot run, such as those in root's
+// home directory. If none are left, it downloads a distribution.
+func binaries(ctx context.Context, data string, cred *credential) (string, error) {
 	want, err := dataRelease(data)
 	if err != nil {
 		return "", err
 	}
-	var tooOld string
+	var skipped string
 	var others []string
 	for _, dir := range candidates() {
-		major, err := majorVersion(ctx, dir)
+		major, err := majorVersion(ctx, dir, cred)
 		if err != nil {
+			if errors.Is(err, os.ErrPermission) && cred != nil {
+				skipped = fmt.Sprintf("; PostgreSQL does not run as root, and its user (uid %d) cannot run the programs in %s", cred.Uid, dir)
+			}
 			continue
 		}
 		switch {
@@ -50,17 +48,20 @@ func binaries(ctx context.Context, cache, data string) (string, error) {
 		case major >= MinMajor:
 			return dir, nil
 		default:
-			tooOld = fmt.Sprintf("; PostgreSQL %d in %s is too old, Heddle needs %d", major, dir, MinMajor)
+			skipped = fmt.Sprintf("; PostgreSQL %d in %s is too old, Heddle needs %d", major, dir, MinMajor)
 		}
 	}
-	if want != 0 && want != downloaded {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	if want != 0 && want != downloadedMajor {
 		return "", otherRelease(data, want, others)
 	}
-	dir, err := download(cache)
-	if err != nil {
-		return "", notFound(tooOld, err)
+	dir, err := download(ctx, cred)
+	if err != nil && ctx.Err() == nil {
+		return "", notFound(skipped, err)
 	}
-	return dir, nil
+	return dir, err
 }
 
 // folders where packages put the binaries.
@@ -74,10 +75,10 @@ var folders = []string{
 }
 
 // notFound says what to do on a machine without Postgres and without a network.
-func notFound(tooOld string, download error) error {
+func notFound(skipped string, download error) error {
 	return fmt.Errorf("found no PostgreSQL %d or later on PATH or in %s%s. "+
 		"Install the package postgresql (Debian, Ubuntu), postgresql-server (Fedora, RHEL) or postgresql@17 (Homebrew); downloading it did not work either: %w",
-		MinMajor, strings.Join(folders, ", "), tooOld, download)
+		MinMajor, strings.Join(folders, ", "), skipped, download)
 }
 
 // otherRelease says how to come by the binaries that fit the data.
@@ -127,54 +128,24 @@ func pathVersion(dir string) int {
 	return n
 }
 
-// majorVersion asks the binaries in dir for their release; it fails unless
-// both are there.
-func majorVersion(ctx context.Context, dir string) (int, error) {
+// majorVersion runs the postgres in dir as the user cred and returns its major version.
+// It fails unless initdb is there too.
+func majorVersion(ctx context.Context, dir string, cred *credential) (int, error) {
 	if _, err := os.Stat(filepath.Join(dir, "initdb"+exe())); err != nil {
 		return 0, err
 	}
-	out, err := exec.CommandContext(ctx, filepath.Join(dir, "postgres"+exe()), "--version").Output()
+	cmd := exec.CommandContext(ctx, filepath.Join(dir, "postgres"+exe()), "--version")
+	cmd.SysProcAttr = childAttr(cred)
+	cmd.Dir = "/" // the user may have no access to our working directory
+	out, err := cmd.Output()
+	var failed *exec.ExitError
+	if errors.As(err, &failed) {
+		return 0, fmt.Errorf("postgres --version: %w: %s", err, lastLine(failed.Stderr))
+	}
 	if err != nil {
 		return 0, err
 	}
 	return strconv.Atoi(versionDigits.FindString(string(out)))
-}
-
-// download fetches a distribution and gives the folder of its binaries. The
-// library that does it can only start a whole server; the binaries are what is
-// wanted of it, so a start that fails after unpacking them does not matter.
-func download(cache string) (string, error) {
-	root := filepath.Join(cache, "postgres-"+strconv.Itoa(downloaded))
-	bin := filepath.Join(root, "bin")
-	if _, err := os.Stat(filepath.Join(bin, "initdb"+exe())); err == nil {
-		return bin, nil
-	}
-	scratch, err := os.MkdirTemp("", "heddle-postgres-")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(scratch)
-	port, err := freePort()
-	if err != nil {
-		return "", err
-	}
-	pg := embedded.NewDatabase(embedded.DefaultConfig().
-		Version(embedded.V17).Port(uint32(port)).
-		CachePath(filepath.Join(cache, "archives")).BinariesPath(root).
-		RuntimePath(filepath.Join(scratch, "run")).DataPath(filepath.Join(scratch, "data")).Logger(nil))
-	startErr := pg.Start()
-	if startErr == nil {
-		if err := pg.Stop(); err != nil {
-			return "", err
-		}
-	}
-	if _, err := os.Stat(filepath.Join(bin, "initdb"+exe())); err != nil {
-		if startErr == nil {
-			startErr = err
-		}
-		return "", startErr
-	}
-	return bin, nil
 }
 
 func exe() string {

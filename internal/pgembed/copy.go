@@ -21,11 +21,16 @@ import (
 // copyCached copies the data of a new cluster, and its password, from those that an
 // earlier start has left in the cache, or makes them there.
 func (s *Server) copyCached(ctx context.Context, fresh, pwfile string) error {
-	major, err := majorVersion(ctx, s.bin)
+	major, err := majorVersion(ctx, s.bin, s.cred)
 	if err != nil {
 		return err
 	}
-	from := filepath.Join(s.cache, "clusters", strconv.Itoa(major))
+	cache, err := cacheDir()
+	if err != nil {
+		s.cfg.Logger.Debug("running initdb without a cache", "error", err)
+		return s.initdb(ctx, fresh, pwfile)
+	}
+	from := filepath.Join(cache, "clusters", strconv.Itoa(major))
 	if _, err := os.Stat(from); errors.Is(err, fs.ErrNotExist) {
 		if err := s.initdb(ctx, fresh, pwfile, "--wal-segsize=1"); err != nil { // less to copy
 			return err

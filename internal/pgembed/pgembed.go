@@ -1,9 +1,14 @@
 // Package pgembed runs a PostgreSQL server of the program's own, kept in a data
 // directory: for `engine dev`, the examples and the tests. It owns the server
 // process it starts (one child, one goroutine that waits for it) and the files
-// below Config.Dir. Binaries come from the machine, else they are downloaded.
-// As root it runs the server as an unprivileged user, since PostgreSQL refuses
-// to run as root.
+// below Config.Dir.
+//
+// It uses the PostgreSQL installed on the machine. If there is none, it downloads
+// one into a cache that all processes of the user share. The download runs in a
+// goroutine that continues if Start is cancelled.
+//
+// PostgreSQL refuses to run as root, so for root all its programs run as the user
+// postgres or nobody. That user must be able to enter Config.Dir.
 package pgembed
 
 import (
@@ -65,7 +70,6 @@ const (
 type Server struct {
 	cfg      Config
 	bin      string
-	cache    string
 	cred     *credential
 	lock     *os.File
 	password string
@@ -81,6 +85,20 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.Dir == "" {
 		return nil, errors.New("pgembed: Dir is empty")
 	}
+	s, err := newServer(cfg)
+	if err != nil {
+		return nil, err
+	}
+	s.pick = s.picker()
+	if err := s.start(ctx); err != nil {
+		s.lock.Close()
+		return nil, fmt.Errorf("pgembed: %w", err)
+	}
+	return s, nil
+}
+
+// newServer creates and locks cfg.Dir, and chooses the user that the server runs as.
+func newServer(cfg Config) (*Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
@@ -89,33 +107,25 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("pgembed: directory %q: %w", cfg.Dir, err)
 	}
 	cfg.Dir = dir
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	cred, err := unprivileged()
+	if err != nil {
+		return nil, fmt.Errorf("pgembed: %w", err)
+	}
+	if err := mkdirReachable(dir); err != nil {
 		return nil, fmt.Errorf("pgembed: create directory: %w", err)
+	}
+	if err := checkReachable(dir, cred); err != nil {
+		return nil, fmt.Errorf("pgembed: %w; choose a data directory elsewhere or, for a temporary one, set TMPDIR=/tmp", err)
 	}
 	lock, err := lockFile(filepath.Join(dir, "lock"))
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, lock: lock, port: cfg.Port}
-	s.pick = s.picker()
-	if err := s.start(ctx); err != nil {
-		lock.Close()
-		return nil, fmt.Errorf("pgembed: %w", err)
-	}
-	return s, nil
+	return &Server{cfg: cfg, cred: cred, lock: lock, port: cfg.Port}, nil
 }
 
 func (s *Server) start(ctx context.Context) (err error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		cache = os.TempDir()
-	}
-	s.cache = filepath.Join(cache, "heddle")
-	s.bin, err = binaries(ctx, s.cache, s.data())
-	if err != nil {
-		return err
-	}
-	s.cred, err = unprivileged(s.cfg.Dir)
+	s.bin, err = binaries(ctx, s.data(), s.cred)
 	if err != nil {
 		return err
 	}

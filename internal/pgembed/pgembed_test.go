@@ -34,6 +34,21 @@ func dir(t *testing.T) string {
 	return d
 }
 
+// writeFile creates a file and its parents, with modes that do not depend on the umask.
+func writeFile(t *testing.T, path, content string, mode os.FileMode) {
+	t.Helper()
+	must(t, mkdirReachable(filepath.Dir(path)))
+	must(t, os.WriteFile(path, []byte(content), mode))
+	must(t, os.Chmod(path, mode))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func execSQL(t *testing.T, s *Server, sql string) {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), s.DSN())
@@ -111,14 +126,12 @@ func TestBinariesFitTheData(t *testing.T) {
 	s := start(t, d)
 	execSQL(t, s, "create table kept (n int)")
 	stop(t, s)
-	newer := t.TempDir()
+	newer := dir(t)
 	for _, name := range []string{"postgres", "initdb"} {
-		if err := os.WriteFile(filepath.Join(newer, name), []byte("#!/bin/sh\necho 'postgres (PostgreSQL) 99.1'\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, filepath.Join(newer, name), "#!/bin/sh\necho 'postgres (PostgreSQL) 99.1'\n", 0o755)
 	}
 	t.Setenv("PATH", newer+string(os.PathListSeparator)+s.bin+string(os.PathListSeparator)+os.Getenv("PATH"))
-	if dir, err := binaries(t.Context(), t.TempDir(), t.TempDir()); err != nil || dir != newer {
+	if dir, err := binaries(t.Context(), t.TempDir(), s.cred); err != nil || dir != newer {
 		t.Errorf("for new data: %s, %v", dir, err)
 	}
 	s = start(t, d)
@@ -266,7 +279,7 @@ func TestForeignPidIsLeftAlone(t *testing.T) {
 
 func TestUnreachableDirectoryIsRefusedToRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
-		if cred, err := unprivileged(t.TempDir()); err != nil || cred != nil {
+		if cred, err := unprivileged(); err != nil || cred != nil {
 			t.Fatalf("unprivileged() = %v, %v for an ordinary user", cred, err)
 		}
 		return
@@ -275,10 +288,16 @@ func TestUnreachableDirectoryIsRefusedToRoot(t *testing.T) {
 	if err := os.Chmod(d, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Start(t.Context(), Config{Dir: d}); err == nil {
-		t.Fatal("started in a directory the server's user cannot enter")
+	link := filepath.Join(dir(t), "link")
+	must(t, mkdirReachable(filepath.Join(d, "open")))
+	must(t, os.Symlink(filepath.Join(d, "open"), link))
+	for _, data := range []string{d, filepath.Join(d, "below"), link} {
+		_, err := Start(t.Context(), Config{Dir: data})
+		if err == nil || !strings.Contains(err.Error(), filepath.Base(d)+" (mode 700); choose a data directory elsewhere") {
+			t.Errorf("start in %s, which the server's user cannot enter: %v", data, err)
+		}
 	}
-	if cred, _ := unprivileged("/"); cred == nil || cred.Uid == 0 {
+	if cred, _ := unprivileged(); cred == nil || cred.Uid == 0 {
 		t.Fatalf("root would run postgres as %v", cred)
 	}
 }

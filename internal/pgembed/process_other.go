@@ -16,7 +16,11 @@ var errUnix = errors.New("pgembed: the embedded PostgreSQL only runs on Unix; st
 
 func lockFile(string) (*os.File, error) { return nil, errUnix }
 
-func unprivileged(string) (*credential, error) { return nil, errUnix }
+func waitForLock(string) (*os.File, error) { return nil, errUnix }
+
+func owner(os.FileInfo) (uid, gid uint32) { return 0, 0 }
+
+func unprivileged() (*credential, error) { return nil, errUnix }
 
 func childAttr(*credential) *syscall.SysProcAttr { return nil }
 

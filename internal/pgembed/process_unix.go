@@ -33,9 +33,33 @@ func lockFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// unprivileged says as whom the server runs: nil for "as we do". For root it
-// picks postgres or nobody and checks that this user can reach dir.
-func unprivileged(dir string) (*credential, error) {
+// waitForLock blocks until it holds an exclusive lock on the file at path. Closing the file releases it.
+func waitForLock(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX)
+		if err == nil {
+			return f, nil
+		}
+		if !errors.Is(err, syscall.EINTR) {
+			f.Close()
+			return nil, fmt.Errorf("lock %s: %w", path, err)
+		}
+	}
+}
+
+// owner returns the user and the group that own a file.
+func owner(info os.FileInfo) (uid, gid uint32) {
+	stat := info.Sys().(*syscall.Stat_t)
+	return stat.Uid, stat.Gid
+}
+
+// unprivileged returns the user that the server runs as: postgres or nobody for
+// root, and otherwise nil, which stands for the user of this process.
+func unprivileged() (*credential, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
 	}
@@ -48,18 +72,6 @@ func unprivileged(dir string) (*credential, error) {
 		gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
 		if err1 != nil || err2 != nil || uid == 0 {
 			continue
-		}
-		for p := dir; ; p = filepath.Dir(p) {
-			info, err := os.Stat(p)
-			if err != nil {
-				return nil, err
-			}
-			if info.Mode().Perm()&0o001 == 0 {
-				return nil, fmt.Errorf("as root, postgres runs as user %q, who cannot enter %s (mode %v): choose a data directory elsewhere", name, p, info.Mode().Perm())
-			}
-			if p == filepath.Dir(p) {
-				break
-			}
 		}
 		return &credential{Uid: uint32(uid), Gid: uint32(gid)}, nil
 	}

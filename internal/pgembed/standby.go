@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,31 +18,17 @@ import (
 // takes part in replication with its defaults. Promote makes it a server of its
 // own; until then it can be read.
 func Standby(ctx context.Context, cfg Config, of *Server) (*Server, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
-	dir, err := filepath.Abs(cfg.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("pgembed: directory %q: %w", cfg.Dir, err)
-	}
-	cfg.Dir = dir
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("pgembed: create directory: %w", err)
-	}
-	lock, err := lockFile(filepath.Join(dir, "lock"))
+	s, err := newServer(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, lock: lock, port: cfg.Port, pick: freePort, bin: of.bin, password: of.password}
-	s.cred, err = unprivileged(dir)
+	s.pick, s.bin, s.password = freePort, of.bin, of.password
+	err = s.copy(ctx, of)
 	if err == nil {
-		err = s.copy(ctx, of)
-		if err == nil {
-			err = s.Launch(ctx)
-		}
+		err = s.Launch(ctx)
 	}
 	if err != nil {
-		lock.Close()
+		s.lock.Close()
 		return nil, fmt.Errorf("pgembed: standby: %w", err)
 	}
 	return s, nil

@@ -1,0 +1,160 @@
+package pgembed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	embedded "github.com/fergusstrange/embedded-postgres"
+)
+
+const (
+	// downloadedMajor is the major version of downloadedVersion.
+	downloadedMajor   = 17
+	downloadedVersion = embedded.V17
+)
+
+// downloadConfig says which distribution to download, and from where. Tests point it at a local server.
+var downloadConfig = embedded.DefaultConfig().Version(downloadedVersion)
+
+// distribution is the downloaded PostgreSQL in the cache.
+type distribution struct {
+	// dir holds the unpacked files. It is created by a rename, so it is complete if it exists.
+	// Release 0.6.0 unpacked file by file into a folder named postgres-17. That folder may be
+	// incomplete, and a running server may be using it, so it is neither used nor removed.
+	dir string
+	// archives holds the downloaded archive.
+	archives string
+	cred     *credential
+}
+
+// download returns the folder with the programs of the downloaded PostgreSQL, which the user cred
+// can run. It downloads and unpacks them if necessary. Any number of processes may call it at once.
+func download(ctx context.Context, cred *credential) (string, error) {
+	cache, err := cacheDir()
+	if err != nil {
+		return "", err
+	}
+	programs, err := programCacheDir(cache, cred)
+	if err != nil {
+		return "", err
+	}
+	d := distribution{
+		dir:      filepath.Join(programs, "postgresql-"+string(downloadedVersion)),
+		archives: filepath.Join(cache, "archives"),
+		cred:     cred,
+	}
+	bin := filepath.Join(d.dir, "bin")
+	if d.check(ctx, d.dir) == nil {
+		return bin, nil
+	}
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	// Neither the wait for the lock nor the library's download can be cancelled. If ctx ends first,
+	// the installation continues in the background, and it is safe to exit in the middle of it.
+	installed := make(chan error, 1)
+	go func() { installed <- d.install(context.WithoutCancel(ctx)) }()
+	select {
+	case err := <-installed:
+		return bin, err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}
+
+// check returns an error unless the server's user can run the distribution that is unpacked in dir.
+func (d distribution) check(ctx context.Context, dir string) error {
+	_, err := majorVersion(ctx, filepath.Join(dir, "bin"), d.cred)
+	return err
+}
+
+// install unpacks the distribution into a temporary folder and renames that to d.dir.
+func (d distribution) install(ctx context.Context) error {
+	lock, err := waitForLock(d.dir + ".lock")
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if d.check(ctx, d.dir) == nil { // another process has installed it in the meantime
+		return nil
+	}
+	// The lock makes a fixed name safe, and so the leftovers of a killed process are removed too.
+	scratch := d.dir + ".tmp"
+	defer os.RemoveAll(scratch)
+	unpacked, err := d.unpack(scratch)
+	if err != nil {
+		return err
+	}
+	if err := makeReadable(unpacked); err != nil {
+		return err
+	}
+	if err := os.Chmod(scratch, 0o755); err != nil {
+		return err
+	}
+	if err := d.check(ctx, unpacked); err != nil {
+		return fmt.Errorf("the downloaded PostgreSQL does not run on this machine: %w", err)
+	}
+	if err := os.Rename(d.dir, filepath.Join(scratch, "damaged")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Rename(unpacked, d.dir)
+}
+
+// unpack unpacks the archive below scratch and returns the folder with its files. If a cached archive
+// cannot be unpacked, it downloads a new one. The old one is kept until the new one has worked,
+// because the cause may lie elsewhere, such as in a full disk.
+func (d distribution) unpack(scratch string) (string, error) {
+	cached := archivesIn(d.archives)
+	unpacked, cachedErr := fetchAndUnpack(d.archives, scratch)
+	if cachedErr == nil || len(cached) == 0 {
+		return unpacked, cachedErr
+	}
+	replacements := filepath.Join(d.archives, "new")
+	if err := os.RemoveAll(replacements); err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(replacements)
+	unpacked, err := fetchAndUnpack(replacements, scratch)
+	if err != nil {
+		return "", fmt.Errorf("use the archive in %s: %w; download it again: %w", d.archives, cachedErr, err)
+	}
+	for _, name := range archivesIn(replacements) {
+		if err := os.Rename(filepath.Join(replacements, name), filepath.Join(d.archives, name)); err != nil {
+			return "", err
+		}
+	}
+	return unpacked, nil
+}
+
+// archivesIn returns the names of the archives in dir, which need not exist.
+func archivesIn(dir string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), "*.txz") // the pattern is well formed
+	return names
+}
+
+// fetchAndUnpack downloads the archive into archives, unless it is already there. It empties scratch,
+// unpacks the archive below it, and returns the folder with the files.
+//
+// The library has no call for this. Its Start downloads, unpacks, creates the runtime directory,
+// clears the data directory, and then runs initdb and a server. It is given a data directory that
+// os.RemoveAll rejects, because the path ends in a dot. So Start always fails before it runs any
+// program, and the runtime directory exists only if the unpacking has succeeded.
+func fetchAndUnpack(archives, scratch string) (string, error) {
+	if err := os.RemoveAll(scratch); err != nil {
+		return "", err
+	}
+	if err := os.Mkdir(scratch, 0o700); err != nil {
+		return "", err
+	}
+	unpacked, runtimeDir := filepath.Join(scratch, "unpacked"), filepath.Join(scratch, "runtime")
+	config := downloadConfig.CachePath(archives).BinariesPath(unpacked).RuntimePath(runtimeDir).DataPath(runtimeDir + "/.")
+	startErr := embedded.NewDatabase(config.Port(0).Logger(nil)).Start()
+	if _, err := os.Stat(runtimeDir); err != nil {
+		return "", startErr
+	}
+	return unpacked, nil
+}
