@@ -30,8 +30,8 @@ func (p *program) completionCommand() *cobra.Command {
 		Short: "print a script for bash, zsh, fish or powershell",
 		Long: `Prints a script that completes commands, flags, names and ids when you press the tab key.
 
-  bash        source <(heddle completion bash)         in ~/.bashrc
-  zsh         source <(heddle completion zsh)          in ~/.zshrc, after compinit
+  bash        eval "$(heddle completion bash)"         in ~/.bashrc
+  zsh         eval "$(heddle completion zsh)"          in ~/.zshrc, after compinit
   fish        heddle completion fish | source          in ~/.config/fish/config.fish
   powershell  heddle completion powershell | Out-String | Invoke-Expression   in $PROFILE`,
 		Example:   "heddle completion bash",

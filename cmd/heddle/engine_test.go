@@ -282,7 +282,7 @@ func TestCompletionInBash(t *testing.T) {
 		t.Fatal(err)
 	}
 	bash := exec.Command("bash", "--norc", "-c", `
-source <(heddle completion bash)
+eval "$(heddle completion bash)"
 compopt() { :; } # bash has it only while it completes
 for line in "heddle sch" "heddle schedule p" "heddle schedule show " "heddle -o "; do
 	COMP_LINE=$line COMP_POINT=${#line} COMP_TYPE=9 COMPREPLY=()
