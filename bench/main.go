@@ -87,7 +87,7 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos; for long flows: the same variants of Heddle, temporal, temporal-disk, temporal-default; in Node.js: heddle, graphile-worker, pg-boss, dbos")
-	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
+	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-strict, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop, node-noop and submit")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")

@@ -18,6 +18,8 @@ type shape struct {
 	steps int
 	// flow: Heddle runs it as a flow. graph: as jobs in a row. Otherwise it is one job with steps.
 	flow, graph bool
+	// strict: Heddle runs the flow as a strict one. It makes no difference to other peers.
+	strict bool
 	// children is how many child workflows it starts and waits for.
 	children int
 	// messages: there is one long workflow for each caller, and what is measured is a message to it.
@@ -27,7 +29,8 @@ type shape struct {
 var shapes = map[string]shape{
 	"job0": {}, "job4": {steps: 4}, "job10": {steps: 10},
 	"flow0": {flow: true}, "flow4": {flow: true, steps: 4}, "flow10": {flow: true, steps: 10},
-	"graph4": {graph: true, steps: 4}, "children4": {flow: true, children: 4}, "messages": {flow: true, messages: true},
+	"flow4-strict": {flow: true, strict: true, steps: 4},
+	"graph4":       {graph: true, steps: 4}, "children4": {flow: true, children: 4}, "messages": {flow: true, messages: true},
 }
 
 // caller is a peer that runs short workflows, with the handlers in this process.

@@ -29,6 +29,7 @@ var (
 	stepsKind  = heddle.NewKind[work, int]("steps")
 	addKind    = heddle.NewKind[int, int]("add")
 	stepsFlow  = heddle.NewFlowKind[work, int]("steps")
+	strictFlow = heddle.NewFlowKind[work, int]("strict-steps").Strict()
 	listenFlow = heddle.NewFlowKind[int, heddle.None]("listen")
 	ping       = heddle.NewSignal[heddle.None]("ping")
 )
@@ -79,7 +80,7 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		}
 		return n, err
 	})
-	residentIf(h.resident, stepsFlow).Handle(w, func(f *heddle.Flow, a work) (n int, err error) {
+	runSteps := func(f *heddle.Flow, a work) (n int, err error) {
 		n = a.N
 		for i := 0; i < a.Steps && err == nil; i++ {
 			n, err = heddle.RunStep(f, "add", func(context.Context) (int, error) { return n + 1, nil })
@@ -96,7 +97,9 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 			n += one
 		}
 		return n, err
-	})
+	}
+	residentIf(h.resident, stepsFlow).Handle(w, runSteps)
+	residentIf(h.resident, strictFlow).Handle(w, runSteps)
 	residentIf(h.resident, listenFlow).Do(w, func(f *heddle.Flow, n int) error {
 		for range 100 {
 			ping.Receive(f)
@@ -136,6 +139,8 @@ func (h *heddleCaller) close() {
 
 func (h *heddleCaller) call(ctx context.Context, s shape, n int) (int, error) {
 	switch {
+	case s.strict:
+		return strictFlow.Call(ctx, h.client, work{n, s.steps, s.children})
 	case s.flow:
 		return stepsFlow.Call(ctx, h.client, work{n, s.steps, s.children})
 	case !s.graph:
