@@ -1,6 +1,8 @@
 version: "2"
 run:
-  build-tags: [temporal] # the peer of that name in bench
+  build-tags:
+    - slow     # package tests that "make test" leaves out
+    - temporal # the peer of that name in bench
 linters:
   default: none
   enable:

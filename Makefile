@@ -13,30 +13,37 @@ CORES := $(shell getconf _NPROCESSORS_ONLN)
 BUSY ?= $(CORES)
 # One package more than there are processors uses the time in which the others wait.
 ATONCE ?= $(shell echo $$(($(CORES) + 1)))
-# The packages that take longest begin first: none is left alone in the end.
-ALL := ./internal/test/pagetest ./internal/test/usertest ./engine ./cmd/... ./engine/store ./engine/views ./docs ./internal/test/faults \
-	./internal/test/conformance ./raftsched/... ./sdk/... ./internal/test/chaos ./internal/pgembed ./schema ./deploy/... ./engine/seat ./examples/... ./...
-# Packages that are not part of the product, and are only tested by "make test-all".
-BESIDE := /(internal/test/(rig|oracle)|deploy(/.*)?|examples(/.*)?)$$
-# "go test" would also compile the packages without tests.
-TESTED = $$($(GO) list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(ALL) | grep -Ev '$(BESIDE)')
-# What "make test", "make race" and "make flakes" run. It may include flags, such as -run.
-TESTS ?= $(TESTED)
-# What "make test-all" runs with long rounds.
-LONG_TESTS = $(ALL)
-# What "make test-race" runs beside TestEverythingAtOnce.
-RACE_TESTS ?= ./engine ./engine/... ./raftsched/... ./sdk/...
+# The packages of the main module that have tests: "go test ./..." would also compile the others. The slowest start first.
+PACKAGES = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./engine/store ./engine/views ./raftsched/... ./sdk/... ./internal/test/smoke ./...)
+# The arguments that run only the tests behind the build tag "slow".
+SLOW_FILES = $(shell grep -rl --include='*_test.go' '^//go:build slow' cmd dag engine examples internal raftsched schema sdk)
+SLOW_TESTS = -tags slow -run '^($(shell grep -ho '^func Test[A-Za-z0-9_]*' $(SLOW_FILES) | cut -d ' ' -f 2 | paste -s -d '|' -))$$' $(sort $(addprefix ./,$(dir $(SLOW_FILES))))
+# The packages of the module test, without packaging. The slowest start first.
+SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/... ./examples ./harness ./internal/...
+# What "make test" and "make flakes" run. It may include flags, such as -run.
+TESTS ?= $(PACKAGES)
+# The packages that start goroutines. "make race" also covers the others.
+RACE_PACKAGES := ./raftsched ./raftsched/internal/... ./sdk ./sdk/internal/... ./engine/api ./engine/finish ./engine/lead ./engine/live \
+	./internal/group ./internal/port ./internal/test/smoke
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
 QUICKLY := GOGC=400 tools/in-memory.sh
-# No flags for the compiler: a plain "go test" could not use what was compiled with them.
-TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE)
+# Runs "go test" for each group of arguments between "--", and ends with a summary.
+REPORT := $(QUICKLY) $(GO) run -ldflags=-s ./internal/test/testreport
+# No flags for the compiler: all targets, the examples and a plain "go test" then share what was compiled.
+TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE) -timeout 30m
 # The race detector needs its own build of everything, so it can do without the debugger's tables.
-RACE := $(QUICKLY) $(GO) test -race -gcflags=all=-dwarf=false $(TEST_FLAGS) -timeout 30m
-# Modules of their own, so that users do not get what they require.
-SIDE_MODULES := examples/shop flowcheck internal/test/drivers internal/test/newest
+RACE_FLAGS := -race -gcflags=all=-dwarf=false $(TEST_FLAGS)
+# These modules need other versions of Heddle's dependencies, so building one of them compiles most of Heddle again.
+COSTLY_MODULES := bench test/drivers test/newest
+OTHER_MODULES := . test examples/shop flowcheck tools
+# The inputs and outputs of the generators.
+GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/tsgen tools/verify-generated.sh internal/gen \
+	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
 TYPESCRIPT := sdk/typescript
+UI := engine/admin/ui
 
-.PHONY: help build test test-all test-long test-race test-typescript node-modules test-postgres race flakes fuzz lint generate verify bench bench-node tools ui chaos soak endurance release image
+.PHONY: help build release image test test-race test-system test-typescript lint verify verify-generated test-all test-large test-packaging \
+	test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui bench bench-node soak endurance chaos
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -50,51 +57,70 @@ release: node-modules ## build the archives and npm packages for Linux, macOS an
 image: ## build the container image IMAGE=heddle:local (needs Docker)
 	version=$$(tools/version.sh) && docker build -f deploy/Dockerfile --build-arg VERSION=$$version -t $(IMAGE) .
 
-test: ## test every part, with small rounds of the long ones; Postgres is found on the machine or downloaded
-	@$(QUICKLY) $(GO) test $(TEST_FLAGS) -timeout 15m $(TESTS)
+test: ## run the package tests, and one end-to-end test of each main use; Postgres is found on the machine or downloaded
+	@$(REPORT) $(TEST_FLAGS) $(TESTS)
 
-test-all: node-modules ## run all tests with long rounds: chaos, every page in each look, a hundred thousand jobs
-	HEDDLE_TEST=all $(GO) test -vet=off -ldflags=-w -p $(CORES) -parallel 4 -timeout 30m $(LONG_TESTS)
-	for module in $(SIDE_MODULES); do $(GO) test -C $$module -count=1 -vet=off -ldflags=-w ./... || exit; done
-	$(GO) test -C internal/test/newest -vet=off -ldflags=-w github.com/heddle-io/heddle/engine/internal/sso
-	cd tools && $(GO) test -vet=off ./apicheck ./flakes ./longtests
-	$(MAKE) test-typescript
+test-race: ## run the concurrent packages and TestEverythingAtOnce under the race detector (needs a C compiler)
+	@$(REPORT) -tags slow $(RACE_FLAGS) $(RACE_PACKAGES) -- -C test $(RACE_FLAGS) -run '^TestEverythingAtOnce$$' ./sdk
 
-test-long: LONG_TESTS = $$($(GO) run -C tools ./longtests -whole '$(BESIDE)' $$($(GO) list -f '{{.Dir}}' $(ALL)))
-test-long: test-all ## run the part of test-all that "make test" leaves out or shortens
+# The groups of arguments for testreport that run the system tests, and the tests of the small modules.
+SYSTEM_TESTS = -C test $(TEST_FLAGS) $(SYSTEM_PACKAGES) $(foreach module,examples/shop flowcheck tools,-- -C $(module) $(TEST_FLAGS) ./...)
+
+test-system: ## run the system tests and the slow package tests at their small size (needs Chromium, Node and Python, or skips some)
+	@if command -v npm >/dev/null; then $(MAKE) --no-print-directory node-modules; fi
+	@$(REPORT) $(SYSTEM_TESTS) -- $(TEST_FLAGS) $(SLOW_TESTS)
 
 test-typescript: node-modules ## test the TypeScript SDK, its manual and its example (needs Node 20.19 and npm)
 	cd $(TYPESCRIPT) && npm test
 
-node-modules: $(TYPESCRIPT)/node_modules/.package-lock.json
+test-all: export HEDDLE_TOOLS := required
+test-all: ## run everything, with large rounds; fails if a tool is missing (".ci/run test-all" installs them)
+	$(MAKE) --keep-going FORCE=1 verify lint test-race test-large test-typescript test-packaging test-libraries test-postgres cross-build
 
-$(TYPESCRIPT)/node_modules/.package-lock.json: $(TYPESCRIPT)/package-lock.json
-	cd $(TYPESCRIPT) && npm ci --silent
+test-large: node-modules ## run the package and system tests with large rounds: chaos, every page in each look, 100,000 jobs
+	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES)
+
+test-packaging: ## test a release, the files in deploy/, and Heddle behind proxies
+	@HEDDLE_TEST=all $(REPORT) -C test $(TEST_FLAGS) ./packaging/...
+
+test-libraries: ## test Heddle with database libraries, and with the newest versions of its dependencies
+	@$(REPORT) -C test/drivers $(TEST_FLAGS) -count=1 ./... -- -C test/newest $(TEST_FLAGS) -count=1 ./... github.com/heddle-io/heddle/engine/internal/sso
 
 test-postgres: ## run the tests of the tables on POSTGRES="16 17 18", from conda-forge (needs micromamba)
 	POSTGRES='$(POSTGRES)' $(QUICKLY) tools/test-postgres.sh $(TEST_FLAGS)
 
-test-race: ## run the engine, the scheduler, the SDK and TestEverythingAtOnce under the race detector
-	@$(RACE) $(RACE_TESTS)
-	@$(RACE) -run '^TestEverythingAtOnce$$' ./internal/test/usertest
+# Nothing of this is run, so it is not optimized.
+cross-build: ## check that Heddle builds for macOS and Windows
+	GOOS=darwin CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./...
+	GOOS=windows CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/... ./sdk/...
 
-race: ## run all of "make test" under the race detector
-	@$(RACE) $(TESTS)
+race: ## run all package tests, and the system tests of the API, the cluster and the SDK, under the race detector
+	@$(REPORT) -tags slow $(RACE_FLAGS) $(PACKAGES) -- -C test $(RACE_FLAGS) ./api ./cluster ./sdk
+
+vulncheck: ## look for known vulnerabilities in the code that Heddle calls (needs the network)
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
+
+node-modules: $(TYPESCRIPT)/node_modules/.package-lock.json $(UI)/node_modules/.package-lock.json
+
+%/node_modules/.package-lock.json: %/package-lock.json
+	cd $* && npm ci --silent
 
 flakes: ## run "make test" RUNS=10 times, shuffled and on BUSY processors, and count the failures of each test
-	@$(GO) build -C tools -o $(BIN)/ ./flakes
-	@$(QUICKLY) $(BIN)/flakes -runs $(RUNS) -busy $(BUSY) -logs tmp/flakes -- $(TEST_FLAGS) -timeout 30m $(TESTS)
+	@$(QUICKLY) $(GO) run -ldflags=-s ./internal/test/flakes -runs $(RUNS) -busy $(BUSY) -logs tmp/flakes -- $(TESTS) $(TEST_FLAGS)
 
 fuzz: ## run each fuzz target for FUZZTIME=2m
 	tools/fuzz.sh $(FUZZTIME)
 
-lint: node-modules ## golangci-lint, with the rules of .golangci.yml, flowcheck on the examples, and the linters of TypeScript and Python (needs Node 20.19, npm, ruff and mypy)
-	cd tools && $(GO) build -o $(BIN)/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-	$(BIN)/golangci-lint run ./...
-	for module in bench tools $(SIDE_MODULES); do (cd $$module && $(BIN)/golangci-lint run -c $(CURDIR)/.golangci.yml ./...) || exit; done
+GOLANGCI_LINT := golangci-lint run --allow-parallel-runners -c $(CURDIR)/.golangci.yml ./...
+
+lint: node-modules ## run the linters of Go, TypeScript and Python, and flowcheck on the examples (needs golangci-lint, Node 20.19, ruff and mypy)
+	for module in $(OTHER_MODULES); do (cd $$module && $(GOLANGCI_LINT)) || exit; done
+	for module in $(COSTLY_MODULES); do \
+		tools/if-changed.sh lint:$$module ".golangci.yml $$module/*.go $$module/go.mod" sh -c "cd $$module && $(GOLANGCI_LINT)" || exit; \
+	done
 	$(GO) build -C flowcheck -ldflags=-s -o $(BIN)/
 	$(GO) vet -vettool=$(BIN)/flowcheck ./examples/...
-	cd engine/admin/ui && npm ci --silent && npm run --silent lint
+	cd $(UI) && npm run --silent lint
 	tools/lint-python.sh
 	cd $(TYPESCRIPT) && npm run --silent check && npm run --silent lint
 	cd bench/node && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent lint
@@ -103,7 +129,7 @@ lint: node-modules ## golangci-lint, with the rules of .golangci.yml, flowcheck 
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen ./apicheck
+		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen
 
 generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
@@ -113,16 +139,20 @@ generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/g
 	$(GO) test ./engine/admin -run TestThePageHasTheTables -update
 	$(GO) test ./cmd/heddle -run TestTheReferenceIsFresh -update
 	$(GO) test ./internal/release -update
+	tools/if-changed.sh generated '$(GENERATED)' tools/verify-generated.sh $(BIN)
 
 ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
 	tools/licenses.sh page >tools/page-licenses.txt
 
-verify: tools node-modules ## check the API against the releases, that generated code and the page are fresh, that go.mod is tidy
-	cd proto && $(BIN)/buf lint
-	sh tools/verify.sh $(BIN)
+verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
+	tools/if-changed.sh generated '$(GENERATED)' $(MAKE) verify-generated
+	tools/verify.sh $(OTHER_MODULES) $(COSTLY_MODULES)
 
-SHORT = job0,job4,flow0,flow4,graph4,messages
+verify-generated: tools node-modules
+	tools/verify-generated.sh $(BIN)
+
+SHORT = job0,job4,flow0,flow4,flow4-strict,graph4,messages
 LONG = row100,replies100,wide1000,agent200
 
 bench: ## Heddle beside River, DBOS and Temporal (its last part needs the command temporal)
@@ -141,12 +171,12 @@ bench-node: node-modules ## the TypeScript SDK beside Graphile Worker, pg-boss a
 	cd bench && $(GO) run . -peer heddle,dbos -w node-flow4 -seconds 2 -runs 3 -json $(BENCH_FLAGS)
 
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
-	HEDDLE_TEST=all $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
+	HEDDLE_TEST=all $(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
 
 endurance: ## run every feature for MINUTES=60, with faults, an upgrade from the commit FROM and a moved clock (needs Linux on amd64)
-	internal/test/chaos/testdata/build-old.sh $(FROM) $(BIN)/$(FROM)
-	$(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run TestEndurance -chaos.old=$(BIN)/$(FROM) -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
+	test/cluster/chaos/testdata/build-old.sh $(FROM) $(BIN)/$(FROM)
+	$(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run TestEndurance -chaos.old=$(BIN)/$(FROM) -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
 
 chaos: ## hurt a cluster, then engines that find each other, for MINUTES=60 each as SEED says, then measure failovers
-	$(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run 'TestChaos' -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
-	HEDDLE_TEST=bars $(GO) test ./internal/test/chaos -count=1 -v -timeout 0 -run 'TestLeaderKilled|TestRestartInTurn|TestDeployOfReplicas|TestLeaderCutOffPostgres' -chaos.kills=20
+	$(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run 'TestChaos' -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
+	HEDDLE_TEST=bars $(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run 'TestLeaderKilled|TestRestartInTurn|TestDeployOfReplicas|TestLeaderCutOffPostgres' -chaos.kills=20

@@ -1,23 +1,25 @@
+//go:build slow
+
 package engine
 
 import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // A member of an earlier release may lead, and would drop these fields. So the SDK does not leave the refusal to the leader.
 func TestNewFieldsWithAnOldMember(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	r := ringWithMemberBelow(t, ability.FlowNotes)
@@ -37,7 +39,7 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 			`"undoing": false`, `"cutOff": true`, `"openAt": "2020-01-01T00:00:00Z"`, `"mailboxFilling": true`,
 		} {
 			start := `{"id": "` + enginetest.NewID() + `", "action": "ACTION_CANCEL", "selection": {"filter": {"queue": "default", ` + condition + `}}}`
-			if answer := fmt.Sprint(say(t, base, "OperationService/Start", start)); !strings.Contains(answer, refusal) {
+			if answer := fmt.Sprint(enginetest.CallJSON(t, base, "OperationService/Start", start)); !strings.Contains(answer, refusal) {
 				t.Errorf("an operation with %s at %s: %s", condition, id, answer)
 			}
 		}
@@ -85,14 +87,13 @@ func (r *ring) upgrade(id string) {
 
 // An engine of an earlier release would not give the owners of a flow to its next run.
 func TestPostWithAnOwnerAndAnOldMember(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	path, header := writeTokens(t, RoleSubmitter)
 	withTokens := func(c *Config) { c.Tokens, c.ClusterSecret = path, "between us nodes" }
 	r := startWithMemberBelow(newRing(t, withTokens, "a", "b", "c"), ability.Owners)
 	postAs := func(role Role, key string) map[string]any {
 		body := `{"signal": "s", "start": {"flow": {"kind": "k"}, "unique": "` + key + `"}}`
-		return say(t, r.url("a"), "WorkflowService/Post", body, "Authorization", header[role])
+		return enginetest.CallJSON(t, r.url("a"), "WorkflowService/Post", body, "Authorization", header[role])
 	}
 	const refusal = "engine b (version 0.9) does not support submitters and tokens with a scope"
 	if answer := postAs(RoleSubmitter, "owned"); !strings.Contains(fmt.Sprint(answer), refusal) {
@@ -109,12 +110,31 @@ func TestPostWithAnOwnerAndAnOldMember(t *testing.T) {
 
 // An engine of an earlier release would end such an operation as if it were done.
 func TestOperationsOnTaggedWorkflowsWithAnOldMember(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	r := ringWithMemberBelow(t, ability.Operations)
 	start := `{"id": "` + enginetest.NewID() + `", "action": "ACTION_DELETE", "selection": {"filter": {"tag": "customer-42"}, "taggedWorkflows": true}}`
-	answer := fmt.Sprint(say(t, "http://"+r.engines["a"].Addr(), "OperationService/Start", start))
+	answer := fmt.Sprint(enginetest.CallJSON(t, "http://"+r.engines["a"].Addr(), "OperationService/Start", start))
 	if !strings.Contains(answer, "engine b (version 0.9) does not support operations under a scope, or on workflows by their tag") {
 		t.Error(answer)
 	}
+}
+
+// writeTokens makes a token for each of the four usual roles and for those in more, named for its role, and gives the
+// header of each.
+func writeTokens(t testing.TB, more ...Role) (path string, header map[Role]string) {
+	t.Helper()
+	header = map[Role]string{}
+	var lines []string
+	for _, r := range append([]Role{RoleViewer, RoleOperator, RoleAdmin, RoleWorker}, more...) {
+		secret, line, err := NewToken("the-"+r.String(), r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		header[r], lines = "Bearer "+secret, append(lines, line)
+	}
+	path = filepath.Join(t.TempDir(), "tokens")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path, header
 }

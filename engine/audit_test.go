@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -91,7 +93,7 @@ func (r *auditedRing) wantEntries(t *testing.T, author string, want ...string) {
 func (r *auditedRing) submit(t *testing.T, user, fields string) string {
 	t.Helper()
 	id := NewID()
-	answer := mustSay(t, r.base, "WorkflowService/Submit", `{"submissions": [{"id": "`+id+`", `+fields+`}]}`, "X-User", user)
+	answer := MustCallJSON(t, r.base, "WorkflowService/Submit", `{"submissions": [{"id": "`+id+`", `+fields+`}]}`, "X-User", user)
 	if strings.Contains(fmt.Sprint(answer), "code:") {
 		t.Fatal(answer)
 	}
@@ -117,11 +119,11 @@ func TestAuditInACluster(t *testing.T) {
 // Each refusal has one entry, whichever engine and whichever handler has refused.
 func (r *auditedRing) testRefusals(t *testing.T) {
 	const secret = "a-wrong-token"
-	say(t, r.base, "QueueService/Pause", `{"queue": "q"}`, "Authorization", "Bearer "+secret)
-	say(t, r.base, "ProgressService/Get", `{}`, "Authorization", "Bearer "+api.ReadTokenPrefix+secret)
-	say(t, r.base, "ApprovalService/Answer", `{"link": "`+secret+`"}`)
-	say(t, r.base, "JobService/List", `{"filter": {"args": "Ada"}}`, "X-User", "viewer")
-	say(t, r.base, "WorkflowService/Append", `{"workflowId": "`+NewID()+`"}`, "X-User", "worker") // the leader refuses it
+	CallJSON(t, r.base, "QueueService/Pause", `{"queue": "q"}`, "Authorization", "Bearer "+secret)
+	CallJSON(t, r.base, "ProgressService/Get", `{}`, "Authorization", "Bearer "+api.ReadTokenPrefix+secret)
+	CallJSON(t, r.base, "ApprovalService/Answer", `{"link": "`+secret+`"}`)
+	CallJSON(t, r.base, "JobService/List", `{"filter": {"args": "Ada"}}`, "X-User", "viewer")
+	CallJSON(t, r.base, "WorkflowService/Append", `{"workflowId": "`+NewID()+`"}`, "X-User", "worker") // the leader refuses it
 	stream := r.client.SubmitStream(t.Context())
 	stream.RequestHeader().Set("X-User", "viewer")
 	if _, err := stream.CloseAndReceive(); connect.CodeOf(err) != connect.CodePermissionDenied {
@@ -161,9 +163,9 @@ func (r *auditedRing) testSubmissionsAndReads(t *testing.T) {
 	id := r.submit(t, "shop", job)
 	r.submit(t, "joiner", job)
 	for _, user := range []string{"reader", "reader", "viewer"} {
-		mustSay(t, r.base, "JobService/Get", `{"id": "`+id+`/1"}`, "X-User", user)
+		MustCallJSON(t, r.base, "JobService/Get", `{"id": "`+id+`/1"}`, "X-User", user)
 	}
-	mustSay(t, r.base, "WorkflowService/Get", `{"workflowId": "`+id+`"}`, "X-User", "reader")
+	MustCallJSON(t, r.base, "WorkflowService/Get", `{"workflowId": "`+id+`"}`, "X-User", "reader")
 	r.wantEntries(t, "shop", "submit||"+id)
 	r.wantEntries(t, "joiner", "submit|joined|"+id)
 	r.wantEntries(t, "reader", "read payloads|JobService/Get|"+id)
@@ -175,7 +177,7 @@ func (r *auditedRing) testSubmissionsAndReads(t *testing.T) {
 	await.Until(t, "heddle_submit works", func() bool {
 		return r.engines["a"].pg.Main.QueryRow(t.Context(), `SELECT heddle_submit('{"job": {"kind": "idle"}}')::text, session_user`).Scan(&id, &role) == nil
 	})
-	mustSay(t, r.base, "WorkflowService/Get", `{"workflowId": "`+id+`"}`, "X-User", "reader")
+	MustCallJSON(t, r.base, "WorkflowService/Get", `{"workflowId": "`+id+`"}`, "X-User", "reader")
 	r.wantEntries(t, "postgres:"+role, "submit||"+id)
 }
 
@@ -183,7 +185,7 @@ func (r *auditedRing) testSubmissionsAndReads(t *testing.T) {
 func (r *auditedRing) testEveryChange(t *testing.T) {
 	call := func(method, body string, args ...any) map[string]any {
 		t.Helper()
-		answer := say(t, r.base, method, fmt.Sprintf(body, args...), "X-User", method)
+		answer := CallJSON(t, r.base, method, fmt.Sprintf(body, args...), "X-User", method)
 		if answer["code"] != nil {
 			t.Errorf("%s: %v", method, answer)
 		}
@@ -215,7 +217,7 @@ func (r *auditedRing) testEveryChange(t *testing.T) {
 
 	next := r.follower()
 	await.Until(t, "the leadership moves", func() bool {
-		return say(t, r.base, "ClusterService/Transfer", `{"to": "`+next+`"}`, "X-User", "ClusterService/Transfer")["code"] == nil
+		return CallJSON(t, r.base, "ClusterService/Transfer", `{"to": "`+next+`"}`, "X-User", "ClusterService/Transfer")["code"] == nil
 	})
 	r.base = r.url(r.leader())
 	gone := "b"
@@ -314,7 +316,7 @@ func (r *auditedRing) testOperations(t *testing.T) {
 	operate := func(fields, want string) {
 		t.Helper()
 		id := NewID()
-		mustSay(t, r.base, "OperationService/Start", `{"id": "`+id+`", `+fields+`}`, "X-User", "operator")
+		MustCallJSON(t, r.base, "OperationService/Start", `{"id": "`+id+`", `+fields+`}`, "X-User", "operator")
 		line := regexp.MustCompile(`author=operator ` + want + `.* note="operation ` + id + `"`)
 		await.Until(t, "the log has "+want, func() bool { return line.MatchString(r.log.String()) })
 	}
@@ -356,7 +358,7 @@ func (r *auditedRing) changeRuns(t *testing.T, call func(method, body string, ar
 	call("ApprovalService/Answer", `{"link": %q, "decision": {}}`, path.Base(fmt.Sprint(link["url"])))
 
 	cancel := func(id string) {
-		mustSay(t, r.base, "WorkflowService/Cancel", `{"workflowId": "`+id+`", "force": true}`)
+		MustCallJSON(t, r.base, "WorkflowService/Cancel", `{"workflowId": "`+id+`", "force": true}`)
 	}
 	job := r.submit(t, "", `"job": {"kind": "idle", "runAt": "`+time.Now().Add(time.Hour).Format(time.RFC3339)+`"}`)
 	call("JobService/RunNow", `{"id": "%s/1"}`, job)
@@ -374,19 +376,4 @@ func (r *auditedRing) changeRuns(t *testing.T, call func(method, body string, ar
 	cancel(flow)
 	r.exec(t, `INSERT INTO flows (workflow_id, node, mark, mark_open) VALUES ($1, 1, 2, true) ON CONFLICT (workflow_id, node) DO UPDATE SET mark = 2, mark_open = true`, flow)
 	call("WorkflowService/DismissMark", `{"workflowId": %q}`, flow)
-}
-
-// A call that succeeds as a whole has an entry if a part of it is refused. The entry names a queue, but no unique key.
-func TestAuditOfRefusedParts(t *testing.T) {
-	t.Parallel()
-	url := startTeams(t).leader
-	testWorkersStayInScope(t, url)
-	admin, web := holder{t, url, "admin"}, holder{t, url, "web"}
-	for _, method := range []string{"Report", "StoreCalls"} {
-		admin.gets(`the queue \"billing\"`, "AuditService/List", `{"types": ["refusal"], "author": "shop-worker", "action": %q}`, method)
-	}
-	const keyedJob = `"unique": "ada@example.com", "job": {"kind": "k"}`
-	admin.submits(isCreated, keyedJob)
-	web.submits("permission_denied", keyedJob)
-	admin.gets(`the unique key \"…\"`, "AuditService/List", `{"types": ["refusal"], "author": "web", "action": "Submit"}`)
 }

@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -272,30 +274,4 @@ func TestCallersLearnOnlyOfReplicasThatAnswer(t *testing.T) {
 		res, err := c.OpenSession(t.Context(), connect.NewRequest(&heddlev1.OpenSessionRequest{Worker: "w", Slots: 1}))
 		return err == nil && strings.Contains(res.Header().Get(header.Members), b.URL())
 	})
-}
-
-// A job that a worker takes again and again without reporting it ends, and its history says why.
-func TestJobThatIsNeverReported(t *testing.T) {
-	t.Parallel()
-	_, c := newEngine(t, nil)
-	id := c.Put(enginetest.Lone("k", "", &heddlev1.JobOptions{Retry: &heddlev1.RetryPolicy{Attempts: 1}}))[0]
-	open, err := c.OpenSession(t.Context(), connect.NewRequest(&heddlev1.OpenSessionRequest{Worker: "forgetful", Slots: 1}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for poll := uint64(1); poll <= 5; poll++ {
-		got, err := c.Poll(t.Context(), connect.NewRequest(&heddlev1.PollRequest{
-			Session: open.Msg.GetSession(), Poll: poll, MaxJobs: 1, Queues: []*heddlev1.QueueWeight{{Queue: "default"}}, Kinds: []string{"k"},
-		}))
-		if err != nil || len(got.Msg.GetLeases()) != 1 {
-			t.Fatalf("poll %d: %v, %v", poll, got, err)
-		}
-		if _, err := c.Heartbeat(t.Context(), connect.NewRequest(&heddlev1.HeartbeatRequest{Session: open.Msg.GetSession(), PollsClosed: poll})); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.Want(id, "", heddlev1.State_STATE_FAILED)
-	if job := c.JobOf(id, 1); !strings.Contains(job.GetError(), `5 times in a row and never reported, last to the worker "forgetful"`) {
-		t.Errorf("the job: %v", job)
-	}
 }

@@ -1,7 +1,8 @@
+//go:build slow
+
 package engine
 
 import (
-	"context"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -15,7 +16,6 @@ import (
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -65,9 +65,6 @@ func (r *ring) stop(id string) {
 	stopEngine(r.t, r.engines[id])
 	delete(r.engines, id)
 }
-
-// limit is far beyond what anything takes on a busy machine.
-const limit = Patience
 
 // leader waits until a node leads and every other one knows it.
 func (r *ring) leader() string {
@@ -163,74 +160,9 @@ func (r *ring) admin(id string) heddlev1connect.ClusterServiceClient {
 	return heddlev1connect.NewClusterServiceClient(http.DefaultClient, "http://"+r.engines[id].Addr())
 }
 
-// Three nodes begin a cluster; jobs that are submitted to any of them run, and
-// go on running when the leader stops; who comes back finds its place, also at
-// another address.
-func TestThreeNodes(t *testing.T) {
-	t.Parallel()
-	r := newRing(t, nil, "a", "b", "c")
-	r.start("a", "b", "c")
-	first := r.leader()
-	r.voters("a", "b", "c")
-
-	clients := make(map[string]*Client)
-	for id, e := range r.engines {
-		clients[id] = Dial(t, e.Addr())
-	}
-	worker := clients[first].Work(4, map[string]Handler{"k": ok})
-	// The leader last: it does not know yet of a kind that another node met first.
-	for _, id := range []string{r.follower(), first} {
-		clients[id].WantThrough(clients[id].Put(Lone("k", "", nil))[0], heddlev1.State_STATE_SUCCEEDED)
-	}
-	worker.Stop()
-	r.known("a", "b", "c")
-
-	follower := r.follower()
-	var s *heddlev1.ClusterServiceStatusResponse
-	await.Until(t, "all members are well", func() bool {
-		s = r.status(follower)
-		return len(s.GetMembers()) == 3 && !slices.ContainsFunc(s.GetMembers(), func(m *heddlev1.Member) bool {
-			return m.GetTrouble() != "" || m.GetState() == "" || m.GetApi() == "" || m.GetLastContact() == nil
-		})
-	})
-	if s.GetNode() != follower || s.GetLeader() != first || !s.GetDispatching() || s.GetQuorum() != 2 || s.GetClusterId() == "" || s.GetEpoch() == 0 {
-		t.Errorf("status: %v", s)
-	}
-	for _, m := range s.GetMembers() {
-		if m.GetSuffrage() != heddlev1.Suffrage_SUFFRAGE_VOTER || m.GetApi() != "http://"+m.GetAddress() ||
-			m.GetLeader() != (m.GetId() == first) {
-			t.Errorf("member: %v", m)
-		}
-	}
-
-	r.stop(first)
-	second := r.leader()
-	for _, m := range r.status(second).GetMembers() {
-		if m.GetId() == first && (m.GetState() != "" || !strings.Contains(m.GetTrouble(), "no answer")) {
-			t.Errorf("a stopped member: %v", m)
-		}
-	}
-	if second == first {
-		t.Fatal("a stopped node leads")
-	}
-	c := clients[second]
-	w := c.Work(4, map[string]Handler{"k": ok})
-	c.WantThrough(c.Put(Lone("k", "", nil))[0], heddlev1.State_STATE_SUCCEEDED)
-	w.Stop()
-
-	// It comes back at another address.
-	config := r.configs[first]
-	config.Listen = porttest.Addrs(t, 1)[0]
-	r.configs[first] = config
-	r.start(first)
-	r.known("a", "b", "c")
-	r.voters("a", "b", "c")
-}
-
 // A fourth node joins through any member, counts once it has caught up, and is
 // removed; removed, it is refused.
 func TestJoinAndRemove(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	r := newRing(t, nil, "a", "b", "c")
 	r.start("a", "b", "c")
@@ -269,55 +201,6 @@ func TestJoinAndRemove(t *testing.T) {
 		return strings.Contains(r.engines["d"].cluster.Here().GetTrouble(), "removed")
 	})
 	r.stop("d")
-}
-
-// A node that was alone, even without an address, takes others in; after that it
-// needs its address.
-func TestGrowsFromOne(t *testing.T) {
-	t.Parallel()
-	r := newRing(t, nil, "a", "b")
-	a := r.configs["a"]
-	alone := a
-	alone.Listen, alone.Peers, alone.ClusterExpect = "", nil, 0
-	r.configs["a"] = alone
-	r.start("a")
-	r.stop("a")
-
-	a.Peers, a.ClusterExpect = nil, 0 // as it was, but for its address
-	r.configs["a"] = a
-	r.start("a")
-	b := r.configs["b"]
-	b.Peers, b.ClusterExpect = r.addrs[:1], 0
-	r.configs["b"] = b
-	r.start("b")
-	r.voters("a", "b")
-	r.known("a", "b")
-	r.stop("b")
-	r.stop("a")
-
-	e, err := New(alone)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	if err := e.Start(ctx); err == nil || !strings.Contains(err.Error(), `member of the cluster of ["a" "b"]`) {
-		t.Errorf("a member without an address starts: %v", err)
-	}
-}
-
-// The leadership is handed to whom the operator names.
-func TestTransfer(t *testing.T) {
-	t.Parallel()
-	r := newRing(t, nil, "a", "b", "c")
-	r.start("a", "b", "c")
-	r.voters("a", "b", "c")
-	to := r.follower()
-	r.transfer(to)
-	await.Until(t, to+" leads", func() bool { return r.leader() == to })
-	if _, err := r.admin(to).Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: to})); connect.CodeOf(err) != connect.CodeFailedPrecondition {
-		t.Errorf("transfer to itself: %v", err)
-	}
 }
 
 // memberOf is a member as nodes know it.

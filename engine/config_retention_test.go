@@ -1,40 +1,16 @@
+//go:build slow
+
 package engine
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/internal/retention"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-func TestTheClosestRetentionRuleApplies(t *testing.T) {
-	const day = 24 * time.Hour
-	config := Config{Retention: 30 * day, RetentionRules: []RetentionRule{
-		{"failed", "", 90 * day}, {"", "mail*", 5 * day}, {"succeeded", "mail*", 2 * day}, {"", "mail-eu*", 6 * day}, {"", "mail", 7 * day}, {"", "billing", 0},
-	}}
-	for range 2 {
-		slices.Reverse(config.RetentionRules)
-		for _, c := range []struct {
-			outcome dag.Outcome
-			queues  string
-			want    time.Duration
-		}{
-			{dag.Succeeded, "shop", 30 * day}, {dag.Failed, "shop", 90 * day}, {dag.Failed, "", 90 * day},
-			{dag.Succeeded, "mail-us", 2 * day}, {dag.Failed, "mail-us", 5 * day}, {dag.Succeeded, "mail-eu", 6 * day}, {dag.Succeeded, "mail", 7 * day},
-			{dag.Succeeded, "mail shop", 30 * day}, {dag.Cancelled, "billing mail", retention.Forever},
-		} {
-			if got := config.retentionPolicy().Keep(c.outcome, strings.Fields(c.queues)); got != c.want {
-				t.Errorf("%v in %q is kept for %v, want %v", c.outcome, c.queues, got, c.want)
-			}
-		}
-	}
-}
 
 // The rules and the retention of the audit apply even if all other runs are kept forever.
 func TestTheLeaderAppliesRetentionRules(t *testing.T) {

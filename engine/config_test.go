@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/retention"
 )
 
 func TestConfigNamesEveryFault(t *testing.T) {
@@ -29,5 +33,40 @@ func TestDefaultConfigIsSound(t *testing.T) {
 	c.Postgres, c.Ephemeral, c.Pprof = "postgres://user@127.0.0.1/db", true, "127.0.0.1:0"
 	if err := c.Validate(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestTheClosestRetentionRuleApplies(t *testing.T) {
+	const day = 24 * time.Hour
+	config := Config{Retention: 30 * day, RetentionRules: []RetentionRule{
+		{"failed", "", 90 * day}, {"", "mail*", 5 * day}, {"succeeded", "mail*", 2 * day}, {"", "mail-eu*", 6 * day}, {"", "mail", 7 * day}, {"", "billing", 0},
+	}}
+	for range 2 {
+		slices.Reverse(config.RetentionRules)
+		for _, c := range []struct {
+			outcome dag.Outcome
+			queues  string
+			want    time.Duration
+		}{
+			{dag.Succeeded, "shop", 30 * day}, {dag.Failed, "shop", 90 * day}, {dag.Failed, "", 90 * day},
+			{dag.Succeeded, "mail-us", 2 * day}, {dag.Failed, "mail-us", 5 * day}, {dag.Succeeded, "mail-eu", 6 * day}, {dag.Succeeded, "mail", 7 * day},
+			{dag.Succeeded, "mail shop", 30 * day}, {dag.Cancelled, "billing mail", retention.Forever},
+		} {
+			if got := config.retentionPolicy().Keep(c.outcome, strings.Fields(c.queues)); got != c.want {
+				t.Errorf("%v in %q is kept for %v, want %v", c.outcome, c.queues, got, c.want)
+			}
+		}
+	}
+}
+
+// The pools together hold what they may, and none of them is left without.
+func TestShare(t *testing.T) {
+	for most := int32(minConns); most <= 1000; most++ {
+		if main, flush, read := splitConns(most); main+flush+read != most || main < 3 || flush < 2 || read < 1 {
+			t.Fatalf("%d connections are %d, %d and %d", most, main, flush, read)
+		}
+	}
+	if main, flush, read := splitConns(20); main != 8 || flush != 8 || read != 4 {
+		t.Errorf("by default: %d, %d and %d", main, flush, read)
 	}
 }

@@ -1,8 +1,9 @@
+//go:build slow
+
 package engine
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"os"
@@ -12,14 +13,11 @@ import (
 	"connectrpc.com/connect"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/engine/store"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pgembed"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
-	"github.com/heddle-io/heddle/schema"
 )
 
 // replicated has the settings of a primary and its standby.
@@ -47,7 +45,6 @@ func standby(t *testing.T, of *pgembed.Server, port int) *pgembed.Server {
 // The address names two servers, and the standby first: at the start, and after a
 // failover when the old primary has come back as a standby.
 func TestStandbyNamedFirst(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	a := pgtest.Server(t, false, replicated)
 	b := standby(t, a, 0)
@@ -116,7 +113,7 @@ func TestReadOnlyMode(t *testing.T) {
 		return connect.CodeOf(err) == connect.CodeUnavailable && strings.Contains(err.Error(), "read-only")
 	})
 	await.Until(t, "the engine is not ready, for that reason", func() bool { // at first it may meet connections that have ended
-		code, body := get(t, e.URL()+"/readyz")
+		code, body := HTTPGet(t, e.URL()+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "postgres is read-only")
 	})
 	if says := e.cluster.Here().GetTrouble(); !strings.Contains(says, "end the read-only mode of Postgres") {
@@ -129,65 +126,13 @@ func TestReadOnlyMode(t *testing.T) {
 		c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
 	}
 	await.Until(t, "all is well again", func() bool {
-		code, _ := get(t, e.URL()+"/readyz")
+		code, _ := HTTPGet(t, e.URL()+"/readyz")
 		return code == http.StatusOK && e.cluster.Here().GetTrouble() == ""
 	})
 }
 
-// Amazon Aurora does not tell where its log is.
-func TestServerThatHidesItsTimeline(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t, pgtest.DSN(t))
-	pgtest.HideTimeline(t, config.Postgres)
-	e := startEngine(t, config)
-	c := Dial(t, e.Addr())
-	worker := c.Work(1, map[string]Handler{"k": ok})
-	defer worker.Stop()
-	c.WantThrough(c.Put(Lone("k", "", nil))[0], stateSucceeded)
-}
-
-// What nobody's waiting mends ends a start at once, also when it is met late.
-func TestLastingFaultAtTheTakeover(t *testing.T) {
-	rounds.Long(t)
-	t.Parallel()
-	for name, sql := range map[string]string{
-		"in the takeover": `CREATE OR REPLACE FUNCTION heddle.heddle_timeline() RETURNS int4 LANGUAGE plpgsql AS $$ BEGIN RAISE 'not here' USING ERRCODE = '55000'; END $$`,
-		"behind it":       `ALTER TABLE heddle.queues RENAME TO queues_gone`,
-	} {
-		t.Run(name, func(t *testing.T) {
-			config := testConfig(t, pgtest.DSN(t))
-			if err := schema.Migrate(t.Context(), config.Postgres, ""); err != nil {
-				t.Fatal(err)
-			}
-			pgtest.Exec(t, config.Postgres, sql)
-			e, err := New(config)
-			if err != nil {
-				t.Fatal(err)
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
-			defer cancel()
-			if err := e.Start(ctx); err == nil || errors.Is(err, context.DeadlineExceeded) || !store.Lasting(err) {
-				t.Errorf("start: %v", err)
-			}
-		})
-	}
-}
-
-// The pools together hold what they may, and none of them is left without.
-func TestShare(t *testing.T) {
-	for most := int32(minConns); most <= 1000; most++ {
-		if main, flush, read := splitConns(most); main+flush+read != most || main < 3 || flush < 2 || read < 1 {
-			t.Fatalf("%d connections are %d, %d and %d", most, main, flush, read)
-		}
-	}
-	if main, flush, read := splitConns(20); main != 8 || flush != 8 || read != 4 {
-		t.Errorf("by default: %d, %d and %d", main, flush, read)
-	}
-}
-
 // A role that may have few connections gets all calls through.
 func TestFewConnections(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	dsn := pgtest.DSN(t)
 	u, err := url.Parse(dsn)

@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"context"
 	"testing"
+	"time"
 
+	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/process"
+	"github.com/heddle-io/heddle/schema"
 )
 
 // A worker in the process of an engine that died is known to be dead; those of
@@ -25,5 +29,39 @@ func TestDeadProcess(t *testing.T) {
 		if got := e.isDeadProcess(id); got != want {
 			t.Errorf("process %q is dead: %t, want %t", id, got, want)
 		}
+	}
+}
+
+// The times that the documentation promises.
+func TestRunTimes(t *testing.T) {
+	if all := defaultRunTimeouts.functions.Total() + defaultRunTimeouts.engine; all != 28*time.Second {
+		t.Errorf("a stop takes up to %s", all)
+	}
+}
+
+// Asked to stop before Postgres answers, Run has nothing to complain about.
+func TestRunStoppedEarly(t *testing.T) {
+	t.Parallel()
+	config := testConfig(t, "postgres://nobody@127.0.0.1:1/none")
+	e, err := New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	if err := e.Run(ctx, func(context.Context) error { t.Error("it is called"); return nil }); err != nil {
+		t.Error(err)
+	}
+}
+
+// Only taking a migration back lowers the level in use, so a level without one would leave no way back.
+func TestEachLevelHasAMigration(t *testing.T) {
+	firstMigration := map[uint64]int{2: 25, 3: 29, 4: 34, 5: 37, 6: 41, 7: 44, 8: 45, 9: 49, 10: 50}
+	all, err := schema.Migrations()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if first := firstMigration[ability.Now]; first <= firstMigration[ability.Now-1] || first > len(all) {
+		t.Errorf("level %d needs a migration of its own, even an empty one; add its number to this test", ability.Now)
 	}
 }

@@ -1,16 +1,13 @@
+//go:build slow
+
 package engine
 
 import (
 	"context"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-
 	"github.com/heddle-io/heddle/internal/test/await"
-	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
@@ -20,16 +17,6 @@ func (r *ring) uses(id, feature string, level uint64) {
 	await.Until(r.t, feature+" is in use", func() bool {
 		return r.engines[id].cluster.Here().GetFeatures()[feature] == level
 	})
-}
-
-// Released engines and clients refuse such work until the log has set these names, so they are written out.
-func TestFeaturesThatReleasesAskForAreSet(t *testing.T) {
-	t.Parallel()
-	r := newRing(t, nil, "a")
-	r.start("a")
-	for _, feature := range []string{"unique", "schedules", "limits", "steps", "waits"} {
-		await.Until(t, "the status lists "+feature, func() bool { return r.status("a").GetFeatures()[feature] == 1 })
-	}
 }
 
 // startFails gives the error with which an engine does not start.
@@ -92,33 +79,4 @@ func TestFeatureLevels(t *testing.T) {
 		t.Errorf("set back to an older version: %v", err)
 	}
 	r.troubled("a", "upgrade this node")
-}
-
-// An entry that this version does not know ends the node that meets it, which
-// says what to do. To skip it would be to differ.
-func TestUnknownEntry(t *testing.T) {
-	t.Parallel()
-	config := testConfig(t, enginetest.Database(t))
-	stopEngine(t, startEngine(t, config))
-	log, err := raftboltdb.NewBoltStore(filepath.Join(config.DataDir, "raft", "raft.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	last, err := log.LastIndex()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var entry raft.Log
-	if err := log.GetLog(last, &entry); err != nil {
-		t.Fatal(err)
-	}
-	if err := log.StoreLog(&raft.Log{Index: last + 1, Term: entry.Term, Type: raft.LogCommand, Data: []byte{250, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if says := startFails(t, config); !strings.Contains(says, "unknown command 250") || !strings.Contains(says, "upgrade this node") {
-		t.Errorf("the entry of a newer version: %s", says)
-	}
 }

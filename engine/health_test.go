@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -13,7 +15,6 @@ import (
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // The symptoms and alarms in docs/operations hold for both kinds of engine, at the leader and at followers.
@@ -39,7 +40,7 @@ func threeOf(t *testing.T, dsn string, discover bool) []*Engine {
 // metric is the value of the first series with a name; -1: there is none.
 func metric(t *testing.T, e *Engine, name string) float64 {
 	t.Helper()
-	_, body := get(t, e.URL()+"/metrics")
+	_, body := enginetest.HTTPGet(t, e.URL()+"/metrics")
 	found := regexp.MustCompile(`(?m)^` + name + `(?:\{.*\})? (\S+)$`).FindStringSubmatch(body)
 	if found == nil {
 		return -1
@@ -57,7 +58,7 @@ func allWell(t *testing.T, all []*Engine) (leader *Engine) {
 	await.Until(t, "all are well", func() bool {
 		leader = nil
 		for _, e := range all {
-			code, _ := get(t, e.URL()+"/readyz")
+			code, _ := enginetest.HTTPGet(t, e.URL()+"/readyz")
 			if s := e.cluster.Status(t.Context()); code != http.StatusOK || !s.GetDispatching() || s.GetStalled() != "" || metric(t, e, "heddle_trouble") != 0 {
 				return false
 			}
@@ -75,7 +76,7 @@ func allAil(t *testing.T, all []*Engine, why string) {
 	t.Helper()
 	for _, e := range all {
 		await.Until(t, e.cfg.NodeID+" says: "+why, func() bool {
-			code, body := get(t, e.URL()+"/readyz")
+			code, body := enginetest.HTTPGet(t, e.URL()+"/readyz")
 			s := e.cluster.Status(t.Context())
 			return code == http.StatusServiceUnavailable && strings.Contains(body, why) &&
 				(!s.GetDispatching() || s.GetStalled() != "") && strings.Contains(s.String(), why)
@@ -84,7 +85,6 @@ func allAil(t *testing.T, all []*Engine, why string) {
 }
 
 func TestHealthWhilePostgresAils(t *testing.T) {
-	rounds.Long(t)
 	for name, discover := range map[string]bool{"replicas": true, "a configured cluster": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -138,7 +138,6 @@ func TestFollowersOfALeaderThatHandsOutNothing(t *testing.T) {
 }
 
 func TestHealthWhileARightIsMissing(t *testing.T) {
-	rounds.Long(t)
 	for name, discover := range map[string]bool{"replicas": true, "a configured cluster": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -164,7 +163,6 @@ func TestAlarmsOfLeadership(t *testing.T) {
 	for name, discover := range map[string]bool{"replicas": true, "a configured cluster": false} {
 		t.Run(name, func(t *testing.T) {
 			if !discover {
-				rounds.Long(t)
 			}
 			t.Parallel()
 			all := threeOf(t, enginetest.Database(t), discover)
@@ -190,4 +188,13 @@ func TestAlarmsOfLeadership(t *testing.T) {
 			}
 		})
 	}
+}
+
+// foreignDatabase belongs to another cluster, which has ended.
+func foreignDatabase(t *testing.T) string {
+	other := newRing(t, nil, "z")
+	other.start("z")
+	other.leader()
+	other.stop("z")
+	return other.dsn
 }

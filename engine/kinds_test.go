@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -13,7 +15,6 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // putDefaultQueue stores the queue of the kind "charge". It repeats the call while the engines are not ready.
@@ -91,7 +92,6 @@ func TestStoredDefaultsReachAllReplicas(t *testing.T) {
 
 // An engine of an earlier release would take submissions, and ignore the defaults.
 func TestStoredDefaultsWithAnOldMember(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	r := ringWithMemberBelow(t, ability.Languages)
 	if err := putDefaultQueue(t, r.engines["a"], "payments"); !strings.Contains(fmt.Sprint(err), "engine b (version 0.9) does not support stored defaults") {

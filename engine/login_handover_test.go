@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -58,7 +60,7 @@ func TestRefusedLeaderHandsOver(t *testing.T) {
 					if !heir.isDispatching() {
 						return false
 					}
-					code, _ := get(t, heir.URL()+"/readyz")
+					code, _ := HTTPGet(t, heir.URL()+"/readyz")
 					return code == http.StatusOK
 				})
 				c := Dial(t, heir.Addr())

@@ -1,20 +1,17 @@
+//go:build slow
+
 package engine
 
 import (
 	"context"
 	"net"
-	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
-	"connectrpc.com/connect"
 	"github.com/jackc/pgx/v5"
 
-	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
@@ -62,45 +59,6 @@ func TestBeforeConnect(t *testing.T) {
 	for _, sql := range []string{"INSERT INTO schema_migrations", "LISTEN"} {
 		await.Until(t, "the tracer has seen "+sql, func() bool { return tracer.saw(sql) })
 	}
-}
-
-func TestPasswordChanges(t *testing.T) {
-	t.Parallel()
-	dsn := pgtest.DSN(t)
-	role, address := pgtest.Role(t, dsn)
-	file := filepath.Join(t.TempDir(), "passwords")
-	write := func(password string) {
-		t.Helper()
-		if err := os.WriteFile(file, []byte("*:*:*:*:"+password), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("secret")
-	address.User = url.User(role)
-	address.RawQuery += "&passfile=" + file
-	e := startEngine(t, testConfig(t, address.String()))
-	c := Dial(t, e.Addr())
-
-	pgtest.Exec(t, dsn, `ALTER ROLE `+role+` PASSWORD 'another'`)
-	pgtest.Exec(t, dsn, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1`, role)
-	await.Until(t, "the engine is not ready, and says why", func() bool {
-		code, body := get(t, e.URL()+"/readyz")
-		return code == http.StatusServiceUnavailable && strings.Contains(body, "password authentication failed")
-	})
-	await.Until(t, "callers are told to try again", func() bool {
-		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))
-		return connect.CodeOf(err) == connect.CodeUnavailable && strings.Contains(err.Error(), "login")
-	})
-
-	write("another")
-	await.Until(t, "the engine listens for submissions", func() bool {
-		return len(column(t, dsn, `SELECT query FROM pg_stat_activity WHERE usename = '`+role+`' AND query LIKE 'LISTEN%'`)) > 0
-	})
-	await.Until(t, "the engine is ready, and lists jobs", func() bool {
-		code, _ := get(t, e.URL()+"/readyz")
-		_, err := c.Jobs.List(t.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{}))
-		return code == http.StatusOK && err == nil
-	})
 }
 
 // Postgres gives the role no further connection, as when another program has taken all that

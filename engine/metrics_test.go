@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -26,7 +28,7 @@ func TestMetrics(t *testing.T) {
 	w := c.Work(1, map[string]Handler{"k": ok})
 	c.Put(Lone("k", "", nil))
 	await.Until(t, "the report is answered", func() bool { return w.Acked.Load() == 1 }) // and counted, which it need not be when the job has ended
-	code, body := get(t, e.URL()+"/metrics")
+	code, body := HTTPGet(t, e.URL()+"/metrics")
 	if code != http.StatusOK {
 		t.Fatalf("%d: %s", code, body)
 	}

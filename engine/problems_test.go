@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -32,7 +34,7 @@ func TestSomebodyIsTold(t *testing.T) {
 	for range jobs / 100 {
 		subs := make([]*heddlev1.Submission, 100)
 		for i := range subs {
-			subs[i] = enginetest.Lone("pay", "", quick(1))
+			subs[i] = enginetest.Lone("pay", "", enginetest.QuickRetries(1))
 		}
 		c.Put(subs...)
 	}
@@ -105,7 +107,7 @@ func TestMetricsOfWork(t *testing.T) {
 	}
 	var body string
 	await.Until(t, "a scrape has what Postgres says", func() bool {
-		_, body = get(t, e.URL()+"/metrics")
+		_, body = enginetest.HTTPGet(t, e.URL()+"/metrics")
 		return strings.Contains(body, "heddle_problems{") && strings.Contains(body, "heddle_postgres_oldest_transaction_seconds ")
 	})
 	for series, want := range map[string][2]float64{

@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -9,7 +11,6 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -17,7 +18,6 @@ import (
 // there, and so does the job that was running. A standby that lacks the last moments has
 // an older seat and an older log: what it lacks is gone, and everything else goes on.
 func TestPromotedStandby(t *testing.T) {
-	rounds.Long(t)
 	for name, lacks := range map[string]bool{"has everything": false, "lacks the last moments": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -10,17 +12,15 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 // A schedule whose row somebody has locked is trouble, and the others go on meanwhile.
 func TestLockedScheduleIsTrouble(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	dsn := Database(t)
 	e := startEngine(t, testConfig(t, dsn))
 	for _, name := range []string{"locked", "free"} {
-		mustSay(t, "http://"+e.Addr(), "ScheduleService/Put", `{"schedule": {"name": "`+name+`", "cron": "@every 1s", "work": {"job": {"kind": "k"}}}}`)
+		MustCallJSON(t, "http://"+e.Addr(), "ScheduleService/Put", `{"schedule": {"name": "`+name+`", "cron": "@every 1s", "work": {"job": {"kind": "k"}}}}`)
 	}
 	conn, err := pgx.Connect(t.Context(), dsn)
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build slow
+
 package engine
 
 import (
@@ -8,13 +10,12 @@ import (
 
 	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/test/await"
-	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // What a member of an earlier release stores is found by its tags, and is indexed once that member is upgraded.
 func TestTagsWithAnOldMember(t *testing.T) {
-	rounds.Long(t)
 	t.Parallel()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	r := newRing(t, nil, "a", "b", "c")
@@ -36,12 +37,12 @@ func TestTagsWithAnOldMember(t *testing.T) {
 	}
 	found := func(when string) {
 		t.Helper()
-		if jobs, _ := mustSay(t, base, "JobService/List", `{"filter": {"tag": "x"}}`)["jobs"].([]any); len(jobs) != 1 {
+		if jobs, _ := enginetest.MustCallJSON(t, base, "JobService/List", `{"filter": {"tag": "x"}}`)["jobs"].([]any); len(jobs) != 1 {
 			t.Errorf("%s: %d jobs", when, len(jobs))
 		}
 	}
 	await.Until(t, "the index is not trusted", holds(`node <> 0 FROM heddle.tag_index`))
-	mustSay(t, base, "WorkflowService/Submit", `{"submissions": [{"job": {"kind": "k", "options": {"tags": ["x"]}}}]}`)
+	enginetest.MustCallJSON(t, base, "WorkflowService/Submit", `{"submissions": [{"job": {"kind": "k", "options": {"tags": ["x"]}}}]}`)
 	if _, err := conn.Exec(t.Context(), `DELETE FROM heddle.tags`); err != nil { // b would not have written it
 		t.Fatal(err)
 	}

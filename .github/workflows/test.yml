@@ -15,6 +15,12 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.targets || 'ci' }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # Without a target, .ci/run runs the checks of every change. The other targets are the rest of "make test-all", and more.
+        targets: ["", test-large, test-packaging, test-libraries, test-postgres, cross-build, FORCE=1 verify lint, race, vulncheck]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run installs packages of Debian, as root.
@@ -30,38 +36,17 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.targets }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-and-screenshots
+          name: logs-and-screenshots-${{ strategy.job-index }}
           path: |
             /tmp/heddle-chaos-*
             /tmp/heddle-screenshots
           if-no-files-found: ignore
 
-  # The job above runs only a part of these targets.
-  whole:
-    strategy:
-      fail-fast: false
-      matrix:
-        target: [test-race, test-postgres]
-    runs-on: ubuntu-latest
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: go.mod
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          micromamba-binary-path: /usr/local/bin/micromamba
-          init-shell: none
-      - run: make ${{ matrix.target }}
-
-  # The first job has Debian's Node, which is the oldest that the TypeScript SDK supports.
+  # The jobs above have Debian's Node, which is the oldest that the TypeScript SDK supports.
   newest-node:
     runs-on: ubuntu-latest
     timeout-minutes: 30

@@ -1,3 +1,5 @@
+//go:build slow
+
 package main
 
 import (
@@ -112,7 +114,6 @@ func TestFailureBranch(t *testing.T) {
 }
 
 func TestKilledWorker(t *testing.T) {
-	rounds.Long(t)
 	n, out := finish(t, "-kill-worker")
 	if !strings.Contains(out, "killed one of the workers") || n[0] == "0" {
 		t.Errorf("%v\n%s", n, out)

@@ -128,7 +128,7 @@ const (
 
 func TestEveryReaderOfBatchesIsKnown(t *testing.T) {
 	eachHandWrittenFile(t, func(file sourceFile) {
-		if strings.HasSuffix(file.path, "_test.go") || strings.HasPrefix(file.path, "internal/test/") || readersOfBatches[file.path] != "" {
+		if strings.HasSuffix(file.path, "_test.go") || isTestCode(file.path) || readersOfBatches[file.path] != "" {
 			return
 		}
 		for node := range ast.Preorder(file.syntax) {

@@ -92,6 +92,6 @@ func searchesInErrorTexts(file *ast.File) (searches []ast.Node) {
 
 // isProduct reports whether a file is part of what users run, as opposed to tests, tools and examples.
 func (f sourceFile) isProduct() bool {
-	others := []string{"./internal/test/...", "./bench/...", "./examples/...", "./tools/...", "./flowcheck/..."}
+	others := []string{"./internal/test/...", "./test/...", "./bench/...", "./examples/...", "./tools/...", "./flowcheck/..."}
 	return !strings.HasSuffix(f.path, "_test.go") && !contains(others, "./"+path.Dir(f.path))
 }

@@ -178,11 +178,11 @@ func nodesOf(root ast.Node) iter.Seq[ast.Node] {
 	}
 }
 
-// eachTestFunction calls check for the functions of all test files, and of the tools in internal/test.
+// eachTestFunction calls check for the functions of all test files, and of their helpers.
 func eachTestFunction(t *testing.T, check func(sourceFile, *ast.FuncDecl)) {
 	t.Helper()
 	eachHandWrittenFile(t, func(file sourceFile) {
-		if !strings.HasSuffix(file.path, "_test.go") && !strings.HasPrefix(file.path, "internal/test/") {
+		if !strings.HasSuffix(file.path, "_test.go") && !isTestCode(file.path) {
 			return
 		}
 		for _, declaration := range file.syntax.Decls {
@@ -191,4 +191,9 @@ func eachTestFunction(t *testing.T, check func(sourceFile, *ast.FuncDecl)) {
 			}
 		}
 	})
+}
+
+// isTestCode reports whether a path is in one of the directories that only have tests and their helpers.
+func isTestCode(file string) bool {
+	return strings.HasPrefix(file, "internal/test/") || strings.HasPrefix(file, "test/")
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// The tests with an engine, and with other drivers, are in internal/test/drivers.
+// The tests with an engine, and with other drivers, are in test/drivers.
 func TestMain(m *testing.M) { os.Exit(pgtest.Main(m)) }
 
 var note = heddle.NewKind[string, heddle.None]("note")

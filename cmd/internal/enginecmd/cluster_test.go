@@ -20,8 +20,6 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/port"
 	"github.com/heddle-io/heddle/internal/test/await"
-	. "github.com/heddle-io/heddle/internal/test/enginetest"
-	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
@@ -242,70 +240,6 @@ func awaitOutput(t *testing.T, code int, what string, does func(said string) boo
 		}
 		return nil
 	})
-}
-
-// Three processes are a cluster, with certificates: they begin it, go on when
-// one is killed, take it back at another address, and say when too few are left.
-func TestClusterOfProcesses(t *testing.T) {
-	dsn, ca := pgtest.DSN(t), porttest.New(t)
-	addrs := porttest.Addrs(t, 4)
-	dirs, certs := make(map[string]string), make(map[string]porttest.Files)
-	start := func(id, addr string) *server {
-		if dirs[id] == "" {
-			dirs[id], certs[id] = filepath.Join(t.TempDir(), id), ca.Issue(t, id, nil)
-		}
-		return launch(t, "serve", "--postgres", dsn, "--data-dir", dirs[id], "--node-id", id, "--listen", addr,
-			"--peers", strings.Join(addrs[:2], ","), "--peers", addrs[2], "--cluster-expect", "3",
-			"--tls-cert", certs[id].Cert, "--tls-key", certs[id].Key, "--tls-ca", certs[id].CA)
-	}
-	servers := map[string]*server{}
-	for i, id := range []string{"a", "b", "c"} {
-		servers[id] = start(id, addrs[i])
-	}
-	show := ca.Issue(t, "operator", nil)
-	status := func(id string) []string {
-		return []string{"cluster", "status", "--engine", "https://" + servers[id].addr, "--tls-ca", ca.File, "--tls-cert", show.Cert, "--tls-key", show.Key}
-	}
-	awaitText(t, 0, "quorum 2 of 3 voters", status("a")...)
-	// Between two leaders none is known, on a busy machine at any time.
-	leader := func(ask, gone string) (id string) {
-		t.Helper()
-		awaitOutput(t, 0, "a leader that runs", func(said string) bool {
-			_, rest, _ := strings.Cut(said, "leader ")
-			id, _, _ = strings.Cut(rest, ",")
-			return id != gone && servers[id] != nil
-		}, status(ask)...)
-		return id
-	}
-	first := leader("a", "")
-
-	servers[first].kill()
-	var left string
-	for id := range servers {
-		if id != first {
-			left = id
-		}
-	}
-	awaitText(t, 0, "away", status(left)...)
-	leader(left, first)
-	c := DialTLS(t, servers[left].addr, ca.Client())
-	worker := c.Work(2, map[string]Handler{"k": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return Succeed("") }})
-	c.WantThrough(c.Put(Lone("k", "", nil))[0], succeeded)
-	worker.Stop()
-
-	servers[first] = start(first, addrs[3]) // at another address
-	awaitText(t, 0, addrs[3], status(left)...)
-	for id := range servers {
-		if id != left {
-			servers[id].interrupt()
-		}
-	}
-	awaitText(t, 1, "no quorum: 1 of 3 voters answer", status(left)...)
-	id := c.Put(Lone("k", "", nil))[0] // facts need no quorum
-	if job := c.JobOf(id, 1); job.GetKind() != "k" {
-		t.Errorf("read back: %v", job)
-	}
-	servers[left].interrupt()
 }
 
 // What does not fit a cluster is said before anything starts.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"io"
 	"net"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -191,51 +190,6 @@ func TestHelpGoesToStdout(t *testing.T) {
 	}
 	if code, out, err := call(nil, "dev", "--speed", "9"); code != 2 || out != "" || !strings.Contains(err, "-listen") {
 		t.Errorf("exit code %d, on stdout:\n%son stderr:\n%s", code, out, err)
-	}
-}
-
-// What stands in the way of a start is told with what to do about it.
-func TestWhatToDo(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	dsn, dir := pgtest.DSN(t), t.TempDir()
-	serve := func(says string, args ...string) {
-		t.Helper()
-		args = append([]string{"serve", "--postgres", dsn, "--data-dir", dir, "--listen", "127.0.0.1:0", "--log-level", "error"}, args...)
-		code, _, err := call(nil, args...)
-		if code != 1 || !strings.Contains(err, says) || strings.Contains(err, "engine: engine") {
-			t.Errorf("%v: exit code %d, want %q in:\n%s", args, code, says, err)
-		}
-	}
-	serve("choose another address with --listen", "--listen", l.Addr().String())
-	serve("set --listen to one that it has", "--listen", "192.0.2.1:0", "--allow-plaintext")
-	file := filepath.Join(dir, "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	serve("--data-dir: mkdir "+file, "--data-dir", file)
-	u, err := url.Parse(dsn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.Path = "/nowhere"
-	serve("create the database first, or name another one in --postgres (or HEDDLE_POSTGRES)", "--postgres", u.String())
-	u.User = url.User("heddle-nobody")
-	serve(" in --postgres (or HEDDLE_POSTGRES)", "--postgres", u.String())
-	serve("a pooler such as PgBouncer rejects settings", "--postgres", pooler(t))
-	serve(`run "engine migrate up"`, "--migrate=false")
-	s := launch(t, "serve", "--postgres", dsn, "--data-dir", dir, "--listen", "127.0.0.1:0")
-	serve("a directory of its own with --data-dir")
-	serve("start once with --adopt", "--data-dir", t.TempDir())
-	if code, out, err := call(nil, "migrate", "down", "--postgres", dsn); code != 1 || out != "" || !strings.Contains(err, "stop all engines first, then try again") {
-		t.Errorf("migrate down beside an engine: exit code %d, in:\n%s%s", code, out, err)
-	}
-	s.interrupt()
-	if code, out, err := call(nil, "migrate", "down", "--postgres", dsn); code != 0 || !strings.Contains(out, "rolled back") {
-		t.Errorf("migrate down behind an engine: exit code %d, in:\n%s%s", code, out, err)
 	}
 }
 

@@ -2,56 +2,11 @@ package enginecmd
 
 import (
 	"bytes"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
-
-// What an engine recommends at its start works, with tokens too.
-func TestGreetingWorks(t *testing.T) {
-	tokens := filepath.Join(t.TempDir(), "to kens")
-	code, out, _ := call(nil, "token", "me", "operator", "--file", tokens)
-	if code != 0 {
-		t.Fatal(out)
-	}
-	secret := strings.TrimSpace(strings.TrimPrefix(out, "token: "))
-	for name, c := range map[string]struct {
-		config engine.Config
-		args   []string
-	}{
-		"without tokens": {engine.Config{}, nil},
-		"with tokens":    {engine.Config{Tokens: tokens}, []string{"--tokens", tokens}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := launch(t, append([]string{"serve", "--postgres", enginetest.Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, c.args...)...)
-			var greeting bytes.Buffer
-			program{out: &greeting}.greet(c.config, "http://"+s.addr, "")
-			text := strings.ReplaceAll(greeting.String(), "\\\n", "")
-			var ran int
-			for line := range strings.Lines(text) {
-				if !strings.HasPrefix(line, "  curl ") {
-					continue
-				}
-				ran++
-				cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
-				cmd.Env = append(os.Environ(), "HEDDLE_TOKEN="+secret)
-				answer, err := cmd.CombinedOutput()
-				if err != nil || strings.Contains(string(answer), `"code"`) || !strings.Contains(string(answer), `"id"`) {
-					t.Errorf("%s%v: %s", line, err, answer)
-				}
-			}
-			if ran != 2 {
-				t.Errorf("%d calls are recommended:\n%s", ran, text)
-			}
-			s.interrupt()
-		})
-	}
-}
 
 // What is said depends on who may call, and from where.
 func TestGreeting(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build slow
+
 package enginecmd
 
 import (
@@ -17,7 +19,6 @@ import (
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
-	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
 const succeeded = heddlev1.State_STATE_SUCCEEDED
@@ -25,7 +26,6 @@ const succeeded = heddlev1.State_STATE_SUCCEEDED
 // The engine is killed (-9) under load, twice, and started again: nothing that
 // was acknowledged is lost, and no acknowledged completion runs again.
 func TestKilledUnderLoad(t *testing.T) {
-	rounds.Long(t)
 	dir, dsn := t.TempDir(), pgtest.DSN(t)
 	start := func(addr string) *server {
 		return launch(t, "serve", "--postgres", dsn, "--data-dir", dir, "--listen", addr)
@@ -142,7 +142,6 @@ func devURL(t *testing.T, dir string) string {
 // `engine dev --ephemeral` shows the page, offers a demo that it runs, and leaves
 // nothing behind.
 func TestDevEphemeral(t *testing.T) {
-	rounds.Long(t)
 	tmp, err := os.MkdirTemp("", "heddle-dev-test-")
 	if err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package enginecmd
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
@@ -9,8 +8,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	. "github.com/heddle-io/heddle/internal/test/enginetest"
-	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
 func TestReplicasStatus(t *testing.T) {
@@ -38,43 +35,6 @@ func TestReplicasStatus(t *testing.T) {
 	s.Dispatching, s.Leader = false, ""
 	if code, _, err := call(nil, "cluster", "status", "--engine", url); code != 1 || !strings.Contains(err, "no leader is handing out jobs") {
 		t.Errorf("without a leader: exit code %d, %s", code, err)
-	}
-}
-
-// Processes that know nothing but the database go on when the leader is killed.
-func TestDiscoverOfProcesses(t *testing.T) {
-	dsn := pgtest.DSN(t)
-	servers := []*server{}
-	for range 3 {
-		servers = append(servers, launch(t, "serve", "--postgres", dsn, "--discover", "--discover-listen", "127.0.0.1:0", "--listen", "127.0.0.1:0"))
-	}
-	status := func(s *server) []string { return []string{"cluster", "status", "--engine", "http://" + s.addr} }
-	leader := func(ask *server) (line string) {
-		t.Helper()
-		awaitOutput(t, 0, "a leader", func(said string) bool {
-			for l := range strings.Lines(said) {
-				if strings.Contains(l, "leads") {
-					line = l
-				}
-			}
-			return strings.Contains(said, "3 engines") && line != ""
-		}, status(ask)...)
-		return line
-	}
-	first := leader(servers[1])
-	// The one that started first leads.
-	servers[0].kill()
-	awaitOutput(t, 0, "another leader", func(said string) bool {
-		return !strings.Contains(said, first) && strings.Contains(said, "does not answer")
-	}, status(servers[1])...)
-	for _, s := range servers[1:] {
-		c := Dial(t, s.addr)
-		worker := c.Work(2, map[string]Handler{"k": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return Succeed("") }})
-		c.WantThrough(c.Put(Lone("k", "", nil))[0], succeeded)
-		worker.Stop()
-	}
-	for _, s := range servers[1:] {
-		s.interrupt()
 	}
 }
 

@@ -27,17 +27,19 @@ import (
 type Client struct {
 	heddlev1connect.WorkflowServiceClient
 	heddlev1connect.WorkerServiceClient
-	Queues    heddlev1connect.QueueServiceClient
-	Jobs      heddlev1connect.JobServiceClient
-	Live      heddlev1connect.LiveServiceClient
-	Stats     heddlev1connect.StatsServiceClient
-	Batches   heddlev1connect.BatchServiceClient
-	Sessions  heddlev1connect.SessionServiceClient
-	Cluster   heddlev1connect.ClusterServiceClient
-	Limits    heddlev1connect.LimitServiceClient
-	Kinds     heddlev1connect.KindServiceClient
-	Approvals heddlev1connect.ApprovalServiceClient
-	t         testing.TB
+	Queues     heddlev1connect.QueueServiceClient
+	Jobs       heddlev1connect.JobServiceClient
+	Live       heddlev1connect.LiveServiceClient
+	Stats      heddlev1connect.StatsServiceClient
+	Batches    heddlev1connect.BatchServiceClient
+	Sessions   heddlev1connect.SessionServiceClient
+	Cluster    heddlev1connect.ClusterServiceClient
+	Limits     heddlev1connect.LimitServiceClient
+	Kinds      heddlev1connect.KindServiceClient
+	Approvals  heddlev1connect.ApprovalServiceClient
+	Flows      heddlev1connect.FlowServiceClient
+	Operations heddlev1connect.OperationServiceClient
+	t          testing.TB
 }
 
 // Dial gives a client of the API at addr (host:port).
@@ -71,6 +73,8 @@ func dial(t testing.TB, url string, config *tls.Config) *Client {
 		Limits:                heddlev1connect.NewLimitServiceClient(h, url),
 		Kinds:                 heddlev1connect.NewKindServiceClient(h, url),
 		Approvals:             heddlev1connect.NewApprovalServiceClient(h, url),
+		Flows:                 heddlev1connect.NewFlowServiceClient(h, url),
+		Operations:            heddlev1connect.NewOperationServiceClient(h, url),
 		Cluster:               heddlev1connect.NewClusterServiceClient(h, url),
 		t:                     t,
 	}

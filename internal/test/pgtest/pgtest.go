@@ -38,7 +38,7 @@ var shared struct {
 
 // Main runs the tests of a package and stops the server they shared. It
 // returns the exit code for os.Exit.
-func Main(m *testing.M) int {
+func Main(m interface{ Run() int }) int {
 	shared.main = true
 	rounds.AtOnce()
 	code := m.Run()

@@ -1,6 +1,6 @@
 // Package rounds decides how much of the long tests runs: nothing that needs a
-// Postgres or much real time with "go test -short", small rounds with "make test",
-// all of it with "make test-all", which sets HEDDLE_TEST=all. HEDDLE_TEST=bars is for
+// Postgres or much real time with "go test -short", small rounds by default,
+// and large rounds with "make test-large", which sets HEDDLE_TEST=all. HEDDLE_TEST=bars is for
 // a machine that does nothing else: it runs the largest rounds, and holds the product to
 // the speeds it promises.
 package rounds
@@ -70,11 +70,11 @@ func OfThree[T any](usual, long, largest T) T {
 }
 
 // Long is called by tests of which there is no small round. They run with "make
-// test-all".
+// test-large".
 func Long(t testing.TB) {
 	t.Helper()
 	if !All() {
-		t.Skip("a long test: make test-all runs it")
+		t.Skip("has no small size; make test-large runs it")
 	}
 }
 
@@ -83,6 +83,6 @@ func Long(t testing.TB) {
 func Usual(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("left out by -short: make test runs it")
+		t.Skip("left out by -short")
 	}
 }

@@ -1,4 +1,4 @@
-// The package's actor in the conformance suite. internal/test/conformance/README.md describes what it reads and prints.
+// The package's actor in the conformance suite. test/conformance/README.md describes what it reads and prints.
 import { createInterface } from "node:readline";
 import { createClient, createWorker, encryption } from "../../src/index.js";
 import { parse } from "../../src/values/json.js";

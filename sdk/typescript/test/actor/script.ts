@@ -1,4 +1,4 @@
-// The instructions that jobs and flows have in common. internal/test/conformance/README.md describes them.
+// The instructions that jobs and flows have in common. test/conformance/README.md describes them.
 import { errorType, noRetry, OutcomeError, retryAfter, TimeoutError } from "../../src/index.js";
 
 /** An instruction. Each place that runs some of them knows the types of their keys. */

@@ -1,0 +1,254 @@
+//go:build slow
+
+package readyworker
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func TestRepliesOfProviders(t *testing.T) {
+	for i, r := range documentedReplies {
+		extension := []string{"PIPELINING", "HELP"}[i%2]
+		for step := range strings.FieldsSeq(r.steps) {
+			play := func(scene string, test func(*testing.T, documentedReply, string, string)) {
+				t.Run(r.text+"/"+step+"/"+scene, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { test(t, r, step, extension) })
+				})
+			}
+			if !r.ofAccount {
+				play("many in a row", deadAddressesFailAtOnce)
+				continue
+			}
+			play("to all", noMailIsLost)
+			if step != "HELLO" && step != "AUTH" {
+				play("to one", oneMailHoldsNoOther)
+			}
+		}
+	}
+}
+
+// Two mails are too few to prove that a reply concerns the account, so its words have to tell.
+func TestALetterAndItsAlarmOutlastARefusalOfTheAccount(t *testing.T) {
+	for _, r := range []documentedReply{
+		{"550 5.4.6 Unusual sending activity detected. Please try after sometime.", ".", true},
+		{"553 Relaying disallowed as shop@example.com", ".", true},
+		{"550 The example.com domain is not verified. Please, add and verify your domain on https://resend.com/domains", ".", true},
+		{"554 5.7.1 <TO>: Recipient address rejected: Policy Rejection- Quota Exceeded.", "RCPT", true},
+		{"554 5.7.1 <DATA>: Data command rejected: only 10 messages per day", "DATA", true},
+		{"554 5.7.1 <DATA>: Data command rejected: limit of 400 rcpts per 24 hours for client shop@example.com reached", "DATA", true},
+		{"550 Domain example.com has exceeded the max emails per hour (500/500 (100.0)) allowed. Message discarded.", "RCPT", true},
+		{"550 Domain example.com has exceeded the max defers and failures per hour (5/5 (100)) allowed. Message discarded.", "RCPT", true},
+		{`550 Outgoing mail from "shop@example.com" has been suspended.`, "RCPT", true},
+		{"550 SMTP AUTH is required for message submission on port 587", "RCPT", true},
+		{"550 From header sender domain not verified (example.com)", ".", true},
+		{"551 5.7.1 Not authorised to send from this header address", ".", true},
+	} {
+		for before := range 2 {
+			synctest.Test(t, func(t *testing.T) {
+				var refusing atomic.Bool
+				c := startCampaign(t, 1, r.script(r.steps, func(turn) bool { return refusing.Load() }))
+				c.add(before, "first", "")
+				c.after(2 * idleFor)
+				refusing.Store(true)
+				for _, name := range []string{"letter", "alarm"} {
+					c.add(1, name, "")
+					c.after(5 * time.Minute)
+				}
+				refusing.Store(false)
+				if sent, charged, last := c.after(time.Hour); sent != before+2 {
+					t.Errorf("%q after %d mails: %d sent, %d charged: %v", r.text, before, sent, charged, last)
+				}
+			})
+		}
+		synctest.Test(t, func(t *testing.T) { oneMailHoldsNoOther(t, r, r.steps, "HELP") })
+	}
+}
+
+func TestOneRefusedMailOnAnIdleWorkerFails(t *testing.T) {
+	for reply, want := range map[string]string{unexplained: "failed", "451 4.3.0 try again": "retried"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, refusingBad(reply))
+			c.add(1, "bad", "")
+			if _, charged, last := c.after(doubtWait + time.Second); charged != 1 || verdict(last) != want {
+				t.Errorf("%s: %v", reply, last)
+			}
+		})
+	}
+}
+
+// A long list asks the server only now and then, whichever worker gets its mails.
+func TestRefusedAccountIsLeftAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 3, refusingBad(unexplained))
+		c.add(400, "bad", "")
+		if _, charged, last := c.after(2 * time.Minute); charged > 0 || c.server.count(".") > 400 {
+			t.Errorf("%d charged after %d tries: %v", charged, c.server.count("."), last)
+		}
+	})
+}
+
+// The letter of one list is refused. That looks like a refusal of the account, until another mail is accepted.
+func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(5, "bad", "")
+		c.after(time.Second)
+		c.add(10, "receipt", "")
+		if sent, _, last := c.after(time.Second); sent != 10 {
+			t.Errorf("%d of 10 were sent during the hold: %v", sent, last)
+		}
+		if _, charged, last := c.after(time.Minute); charged != 5 {
+			t.Errorf("%d of 5 were charged: %v", charged, last)
+		}
+	})
+}
+
+// Mails of other runs get through now and then, but the refused letter never does. So its refusal is no quota.
+func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(50, "bad", "")
+		for range 60 {
+			c.after(time.Minute)
+			c.add(1, "receipt", "")
+		}
+		if sent, charged, last := c.after(time.Hour); sent != 60 || charged != 50 {
+			t.Errorf("%d of 60 receipts were sent, and %d of 50 letters were charged: %v", sent, charged, last)
+		}
+	})
+}
+
+// A quota that frees one mail now and then does not make the others look bad.
+func TestRollingQuotaLosesNoMail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var next atomic.Int64
+		c := startCampaign(t, 1, func(now turn) string {
+			if now.verb != "." {
+				return ""
+			}
+			if due := next.Load(); time.Now().Unix() < due || !next.CompareAndSwap(due, time.Now().Unix()+600) {
+				return "550 5.4.5 Daily user sending limit exceeded"
+			}
+			return ""
+		})
+		c.add(10, "reader", "")
+		if sent, charged, last := c.after(5 * time.Hour); sent != 10 {
+			t.Errorf("%d sent, %d charged: %v", sent, charged, last)
+		}
+	})
+}
+
+func TestAQuotaInAnyWordsLosesNoMail(t *testing.T) {
+	for _, reply := range []string{"554 Your account is on probation", "550 5.7.1 no", "451 no", "550 5.4.5 Daily user sending limit exceeded", "550 mailbox unavailable"} {
+		for _, step := range []string{"MAIL", "RCPT", "."} {
+			for _, mails := range []int{23, 34} {
+				synctest.Test(t, func(t *testing.T) {
+					c := startCampaign(t, 1, quota(step, reply, 10, time.Hour))
+					c.add(mails, "reader", "")
+					if sent, charged, last := c.after(12 * time.Hour); sent != mails {
+						t.Errorf("%s at %s: %d of %d sent, %d charged: %v", reply, step, sent, mails, charged, last)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestAThrottleWithAnyCodeCostsNoMinute(t *testing.T) {
+	for _, reply := range []string{
+		"550 5.7.0 Requested action not taken: too many emails per second", "550 Too many requests. You can only make 2 requests per second.",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, quota(".", reply, 2, time.Second))
+			c.add(30, "reader", "")
+			if sent, charged, last := c.after(40 * time.Second); sent != 30 {
+				t.Errorf("%s: %d sent, %d charged: %v", reply, sent, charged, last)
+			}
+		})
+	}
+}
+
+// The reply has passed for other mails, as a quota or a full mailbox does. A dead address gets it for good.
+func TestADeadAddressFailsAlthoughItsReplyHasPassed(t *testing.T) {
+	for _, step := range []string{"RCPT", "."} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, quota(step, "550 refused", 10, time.Minute))
+			c.add(25, "reader", "")
+			if sent, _, last := c.after(10 * time.Minute); sent != 25 {
+				t.Fatalf("at %s: %d sent: %v", step, sent, last)
+			}
+			c.add(1, "bad", "")
+			for range 80 {
+				c.after(15 * time.Second)
+				c.add(1, "reader", "")
+			}
+			if sent, charged, last := c.after(time.Second); sent != 105 || charged != 1 {
+				t.Errorf("at %s: %d sent, %d charged: %v", step, sent, charged, last)
+			}
+		})
+	}
+}
+
+// Three dead addresses in a row look like a quota, but their reply never passes.
+func TestAReplyThatNeverPassesFailsItsMails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, documentedReply{text: "550 refused"}.script(".", func(now turn) bool { return now.to != "RCPT TO:<reader4@example.org>" }))
+		c.add(3, "reader", "")
+		c.after(time.Second)
+		c.add(1, "reader", "")
+		if sent, charged, last := c.after(2 * passesWithin); sent != 1 || charged != 3 {
+			t.Errorf("%d sent, %d charged: %v", sent, charged, last)
+		}
+	})
+}
+
+// A trial is never put off, and its error says what to do.
+func TestTrialFailsWithTheCause(t *testing.T) {
+	for _, c := range []struct{ verb, reply, want string }{
+		{"AUTH", "535 5.7.8 wrong password", "correct them and restart the worker"},
+		{"HELLO", "421 4.3.2 shutting down", "421 4.3.2"},
+		{"MAIL", "553 5.7.1 not yours", "lets you send as shop@example.com, or change --smtp-from"},
+		{".", "554 Email address is not verified: shop@example.com", "lets you send as shop@example.com"},
+		{".", "454 Throttling failure: Daily message quota exceeded", "Daily message quota"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := startCampaign(t, 1, at(c.verb, c.reply)).workers[0]
+			for node := range 3 {
+				_, err := m.sendFor(t.Context(), heddle.Info{Node: node, Headers: map[string]string{TrialHeader: "true"}}, hello)
+				if !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("%s: %v", c.reply, err)
+				}
+			}
+		})
+	}
+}
+
+func TestResultHasTheReply(t *testing.T) {
+	_, m := serveScript(t, at(".", "250 Ok 0102018f-7c"))
+	if out, err := m.send(t.Context(), hello); err != nil || out.Reply != "250 Ok 0102018f-7c" {
+		t.Errorf("%+v, %v", out, err)
+	}
+}
+
+func TestReplyToBeyondASCII(t *testing.T) {
+	l := hello
+	l.Headers = map[string]string{"Reply-To": "jörg@example.org"}
+	undeclared := func(now turn) string {
+		if now.verb == "MAIL" && !strings.Contains(now.line, " SMTPUTF8") {
+			t.Errorf("sent with %q", now.line)
+		}
+		return ""
+	}
+	for extension, want := range map[string]string{"SMTPUTF8": "sent", "HELP": "failed"} {
+		_, m := serveScript(t, undeclared, extension)
+		if _, err := m.send(t.Context(), l); verdict(err) != want || err != nil && !strings.Contains(err.Error(), "Reply-To") {
+			t.Errorf("%s: %v", extension, err)
+		}
+	}
+}

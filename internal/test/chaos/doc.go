@@ -1,4 +1,0 @@
-// Package chaos hurts a cluster: three engine processes, workers, submitters, and
-// a pair of Postgres servers of which one follows the other synchronously, all of
-// internal/test/rig. It owns the list of faults and the schedule that draws from it.
-package chaos

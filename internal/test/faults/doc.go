@@ -1,6 +1,0 @@
-// Package faults holds tests that hurt one engine: engines and workers are
-// processes of internal/test/rig, killed with -9, on a real PostgreSQL that is killed
-// too, filled up, or told another time. internal/test/oracle judges afterwards
-// whether every promise was kept, from the journals that the workers wrote and
-// from the tables. Clusters of several engines are hurt in internal/test/chaos.
-package faults

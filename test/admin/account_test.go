@@ -1,0 +1,250 @@
+package admin
+
+import (
+	"context"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/builtin"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/harness"
+)
+
+// terminal is the command line, in a folder of its own and with the engine of a site.
+type terminal struct {
+	t           *testing.T
+	folder, url string
+}
+
+func newTerminal(t *testing.T, s *site) terminal {
+	t.Helper()
+	return terminal{t: t, folder: t.TempDir(), url: s.url}
+}
+
+func (term terminal) write(name, text string) {
+	term.t.Helper()
+	if err := os.WriteFile(filepath.Join(term.folder, name), []byte(text), 0o600); err != nil {
+		term.t.Fatal(err)
+	}
+}
+
+// heddle runs a command, and returns its results.
+func (term terminal) heddle(args ...string) string {
+	term.t.Helper()
+	cmd := exec.CommandContext(term.t.Context(), harness.Program(term.t, "cmd/heddle"), args...)
+	var said strings.Builder
+	cmd.Dir = term.folder
+	cmd.Env = append(os.Environ(), "HEDDLE_ENGINE="+term.url)
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if err != nil {
+		term.t.Fatalf("heddle %q: %v\n%s", args, err, &said)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// accountOnThePage has a line for each row, and one for each number of the letters that is not zero.
+const accountOnThePage = `[
+	...[...document.querySelectorAll("table[aria-label=Rows] tbody tr")].map((row) =>
+		[row.cells[1], row.querySelector("b"), row.cells[2]].map((cell) => cell.textContent).join(" ")),
+	...[...document.querySelectorAll("table[aria-label=Letters] td.num")].filter((cell) => cell.textContent !== "0").map((cell) =>
+		[cell.parentNode.cells[0].textContent, cell.dataset.head.toLowerCase() + ":", cell.textContent].join(" ")),
+].sort().join("\n")`
+
+// account returns the same lines from the export of a run.
+func (term terminal) account(id string) string {
+	term.t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(term.heddle("export", id))).ReadAll()
+	if err != nil {
+		term.t.Fatal(err)
+	}
+	var lines []string
+	counts := map[string]int{}
+	for _, row := range rows[1:] {
+		cell := func(column string) string { return row[slices.Index(rows[0], column)] }
+		letter, status, doubt := cell("heddle_list"), cell("heddle_status"), cell("heddle_doubt")
+		lines = append(lines, strings.TrimSpace(strings.Join([]string{letter, cell("order"), status, doubt}, " ")))
+		counts[letter+" rows read"]++
+		counts[letter+" "+status]++
+		if doubt != "" {
+			counts[letter+" of all these, in doubt"]++
+		}
+	}
+	for what, n := range counts {
+		lines = append(lines, fmt.Sprintf("%s: %d", what, n))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// leaveOutOnThePage has the lines of the dialog that say which mails are stopped, and which have been sent.
+const leaveOutOnThePage = `(document.querySelector("ul[aria-label='What would happen']") && [
+	...document.querySelectorAll("ul[aria-label='What would happen'] li"),
+].map((item) => item.textContent).filter((text) => /^(This stops|Already sent)/.test(text)).join("\n"))`
+
+// leaveOutPlan returns the same lines from a dry run of heddle leave-out.
+func (term terminal) leaveOutPlan(id, who string) string {
+	term.t.Helper()
+	var plan struct {
+		Runs []struct {
+			Jobs []struct{ Path, Status string }
+		}
+	}
+	if err := json.Unmarshal([]byte(term.heddle("leave-out", id, who, "--dry-run", "-o", "json")), &plan); err != nil || len(plan.Runs) != 1 {
+		term.t.Fatalf("the plan for %s is %+v: %v", who, plan, err)
+	}
+	counts := map[string]int{} // by status and letter
+	for _, job := range plan.Runs[0].Jobs {
+		letter, _, _ := strings.Cut(job.Path, "/")
+		counts[job.Status+letter]++
+	}
+	var lines []string
+	for _, line := range []struct{ status, words string }{{"left out", "This stops "}, {"already sent", "Already sent: "}} {
+		var letters []string
+		for _, letter := range []string{"offer", "remind"} {
+			switch n := counts[line.status+letter]; {
+			case n == 1:
+				letters = append(letters, letter)
+			case n > 1:
+				letters = append(letters, fmt.Sprintf("%s (%d)", letter, n))
+			}
+		}
+		if len(letters) > 0 {
+			lines = append(lines, line.words+strings.Join(letters, ", ")+".")
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// The page has the rules of the account and of leave-out a second time. The run has a row of each status.
+func TestTheAccountIsThatOfTheTerminal(t *testing.T) {
+	t.Parallel()
+	var isViewer atomic.Bool
+	s := newSite(t, func(c *engine.Config) {
+		c.HidePayloads = true
+		c.Authorize = func(r *http.Request) (string, engine.Role, error) {
+			if isViewer.Load() && r.Header.Get("Sec-Fetch-Mode") != "" {
+				return "eve", engine.RoleViewer, nil
+			}
+			return "ada", engine.RoleAdmin, nil
+		}
+	})
+	term := newTerminal(t, s)
+	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	heddle.NewKind[json.RawMessage, heddle.None](builtin.RecordKind).Do(w, func(context.Context, json.RawMessage) error { return nil })
+	heddle.NewKind[json.RawMessage, heddle.None]("smtp").Do(w, func(_ context.Context, args json.RawMessage) error {
+		if strings.Contains(string(args), "slow") {
+			return errors.New("the server did not answer, so the mail may have been delivered")
+		}
+		if strings.Contains(string(args), "gone") {
+			return errors.New("550 no such user")
+		}
+		return nil
+	})
+	s.works(w)
+	const orders = "order,email\n1,ann@example.com\n2,Bob@Example.com\n3,cy@example.com\n4,slow@example.com\n5,gone@example.com\n6,dee@example.com\n7,bob@example.com\n"
+	term.write("orders.csv", orders)
+	term.write("except.csv", "email\ncy@example.com\n")
+	term.write("offer.yaml", `name: offer
+once: offer
+jobs:
+  offer: &letter
+    each: {file: orders.csv, id: order, except: except.csv}
+    tolerance: 5
+    retry: {attempts: 1}
+    kind: smtp
+    args: {from: shop@example.com, to: 'Customer <${row.email}>', subject: Offer, text: Hello}
+  rest: {after: offer, sleep: 3d}
+  remind: {<<: *letter, after: rest}
+`)
+	id := term.heddle("run", "offer.yaml", "--no-wait")
+	p := open(t, s.url, "/workflows/"+id, wide)
+	p.sees("6 of 13 jobs", "4 succeeded", "7 waiting")
+	agrees := func(wanted ...string) {
+		t.Helper()
+		account := term.account(id)
+		for _, line := range wanted {
+			if !strings.Contains(account, line) {
+				t.Fatalf("the terminal's account lacks %q:\n%s", line, account)
+			}
+		}
+		p.visit("/workflows/" + id + "?view=account")
+		p.until(fmt.Sprintf("%s === %q", accountOnThePage, account))
+	}
+	internals := []string{builtin.TemplateName, builtin.LeftOutPrefix, "blocked", "scheduled"}
+	for _, kind := range builtin.Kinds {
+		internals = append(internals, kind.Name)
+	}
+	for _, view := range []string{"Timeline", "Table", "Events", "History", "Graph"} {
+		p.click(view)
+		p.sees("rows")
+		p.idle()
+		p.misses(internals...)
+	}
+	term.heddle("dismiss", id+"/offer/rows/5", "--yes")
+	term.heddle("cancel", id+"/remind/rows/6", "--yes")
+	p.click("Account")
+	p.sees("Rows read")
+	agrees("offer succeeded: 4", "offer 3 left out", "offer 4 failed may have been delivered", "offer 5 dismissed", "remind 6 cancelled", "remind open: 5")
+	p.looked("account")
+
+	// Before anybody is left out, the page promises what the terminal would do.
+	for _, who := range []string{"BOB@example.com", "1", "slow@example.com", "gone@example.com"} {
+		p.visit("/workflows/" + id + "?view=account&who=" + who)
+		p.act("Leave this person out")
+		p.until(fmt.Sprintf("%s === %q", leaveOutOnThePage, term.leaveOutPlan(id, who)))
+		p.click("Back")
+	}
+
+	// Neither a near miss nor an id promises more than it does.
+	p.visit("/workflows/" + id + "?view=account&who=bob@example.co")
+	p.sees("No row goes to exactly this address")
+	p.act("Leave this person out")
+	p.agree("Check its spelling")
+	p.sees("The run remembers to leave bob@example.co out. No row or mail goes")
+	p.visit("/workflows/" + id + "?view=account&who=2")
+	p.act("Leave this person out")
+	p.sees("This stops remind.", "remind may still mail bob@example.com")
+	p.click("Back")
+
+	p.visit("/workflows/" + id + "?view=account&who=BOB@example.com")
+	p.act("Leave this person out")
+	p.sees("This stops remind (2).", "Already sent: offer (2).")
+	p.agree("Leave BOB@example.com out of this run?")
+	p.sees("is left out", "has been left out of this run")
+	agrees("offer 2 succeeded", "remind 2 left out", "remind 7 left out", "remind open: 3")
+
+	// The run remembers the person by the terminal's key, so a later order of theirs gets no letter either.
+	term.write("orders.csv", orders+"8,bob@example.com\n")
+	term.heddle("run", "offer.yaml", "--add-rows", "--no-wait")
+	agrees("offer 8 left out", "remind 8 left out")
+
+	p.visit("/find?q=cy@example.com")
+	p.sees("was left out of offer")
+	p.misses(append(internals, "succeeded")...)
+	p.press(".notice a")
+	p.sees("is listed in except")
+
+	term.heddle("codec", "add-key", "heddle.keys")
+	term.write("secret.yaml", "{name: secret, once: secret, jobs: {offer: {each: {file: orders.csv, id: order}, queue: none, kind: smtp, args: {to: '${row.email}', subject: Offer, text: Hello}}}}")
+	secret := term.heddle("run", "secret.yaml", "--no-wait", "--codec-keys", "heddle.keys")
+	p.visit("/workflows/" + secret + "?view=account&who=ann@example.com")
+	p.sees("are encrypted")
+	p.misses("Leave this person out")
+
+	isViewer.Store(true)
+	p.visit("/workflows/" + id + "?view=account&who=ann@example.com")
+	p.sees("are hidden from you")
+	p.misses("Leave this person out")
+}

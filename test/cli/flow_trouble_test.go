@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// sales starts flows that get into trouble. Their argument names the trouble.
+type sales struct {
+	t    *testing.T
+	c    *heddle.Client
+	sell heddle.FlowKind[sale, heddle.None]
+}
+
+type sale struct {
+	Trouble string
+	Number  int64
+}
+
+func newSales(t *testing.T, url string) *sales {
+	// A stuck flow gets no round by itself, so no command meets a running one.
+	opts := heddle.JobOptions{Queue: "sales", Retry: &heddle.Retry{Attempts: 1, Backoff: heddle.Fixed, Initial: time.Hour}}
+	s := &sales{t: t, c: sdkClient(t, url), sell: heddle.NewFlowKind[sale, heddle.None]("sell", opts)}
+	resize, large := heddle.NewKind[int, string]("resize", heddle.JobOptions{Queue: "sales"}), strings.Repeat("x", 2<<20)
+	var begun sync.Map // plays a release between the first round of a flow and its second
+	w := heddle.NewWorker(s.c, heddle.WorkerConfig{Queues: []string{"sales"}, Logger: slog.New(slog.DiscardHandler)})
+	resize.Handle(w, func(_ context.Context, n int) (string, error) { return large[:n], nil })
+	s.sell.Do(w, func(f *heddle.Flow, a sale) (err error) {
+		if _, released := begun.LoadOrStore(a, true); released && a.Trouble == "check" {
+			return errors.New("no VAT number")
+		}
+		f.Undo(func() error {
+			if a.Trouble == "slow refund" {
+				f.Sleep("bank", 24*time.Hour)
+			}
+			return errors.New("the bank is closed")
+		})
+		f.Sleep("release", 100*time.Millisecond)
+		switch a.Trouble {
+		case "invoice":
+			_, err = heddle.RunStep(f, "invoice", func(context.Context) (string, error) { return large, nil })
+		case "resize":
+			_, err = resize.Map(f, []int{1, 2, len(large)})
+		default:
+			f.Sleep("delivery", 24*time.Hour)
+		}
+		return err
+	})
+	works(t, w)
+	return s
+}
+
+// start starts a flow, and waits until its explanation has a text.
+func (s *sales) start(trouble, text string) *heddle.Run {
+	run, err := s.c.Submit(s.t.Context(), s.sell.Job(sale{trouble, time.Now().UnixNano()}))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	await.Until(s.t, "the explanation says: "+text, func() bool {
+		why, err := run.Explain(s.t.Context(), "")
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		return strings.Contains(fmt.Sprint(why), text)
+	})
+	return run
+}
+
+func (s *sales) stuck(trouble string) string { return s.start(trouble, "its next attempt is due").ID() }
+
+func (s *sales) refundFailed() string {
+	run := s.start("refund", "is waiting until")
+	err := run.Cancel(s.t.Context())
+	if _, unended := run.Wait(s.t.Context()); err != nil || unended != nil {
+		s.t.Fatal(err, unended)
+	}
+	return run.ID()
+}
+
+func TestStuckFlowsAndMarks(t *testing.T) {
+	t.Parallel()
+	url, _ := startEngine(t, func(*engine.Config) {})
+	s := newSales(t, url)
+	invoice, resize, check := s.stuck("invoice"), s.stuck("resize"), s.stuck("check")
+	marked, deleted, slow := s.refundFailed(), s.refundFailed(), s.start("slow refund", ", in 2").ID() // its sleep of 24 hours
+	for _, c := range []struct {
+		args string
+		code int
+		says string
+	}{
+		{"status", 0, `(?s)flow:sell has the mark "undo failed" +2 .*flow:sell is stuck +1 `},
+		{"list problem:stuck", 0, `^ID[^\n]*\n([^\n]* stuck [^\n]*\n){3}$`},
+		{"list --by workflow", 0, ` stuck `},
+		{"list undo:failed problem:mark", 0, `^ID[^\n]*\n([^\n]*cancelled, undo failed[^\n]*\n){2}$`},
+		{"flows", 0, `\nsell +4 +3 +0 +2 `},
+		{"flows sell", 0, `(?s)\ndelivery +a time +1 .* at:delivery for:time undo:no\n.*ended, undo failed +2 .* undo:failed problem:mark\n`},
+		{"flows flow:sell -q", 0, `(?m)^kind:flow:sell at:invoice for:fix undo:no$`},
+		{"flows sell -o csv", 0, `\ndelivery,false,time,,1,false,`},
+		{"flows sel", 1, `no flow of the kind "sel"`},
+		{"list kind:flow:sell at:delivery for:time undo:no", 0, `^ID[^\n]*\n[^\n]*delivery, for \d[^\n]*\n$`},
+		{"list since:..1d", 0, `no job matches`},
+		{"list --by call", 0, `1 +delivery in flow:sell`},
+		{"list for:ever", 2, `is not something that flows wait for`},
+		{"export --keys workflow:" + invoice, 0, `^idempotency_key,job,kind,step,[^\n]*\n[0-9a-f-]{36},[^\n]*,flow:sell,invoice,[^\n]*\n$`},
+		{"export --keys attempt:cutoff open:1h", 0, `no job or step matches`},
+		{"export --keys --flows", 2, `not both`},
+		{"list undo:lost", 2, `is not a mark`},
+		{"show " + check, 0, `(?s)state +stuck\n.*stuck on +the flow has to run 1 undo function.*ways out +correct.*attempts +1\n`},
+		{"explain " + invoice, 0, `^the flow is stuck: .*"invoice".*\nthere are three ways out: `},
+		{"show " + marked, 0, `(?s)mark +undo failed: an undo function.*heddle dismiss-mark.*\nundo +undo +failed [^\n]*the bank is closed`},
+		{"watch " + marked, 3, `was cancelled \(undo failed\)`},
+
+		{"dismiss " + invoice, 1, `nothing to waive`},
+		{"dismiss " + invoice + "/invoice", 1, `give its new answer with --result`},
+		{"dismiss " + invoice + "/invoice --result paid", 2, `is not JSON`},
+		{"dismiss " + invoice + "/invoices --result 1", 1, `invoices`},
+		{"dismiss kind:flow:sell --result 1", 2, `is for one job or step`},
+		{"dismiss " + invoice + `/invoice --result "17.pdf"`, 0, `reads its answer again`},
+		{"watch " + invoice, 0, `succeeded`},
+		{"dismiss " + resize + `/resize/3 --result "small"`, 0, `reads its answer again`},
+		{"watch " + resize, 0, `succeeded`},
+
+		{"cancel " + slow, 0, `: asked to stop; it ends when it has undone its work`},
+		{"cancel kind:flow:sell workflow:" + slow + " -y", 0, `flows among them have yet to undo their work`},
+		{"cancel " + slow + " --force", 0, `cancelled`},
+		{"watch " + slow, 3, `\(undo skipped\)`},
+		{"cancel " + check + " --dry-run", 0, `A stuck flow would not end: .*0 of the 1 undo function`},
+		{"cancel " + check, 0, `: the cancel is waiting, because the flow is stuck where it has registered 0 of the 1 undo function .*force would`},
+		{"show " + check, 0, `stopping +the cancel is waiting`},
+		{"dismiss problem:stuck -y", 2, `dismissed by their ids.*list problem:stuck -q \| heddle dismiss -`},
+		{"dismiss " + check + "/1", 0, `are waived`},
+		{"watch " + check, 3, `\(undo skipped\)`},
+		{"dismiss " + check, 1, `dismiss-mark`},
+
+		{"delete " + deleted + " -y", 0, `removes 1 flow whose work may not be undone`},
+		{"dismiss-mark " + marked + " --note refunded", 0, `no longer a problem`},
+		{"show " + marked, 0, `mark +undo failed: [^\n]*; dismissed by [^\n]*refunded`},
+		{"dismiss-mark " + invoice, 1, `has no mark`},
+		{"dismiss-mark", 2, `heddle dismiss-mark needs an id`},
+		{"dismiss-mark undo:skipped --dry-run", 0, `would dismiss 2 marks`},
+		{"dismiss-mark --all -y", 0, `dismissed 2 marks`},
+		{"list problem:mark", 0, `no job matches`},
+		{"operation list", 0, `dismiss-mark +done`},
+		{"audit", 0, `(?s)dismiss mark.*delete marked flow.*waive undo.*replace answer.*marked[^\n]*undo failed: `},
+	} {
+		got := call(t, []string{"HEDDLE_ENGINE=" + url}, strings.Fields(c.args)...)
+		if got.code != c.code || !regexp.MustCompile(c.says).MatchString(got.out+got.err) {
+			t.Errorf("heddle %s: code %d, want %d and %s:\n%s%s", c.args, got.code, c.code, c.says, got.out, got.err)
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/series"
+)
+
+func TestEditsOfASeries(t *testing.T) {
+	t.Parallel()
+	o := chainOffice(t)
+	byColumn := func(name, column string) string {
+		return o.write(name+".yaml", strings.Replace(seriesFile(name, "Second"), "id: email", "id: "+column, 1))
+	}
+	stop := func(name string) { o.want(o.heddle("", "cancel", "tag:series/"+name, "--yes"), exitDone) }
+
+	t.Run("known rows with other ids do not start without a question", func(t *testing.T) {
+		o.t = t
+		const list = "email,n,m\nann@example.com,1,2\nbob@example.com,2,3\n"
+		o.newSeries("ids", list)
+		o.reads("yes\nold\n", byColumn("ids", "n"), exitDone)
+		for _, column := range []string{"email", "m"} { // One id in m is known by chance.
+			o.reads("yes\nold\n", byColumn("ids", column), exitDone, "is new as the id")
+			o.wantMails()
+		}
+	})
+
+	t.Run("a list that is replaced needs no answer", func(t *testing.T) {
+		o.t = t
+		file := o.newSeries("daily", people("ann"))
+		o.reads("yes\nnew\n", file, exitDone)
+		o.write("daily.csv", people("bob"))
+		o.reads("", file, exitDone, "started 1 row")
+		o.wantMails("ann", "bob")
+		stop("daily")
+	})
+
+	t.Run("a late answer fails after the start if rows are gone", func(t *testing.T) {
+		o.t = t
+		file := o.newSeries("late", people("ann", "bob", "cy"))
+		run := o.id(file)
+		o.client.Want(run, "rows/late.yaml", heddlev1.State_STATE_SUCCEEDED)
+		o.write("late.csv", people("cy", "dan"))
+		o.want(o.heddle("", "approve", run+"/rows/ok", "rows=new"), exitDone)
+		o.client.Want(run, "", heddlev1.State_STATE_FAILED)
+		o.want(o.heddle("", "show", run+"/rows/start.1"), exitDone, "late.csv no longer has 2 rows")
+		o.settle()
+		o.wantMails("cy")
+		o.write("late.csv", people("ann", "bob", "cy"))
+		o.want(o.heddle("", "retry", run, "--wait"), exitDone)
+		o.settle()
+		o.wantMails("ann", "bob")
+		stop("late")
+	})
+
+	t.Run("a return to an earlier id column asks", func(t *testing.T) {
+		o.t = t
+		const list = "email,n\nann@example.com,1\n"
+		o.reads("yes\nold\n", o.newSeries("back", list), exitDone)
+		o.reads("yes\nold\n", byColumn("back", "n"), exitDone, "is new as the id")
+		o.write("back.csv", list+"bob@example.com,2\n")
+		o.reads("", byColumn("back", "n"), exitDone, "started 1 row")
+		o.wantMails("bob")
+		o.reads("yes\nold\n", byColumn("back", "email"), exitDone, "is new as the id")
+		o.write("back.csv", list+"cy@example.com,3\n")
+		o.reads("", byColumn("back", "email"), exitDone, "started 1 row")
+		o.wantMails("cy")
+		stop("back")
+	})
+
+	t.Run("a renamed id column needs no answer", func(t *testing.T) {
+		o.t = t
+		o.newSeries("renamed", "email,n\nann@example.com,1\n")
+		o.reads("yes\nold\n", byColumn("renamed", "n"), exitDone)
+		o.write("renamed.csv", "email,number\nann@example.com,1\n")
+		file := byColumn("renamed", "number")
+		o.reads("", file, exitDone, "started 0 rows")
+		o.write("renamed.csv", "email,number\nann@example.com,1\nbob@example.com,2\n")
+		o.reads("no\n", file, exitDone, "started 1 row")
+		o.wantMails("bob")
+		stop("renamed")
+	})
+
+	t.Run("one blank file among several stops a series if it has had rows", func(t *testing.T) {
+		o.t = t
+		o.newSeries("two", people("ann", "bob"))
+		file := o.write("two.yaml", strings.Replace(seriesFile("two", "Second"), "two-left.csv", "[two-left.csv, two-gone.csv, two-new.csv]", 1))
+		o.write("two-gone.csv", people("bob"))
+		o.write("two-new.csv", "\n")
+		o.reads("yes\nold\n", file, exitDone)
+		o.reads("", file, exitDone)
+		o.write("two-gone.csv", "\n")
+		o.reads("", file, exitFailed, "two-gone.csv now has only empty lines")
+		o.wantMails()
+	})
+
+	t.Run("leave-out finds an address if the ids are numbers", func(t *testing.T) {
+		o.t = t
+		o.newSeries("numbers", "email,n\nann@example.com,1\nann@example.com,2\nbob@example.com,3\n")
+		o.reads("yes\nnew\n", byColumn("numbers", "n"), exitDone)
+		o.wantMails("ann", "ann", "bob")
+		o.want(o.heddle("", "leave-out", "numbers", "Ann@example.com"), exitDone, "second has yet to read its file", "add the address to except")
+		o.nextDay()
+		o.wantMails("bob")
+	})
+
+	t.Run("a series that remembers no column adopts the present one", func(t *testing.T) {
+		o.t = t
+		held := &heddlev1.HoldRowsRequest{Name: "older", Rows: []string{series.Row("older", "ann@example.com")}}
+		if _, err := o.client.HoldRows(t.Context(), connect.NewRequest(held)); err != nil {
+			t.Fatal(err)
+		}
+		o.reads("", o.newSeries("older", "email,n\nann@example.com,1\nbob@example.com,2\n"), exitDone, "started 1 row")
+		o.reads("yes\nold\n", byColumn("older", "n"), exitDone, "is new as the id")
+		o.wantMails("bob")
+		stop("older")
+	})
+
+	t.Run("a blank except stops a series only if it has had rows", func(t *testing.T) {
+		o.t = t
+		file := o.newSeries("cut", people("ann"))
+		o.write("cut-left.csv", "\n")
+		o.reads("yes\nnew\n", file, exitDone)
+		o.nextDay()
+		o.wantMails("ann", "ann")
+		o.write("cut.csv", people("ann", "bob", "cy"))
+		o.write("cut-left.csv", people("cy"))
+		o.reads("", file, exitDone)
+		o.wantMails("bob")
+		o.write("cut-left.csv", "\n")
+		o.reads("", file, exitFailed, "give it the header line email")
+		o.nextDay()
+		o.wantMails()
+		o.write("cut-left.csv", "email\n")
+		o.nextDay()
+		o.reads("", file, exitDone, "started 1 row")
+		o.wantMails("bob", "cy")
+		stop("cut")
+	})
+
+	t.Run("a row starts once its address is corrected, and free has one meaning", func(t *testing.T) {
+		o.t = t
+		o.newSeries("bounce", "email,n\nann@example.com,6\ntypo@example.com,7\n")
+		o.write("bounce-left.csv", people("typo"))
+		file := byColumn("bounce", "n")
+		o.reads("yes\nold\n", file, exitDone)
+		o.write("bounce.csv", "email,n\nann@example.com,6\nbob@example.com,7\n")
+		o.write("bounce-left.csv", people("typo", "ann"))
+		o.reads("", file, exitDone, "started 1 row")
+		o.wantMails("bob")
+		o.want(o.heddle("", "free", "bounce", "6"), exitDone, "is new to bounce again")
+		stop("bounce")
+	})
+
+	t.Run("a retry reads except", func(t *testing.T) {
+		o.t = t
+		o.write("again.csv", "email,n\ngone@example.com,1\n")
+		o.write("again-left.csv", people("left"))
+		file := o.write("again.yaml", "{name: again, each: {file: again.csv, id: n, except: again-left.csv}, jobs: {mail: {kind: smtp, args: {to: '${row.email}', text: Hello}}}}")
+		o.reads("yes\nnew\n", file, exitDone)
+		job := o.table("again", "heddle_job")[0]
+		o.want(o.heddle("", "retry", "tag:series/again", "--dry-run"), exitDone, "--by workflow")
+		o.want(o.heddle("", "list", "--by", "workflow", "tag:series/again", "--state", "failed,cancelled", "-q"), exitDone, job[:8])
+		o.want(o.heddle("", "retry", job, "--set", "email=left@example.com", "--wait"), exitFailed, "except now lists this row")
+		o.write("again-left.csv", people("gone"))
+		o.want(o.heddle("", "retry", job, "--wait"), exitFailed, "except now lists this row")
+		o.wantMails()
+		o.write("again-left.csv", "email\n")
+		o.want(o.heddle("", "retry", job, "--wait"), exitDone)
+		o.wantMails("left")
+	})
+
+	t.Run("a copy in another folder warns of the open rows", func(t *testing.T) {
+		o.t = t
+		file := o.newSeries("moved", people("ann", "bob"))
+		o.reads("yes\nnew\n", file, exitDone)
+		o.wantMails("ann", "bob")
+		if err := os.Mkdir(filepath.Join(o.dir, "v2"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		o.write("v2/moved.csv", people("ann", "bob"))
+		o.write("v2/moved-left.csv", "email\n")
+		const schedule, warning = "schedule: {cron: '0 0 29 2 *'}", "moved has 2 open rows"
+		copied := o.write("v2/moved.yaml", schedule+seriesFile("moved", "Second"))
+		chain := o.write("v2/chain.yaml", schedule+"\nname: chain\njobs: {rows: {run: moved.yaml}}")
+		o.want(o.heddle("", "schedule", "apply", "moved", copied), exitDone, warning, file)
+		o.want(o.heddle("", "schedule", "apply", "moved", chain), exitDone, warning)
+		o.reads("", copied, exitDone, warning)
+		if got := o.heddle("", "run", file); strings.Contains(got.err, warning) {
+			t.Error(got.err)
+		}
+	})
+}

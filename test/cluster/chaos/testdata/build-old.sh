@@ -1,0 +1,33 @@
+#!/bin/sh
+# build-old.sh COMMIT DIR builds the programs DIR/engine and DIR/worker of an earlier commit, for -chaos.old.
+# The engine is that commit's own program. The worker has today's handlers and that commit's SDK.
+# Both also import test/internal/wallclock, so that a test can move their clock.
+set -eu
+if [ $# -ne 2 ]; then
+	echo "usage: build-old.sh COMMIT DIR" >&2
+	exit 2
+fi
+root=$(cd "$(dirname "$0")/../../../.." && pwd)
+mkdir -p "$2"
+out=$(cd "$2" && pwd)
+tree=$out/source
+mkdir "$tree"
+trap 'rm -rf "$tree"' EXIT
+git -C "$root" archive -o "$tree/source.tar" "$1"
+cd "$tree"
+tar -xf source.tar
+# The packages go below internal/test, where the old cmd/engine may import them.
+for source in internal/test/await test/internal/oracle test/internal/rig test/internal/wallclock; do
+	package=internal/test/${source##*/}
+	rm -rf "$package"
+	mkdir "$package"
+	for file in "$root/$source"/*; do
+		sed 's,heddle/test/internal/,heddle/internal/test/,' "$file" >"$package/${file##*/}"
+	done
+done
+
+tests=github.com/heddle-io/heddle/internal/test
+printf 'package main\nimport _ "%s/wallclock"\n' $tests >cmd/engine/wallclock.go
+mkdir worker
+printf 'package main\nimport (_ "%s/wallclock"; "%s/rig")\nfunc main() { rig.Main(nil) }\n' $tests $tests >worker/main.go
+go build -buildvcs=false -ldflags="-s -X main.version=$1" -o "$out/" ./cmd/engine ./worker

@@ -1,0 +1,14 @@
+package faults
+
+import (
+	"os"
+	"testing"
+
+	"github.com/heddle-io/heddle/test/harness"
+	"github.com/heddle-io/heddle/test/internal/rig"
+)
+
+func TestMain(m *testing.M) {
+	rig.Main(nil)
+	os.Exit(harness.MainWithoutLeaks(m))
+}

@@ -1,0 +1,48 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// builds has a func() error for each program, which builds it at most once in this process.
+var builds sync.Map
+
+// Program builds the main package in a directory of the checkout, such as "cmd/heddle", and returns the path of the executable.
+// All test packages share the executables, and Go links one again only if its sources have changed.
+func Program(t testing.TB, dir string) string {
+	t.Helper()
+	rounds.Usual(t)
+	executable := filepath.Join(Path("bin/test"), dir, filepath.Base(dir))
+	buildOnce, _ := builds.LoadOrStore(dir, sync.OnceValue(func() error { return build(dir, executable) }))
+	if err := buildOnce.(func() error)(); err != nil {
+		t.Fatal(err)
+	}
+	return executable
+}
+
+// build holds a file lock, so that test packages that run in parallel do not repeat each other's work.
+func build(dir, executable string) error {
+	if err := os.MkdirAll(filepath.Dir(executable), 0o755); err != nil {
+		return err
+	}
+	lock, err := os.Open(filepath.Dir(executable))
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("lock %s: %w", lock.Name(), err)
+	}
+	if out, err := exec.Command("go", "build", "-C", Path(dir), "-ldflags=-s", "-o", executable).CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", dir, err, out)
+	}
+	return nil
+}

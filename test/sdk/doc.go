@@ -1,0 +1,2 @@
+// Package sdk tests what users of the Go SDK see, with a real engine.
+package sdk
