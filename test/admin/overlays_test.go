@@ -150,6 +150,11 @@ func TestMosaicShowsTheChosen(t *testing.T) {
 		return d && d.x >= s.x && d.right <= s.right && d.y >= s.y && d.bottom <= s.bottom &&
 			document.elementFromPoint(d.x + d.width / 2, d.y + d.height / 2)?.closest("[data-mosaic]") !== null; })()`
 	p.until(dot)
+	// A smaller stage resets the camera. That also happens if the warning above the graph appears late.
+	p.run(chromedp.EmulateViewport(1100, 600))
+	p.until(`innerHeight === 600`)
+	p.settled()
+	p.until(dot)
 	for range 8 {
 		p.types("+")
 	}

@@ -134,13 +134,15 @@ function Dots({ card, origin, tiling, answer, plane, shown }: {
   const [tip, setTip] = useState<{ x: number; y: number; place: number } | undefined>(undefined);
   const sel = chosen();
   const chosenIndex = sel?.node !== undefined && (sel.card === undefined || sel.card === card.first) ? m.place(sel.node) : -1;
-  // The chosen dot comes into view when it or its panel changes. Panning does not bring it back.
+  // The chosen dot comes into view when it or its panel changes. Panning does not bring it back. It also does when the
+  // stage is resized, as by a warning that appears above it, because that can reset the camera.
+  const screen = plane.screen.value;
   useEffect(() => {
     const box = canvas.current?.parentElement;
     if (chosenIndex < 0 || !box) return;
     const dot = dotRect(tiling, chosenIndex);
     plane.reveal({ x: origin.x + box.offsetLeft + dot.x, y: origin.y + box.offsetTop + dot.y, w: dot.w, h: dot.h }, true);
-  }, [chosenIndex, origin.x, origin.y]);
+  }, [chosenIndex, origin.x, origin.y, screen.w, screen.h]);
   // Arrow keys move from the chosen dot to its neighbours. Past the last dot, the graph handles the key.
   const step = (by: number) => (): void | boolean => {
     const active = document.activeElement;
