@@ -11,15 +11,16 @@ POSTGRES ?= 16 17 18
 SEED ?= $(shell date +%s)
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 BUSY ?= $(CORES)
-# One package more than there are processors uses the time in which the others wait.
+# Run one more package than there are processors, because tests often wait.
 ATONCE ?= $(shell echo $$(($(CORES) + 1)))
 # The packages of the main module that have tests: "go test ./..." would also compile the others. The slowest start first.
 PACKAGES = $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./engine/store ./engine/views ./raftsched/... ./sdk/... ./internal/test/smoke ./...)
 # The arguments that run only the tests behind the build tag "slow".
 SLOW_FILES = $(shell grep -rl --include='*_test.go' '^//go:build slow' cmd dag engine examples internal raftsched schema sdk)
-SLOW_TESTS = -tags slow -run '^($(shell grep -ho '^func Test[A-Za-z0-9_]*' $(SLOW_FILES) | cut -d ' ' -f 2 | paste -s -d '|' -))$$' $(sort $(addprefix ./,$(dir $(SLOW_FILES))))
+SLOW_PACKAGES = $(sort $(addprefix ./,$(dir $(SLOW_FILES))))
+SLOW_TESTS = -tags slow -run '^($(shell grep -ho '^func Test[A-Za-z0-9_]*' $(SLOW_FILES) | cut -d ' ' -f 2 | paste -s -d '|' -))$$' $(SLOW_PACKAGES)
 # The packages of the module test, without packaging. The slowest start first.
-SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/... ./examples ./harness ./internal/...
+SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/... ./examples ./internal/...
 # What "make test" and "make flakes" run. It may include flags, such as -run.
 TESTS ?= $(PACKAGES)
 # The packages that start goroutines. "make race" also covers the others.
@@ -39,6 +40,8 @@ OTHER_MODULES := . test examples/shop flowcheck tools
 # The inputs and outputs of the generators.
 GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/tsgen tools/verify-generated.sh internal/gen \
 	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
+# "make -n" would run a line that names $(MAKE) directly, and tools/if-changed.sh would record the dry run as a success.
+SUBMAKE := $(MAKE)
 TYPESCRIPT := sdk/typescript
 UI := engine/admin/ui
 
@@ -78,7 +81,7 @@ test-all: ## run everything, with large rounds; fails if a tool is missing (".ci
 	$(MAKE) --keep-going FORCE=1 verify lint test-race test-large test-typescript test-packaging test-libraries test-postgres cross-build
 
 test-large: node-modules ## run the package and system tests with large rounds: chaos, every page in each look, 100,000 jobs
-	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES)
+	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES) $(SLOW_PACKAGES)
 
 test-packaging: ## test a release, the files in deploy/, and Heddle behind proxies
 	@HEDDLE_TEST=all $(REPORT) -C test $(TEST_FLAGS) ./packaging/...
@@ -89,13 +92,13 @@ test-libraries: ## test Heddle with database libraries, and with the newest vers
 test-postgres: ## run the tests of the tables on POSTGRES="16 17 18", from conda-forge (needs micromamba)
 	POSTGRES='$(POSTGRES)' $(QUICKLY) tools/test-postgres.sh $(TEST_FLAGS)
 
-# Nothing of this is run, so it is not optimized.
+# These builds are never run, so they are not optimized.
 cross-build: ## check that Heddle builds for macOS and Windows
 	GOOS=darwin CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./...
 	GOOS=windows CGO_ENABLED=0 $(GO) build -gcflags='all=-N -l -dwarf=false' ./cmd/... ./sdk/...
 
 race: ## run all package tests, and the system tests of the API, the cluster and the SDK, under the race detector
-	@$(REPORT) -tags slow $(RACE_FLAGS) $(PACKAGES) -- -C test $(RACE_FLAGS) ./api ./cluster ./sdk
+	@$(REPORT) -tags slow $(RACE_FLAGS) $(PACKAGES) $(SLOW_PACKAGES) -- -C test $(RACE_FLAGS) ./api ./cluster ./sdk
 
 vulncheck: ## look for known vulnerabilities in the code that Heddle calls (needs the network)
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
@@ -106,7 +109,7 @@ node-modules: $(TYPESCRIPT)/node_modules/.package-lock.json $(UI)/node_modules/.
 	cd $* && npm ci --silent
 
 flakes: ## run "make test" RUNS=10 times, shuffled and on BUSY processors, and count the failures of each test
-	@$(QUICKLY) $(GO) run -ldflags=-s ./internal/test/flakes -runs $(RUNS) -busy $(BUSY) -logs tmp/flakes -- $(TESTS) $(TEST_FLAGS)
+	@$(QUICKLY) $(GO) run -ldflags=-s ./internal/test/flakes -runs $(RUNS) -busy $(BUSY) -logs tmp/flakes -- $(TEST_FLAGS) $(TESTS)
 
 fuzz: ## run each fuzz target for FUZZTIME=2m
 	tools/fuzz.sh $(FUZZTIME)
@@ -146,7 +149,7 @@ ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	tools/licenses.sh page >tools/page-licenses.txt
 
 verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
-	tools/if-changed.sh generated '$(GENERATED)' $(MAKE) verify-generated
+	tools/if-changed.sh generated '$(GENERATED)' $(SUBMAKE) verify-generated
 	tools/verify.sh $(OTHER_MODULES) $(COSTLY_MODULES)
 
 verify-generated: tools node-modules

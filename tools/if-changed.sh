@@ -1,7 +1,7 @@
 #!/bin/sh
 # if-changed.sh NAME 'PATH...' COMMAND... runs an expensive check, unless it has already passed for exactly these files.
 # tools/checksums.txt records that. With FORCE=1, the check always runs.
-set -eu
+set -euf # git expands the patterns, also in subdirectories
 cd "$(dirname "$0")/.."
 name=$1 paths=$2
 shift 2

@@ -1,3 +1,5 @@
+//go:build slow
+
 package sdktest
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/drawn"
+	"github.com/heddle-io/heddle/internal/test/installed"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -37,7 +40,7 @@ type nodeMessage struct {
 func startNode(t *testing.T, program string) *nodeProcess {
 	file := filepath.Join(t.TempDir(), "drawn.mjs")
 	writeErr := os.WriteFile(file, []byte(program), 0o600)
-	cmd := exec.CommandContext(t.Context(), "node", file)
+	cmd := exec.CommandContext(t.Context(), installed.Program(t, "node"), file)
 	cmd.Stderr = t.Output()
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()

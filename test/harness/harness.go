@@ -20,7 +20,7 @@ import (
 func Main(m *testing.M) int {
 	flag.Parse()
 	// "go test" only notices changed files inside this module, but these tests build programs and read pages outside it.
-	// It does not cache the result of a run without this log.
+	// Turning off the test log, in which it records those files, prevents it from caching the result.
 	if err := flag.Set("test.testlogfile", ""); err != nil {
 		panic(err)
 	}

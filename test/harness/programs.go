@@ -29,6 +29,7 @@ func Program(t testing.TB, dir string) string {
 }
 
 // build holds a file lock, so that test packages that run in parallel do not repeat each other's work.
+// Without a version control stamp, a commit or an edit elsewhere does not replace a program that tests are using.
 func build(dir, executable string) error {
 	if err := os.MkdirAll(filepath.Dir(executable), 0o755); err != nil {
 		return err
@@ -41,7 +42,7 @@ func build(dir, executable string) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	if out, err := exec.Command("go", "build", "-C", Path(dir), "-ldflags=-s", "-o", executable).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", Path(dir), "-buildvcs=false", "-ldflags=-s", "-o", executable).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", dir, err, out)
 	}
 	return nil

@@ -66,10 +66,8 @@ const everything = "../test/packaging/testdata/everything.yaml"
 // render returns the objects of the release heddle in the namespace shop, by kind and name.
 func render(t *testing.T, args ...string) (map[string]node, error) {
 	t.Helper()
-	chart := t.TempDir() // a copy, so that "go test" notices a change
 	helm := installed.Program(t, "helm")
-	copySource(chart, func(file string) bool { return strings.HasPrefix(file, "deploy/helm/") })
-	args = append([]string{filepath.Join(chart, "deploy/helm"), "--kube-version=1.30.0", "--set", required}, args...)
+	args = append([]string{"./helm", "--kube-version=1.30.0", "--set", required}, args...)
 	out, err := output(command(t.Context(), "", nil, append([]string{helm, "template", "--namespace=shop", "heddle"}, args...)...))
 	if err != nil {
 		return nil, err

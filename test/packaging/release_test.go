@@ -230,8 +230,5 @@ func TestLicensesOfThePage(t *testing.T) {
 
 func TestWorkflows(t *testing.T) {
 	t.Parallel()
-	for _, file := range must(filepath.Glob("../.github/workflows/*.yml")) {
-		read(file) // so that "go test" notices a change
-	}
 	run(t, "..", nil, installed.Program(t, "actionlint"))
 }

@@ -85,7 +85,7 @@ func keepBusy(processors int) {
 
 // runTests runs "go test" once.
 func runTests(ctx context.Context, testArgs []string) (*testrun.Result, error) {
-	return testrun.Run(ctx, slices.Concat(testArgs, []string{"-count=1", "-shuffle=on"}), io.Discard)
+	return testrun.Run(ctx, slices.Concat([]string{"-count=1", "-shuffle=on"}, testArgs), io.Discard)
 }
 
 // save writes the output of a failed test to a new file in dir, and returns its path.

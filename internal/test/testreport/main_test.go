@@ -29,6 +29,10 @@ func TestSummaryNamesSkippedAndFailedTests(t *testing.T) {
 			name: "the first of two groups fails", args: sample + " -run Fails -- -C testdata/sample -run Passes",
 			wantEnd: "FAILED: " + sample + " TestFails\n1 passed, 1 failed, 0 skipped\n", fails: true,
 		},
+		{
+			name: "a repeated test fails once", args: sample + " -run BreaksOnce -count 2",
+			wantEnd: "FAILED: " + sample + " TestBreaksOnce\n1 passed, 1 failed, 0 skipped\n", fails: true,
+		},
 		{name: "no test matches", args: sample + " -run Nothing", fails: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {

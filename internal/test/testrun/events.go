@@ -26,8 +26,9 @@ var missingTool = regexp.MustCompile(`: missing tool: (.*)`)
 
 // packageRun collects the events of one package.
 type packageRun struct {
-	output   map[string]*strings.Builder // by test, until it passes or is skipped; "" is the package's own
-	isPaused map[string]bool             // the parallel tests that are waiting for their turn
+	output    map[string]*strings.Builder // by test, until it passes or is skipped; "" is the package's own
+	hasFailed map[string]bool             // with -count, a test may pass after it has failed
+	isPaused  map[string]bool             // the parallel tests that are waiting for their turn
 }
 
 func (p *packageRun) outputOf(test string) *strings.Builder {
@@ -35,6 +36,13 @@ func (p *packageRun) outputOf(test string) *strings.Builder {
 		p.output[test] = &strings.Builder{}
 	}
 	return p.output[test]
+}
+
+// forget drops the output of a test that has passed or was skipped, unless an earlier run of it has failed.
+func (p *packageRun) forget(test string) {
+	if !p.hasFailed[test] {
+		delete(p.output, test)
+	}
 }
 
 // failures returns the failures of a package that has failed. A test that has not ended, as after a timeout or
@@ -67,7 +75,7 @@ func read(events io.Reader, progress io.Writer) (*Result, error) {
 			return nil, fmt.Errorf("read the output of go test: %w", err)
 		}
 		if packages[e.Package] == nil {
-			packages[e.Package] = &packageRun{output: map[string]*strings.Builder{}, isPaused: map[string]bool{}}
+			packages[e.Package] = &packageRun{output: map[string]*strings.Builder{}, hasFailed: map[string]bool{}, isPaused: map[string]bool{}}
 		}
 		pkg := packages[e.Package]
 		test, _, isSubtest := strings.Cut(e.Test, "/")
@@ -89,14 +97,16 @@ func read(events io.Reader, progress io.Writer) (*Result, error) {
 				fmt.Fprintf(progress, "FAIL\t%s\n%s", failure.Test, failure.Output)
 				result.Failures = append(result.Failures, failure)
 			}
+		case e.Action == "fail":
+			pkg.hasFailed[test] = true
 		case e.Action == "pause", e.Action == "cont":
 			pkg.isPaused[test] = e.Action == "pause"
 		case e.Action == "skip" && test != "":
 			result.Skipped++
-			delete(pkg.output, test)
+			pkg.forget(test)
 		case e.Action == "pass" && test != "":
 			result.Passed++
-			delete(pkg.output, test)
+			pkg.forget(test)
 		}
 	}
 }

@@ -32,14 +32,14 @@ type Result struct {
 	MissingTools map[TestID]string
 }
 
-// Run runs "go test" with these flags and packages. The flag -C has to come first. As each package finishes,
+// Run runs "go test" with these flags and packages. The flag -C may be anywhere. As each package finishes,
 // Run writes one line to progress, or the output of the tests that have failed.
 //
 // A test that fails is no error. It is an error if "go test" fails for another reason, or finds no test.
 func Run(ctx context.Context, args []string, progress io.Writer) (*Result, error) {
 	cmd := exec.CommandContext(ctx, "go", "test", "-json")
-	if len(args) >= 2 && args[0] == "-C" {
-		cmd.Dir, args = args[1], args[2:]
+	if i := slices.Index(args, "-C"); i >= 0 && i+1 < len(args) {
+		cmd.Dir, args = args[i+1], slices.Concat(args[:i], args[i+2:])
 	}
 	cmd.Args = slices.Concat(cmd.Args, args)
 	cmd.Stderr = os.Stderr

@@ -1,3 +1,0 @@
-//go:build slow
-
-package sdktest
