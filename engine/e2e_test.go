@@ -19,11 +19,6 @@ const (
 	stateFailed    = heddlev1.State_STATE_FAILED
 	stateCancelled = heddlev1.State_STATE_CANCELLED
 	stateSkipped   = heddlev1.State_STATE_SKIPPED
-
-	onFailed = heddlev1.Outcome_OUTCOME_FAILED
-
-	statusDone  = heddlev1.ReportStatus_REPORT_STATUS_DONE
-	statusStale = heddlev1.ReportStatus_REPORT_STATUS_STALE
 )
 
 func ok(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport { return Succeed("") }

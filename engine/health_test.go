@@ -162,8 +162,6 @@ func TestHealthWhileARightIsMissing(t *testing.T) {
 func TestAlarmsOfLeadership(t *testing.T) {
 	for name, discover := range map[string]bool{"replicas": true, "a configured cluster": false} {
 		t.Run(name, func(t *testing.T) {
-			if !discover {
-			}
 			t.Parallel()
 			all := threeOf(t, enginetest.Database(t), discover)
 			for range 2 {

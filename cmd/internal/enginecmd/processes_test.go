@@ -16,7 +16,6 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/test/enginetest"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
@@ -214,7 +213,7 @@ func TestToken(t *testing.T) {
 		}
 	}
 
-	s := launch(t, "serve", "--postgres", enginetest.Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--tokens", file)
+	s := launch(t, "serve", "--postgres", Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0", "--tokens", file)
 	if code, _, err := call(nil, "cluster", "status", "--engine", "http://"+s.addr); code != 1 || !strings.Contains(err, "token") {
 		t.Errorf("without a token: %d\n%s", code, err)
 	}
@@ -243,7 +242,7 @@ func TestGreetingWorks(t *testing.T) {
 		"with tokens":    {engine.Config{Tokens: tokens}, []string{"--tokens", tokens}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := launch(t, append([]string{"serve", "--postgres", enginetest.Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, c.args...)...)
+			s := launch(t, append([]string{"serve", "--postgres", Database(t), "--data-dir", t.TempDir(), "--listen", "127.0.0.1:0"}, c.args...)...)
 			var greeting bytes.Buffer
 			program{out: &greeting}.greet(c.config, "http://"+s.addr, "")
 			text := strings.ReplaceAll(greeting.String(), "\\\n", "")
