@@ -151,8 +151,8 @@ func TestMosaicShowsTheChosen(t *testing.T) {
 			document.elementFromPoint(d.x + d.width / 2, d.y + d.height / 2)?.closest("[data-mosaic]") !== null; })()`
 	p.until(dot)
 	// A smaller stage resets the camera. That also happens if the warning above the graph appears late.
-	p.run(chromedp.EmulateViewport(1100, 600))
-	p.until(`innerHeight === 600`)
+	p.run(chromedp.EmulateViewport(1090, 620))
+	p.until(`innerWidth === 1090`)
 	p.settled()
 	p.until(dot)
 	for range 8 {
