@@ -59,7 +59,7 @@ func TestFailuresAreCountedAndKept(t *testing.T) {
 	}
 
 	const want = `0 of 2 runs passed
-   2 failed: m/broken (outside the tests)
+   2 failed: m/broken (the build, or code outside the tests)
    2 failed: m/exits TestExits
    2 failed: m/mixed TestBad
    1 failed: m/mixed TestFailsOnce

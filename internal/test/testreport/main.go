@@ -68,6 +68,9 @@ func writeSummary(out io.Writer, result *testrun.Result) {
 			fmt.Fprintln(out, line, strings.Join(slices.Sorted(slices.Values(tests)), " "))
 		}
 	}
+	if result.Skipped > len(result.MissingTools) {
+		fmt.Fprintln(out, "Tests that only have a large size are skipped, except in make test-large.")
+	}
 	for _, failure := range result.Failures {
 		fmt.Fprintln(out, "FAILED:", failure.Test)
 	}
