@@ -15,7 +15,9 @@ import (
 // TestID names a top-level test. Without a name, it stands for what its package does outside the tests.
 type TestID struct{ Package, Name string }
 
-func (id TestID) String() string { return id.Package + " " + cmp.Or(id.Name, "(the build, or code outside the tests)") }
+func (id TestID) String() string {
+	return id.Package + " " + cmp.Or(id.Name, "(the build, or code outside the tests)")
+}
 
 // Failure is a test that has failed.
 type Failure struct {
