@@ -122,7 +122,7 @@ func TestDiscoverOfProcesses(t *testing.T) {
 	}
 }
 
-// What stands in the way of a start is told with what to do about it.
+// An engine that cannot start reports the cause and the remedy.
 func TestWhatToDo(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -33,7 +33,7 @@ func TestRepliesOfProviders(t *testing.T) {
 	}
 }
 
-// Two mails are too few to prove that a reply concerns the account, so its words have to tell.
+// Two emails are too few to show that a reply concerns the SMTP account, so the worker has to rely on the reply's text.
 func TestALetterAndItsAlarmOutlastARefusalOfTheAccount(t *testing.T) {
 	for _, r := range []documentedReply{
 		{"550 5.4.6 Unusual sending activity detected. Please try after sometime.", ".", true},
@@ -82,7 +82,7 @@ func TestOneRefusedMailOnAnIdleWorkerFails(t *testing.T) {
 	}
 }
 
-// A long list asks the server only now and then, whichever worker gets its mails.
+// A long list probes the server only occasionally, no matter which worker gets its emails.
 func TestRefusedAccountIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 3, refusingBad(unexplained))
@@ -93,7 +93,7 @@ func TestRefusedAccountIsLeftAlone(t *testing.T) {
 	})
 }
 
-// The letter of one list is refused. That looks like a refusal of the account, until another mail is accepted.
+// The server rejects the template of one list. That looks like a problem with the SMTP account until it accepts another email.
 func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 1, refusingBad(unexplained))
@@ -109,7 +109,7 @@ func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
 	})
 }
 
-// Mails of other runs get through now and then, but the refused letter never does. So its refusal is no quota.
+// Emails of other runs are occasionally accepted, but the rejected template never is, so the rejection is not a quota.
 func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 1, refusingBad(unexplained))
