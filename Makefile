@@ -23,7 +23,7 @@ SLOW_TESTS = -tags slow -run '^($(shell grep -ho '^func Test[A-Za-z0-9_]*' $(SLO
 SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/... ./examples ./internal/...
 # What "make test" and "make flakes" run. It may include flags, such as -run.
 TESTS ?= $(PACKAGES)
-# The packages that start goroutines. "make race" also covers the others.
+# The most concurrent packages. "make race" also covers the others, such as engine, engine/store and engine/seat.
 RACE_PACKAGES := ./raftsched ./raftsched/internal/... ./sdk ./sdk/internal/... ./engine/api ./engine/finish ./engine/lead ./engine/live \
 	./internal/group ./internal/port ./internal/test/smoke
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
