@@ -29,6 +29,7 @@ func (d *decider) applyAppend(eventIndex int, e *Event) error {
 	if err := d.addGraph(batch, e); err != nil {
 		return err
 	}
+	d.edit(batch).Incoming += e.Incoming
 	if e.Force {
 		if err := d.applyCancelToAdded(batch, firstNew, e.Inside); err != nil {
 			return err
@@ -40,6 +41,30 @@ func (d *decider) applyAppend(eventIndex int, e *Event) error {
 	}
 	d.enqueue(batch)
 	return nil
+}
+
+// applyArrive adds jobs that an Append has announced. They are treated as if they had been there since.
+func (d *decider) applyArrive(e *Event) error {
+	batch, loaded := d.require(e.Node)
+	if !loaded {
+		return nil
+	}
+	if n := &d.nodes[batch]; int(n.Incoming) < len(e.New) {
+		return invalid("%d jobs arrive in %s, which expects %d", len(e.New), label(n), n.Incoming)
+	}
+	firstNew := nodeIndex(len(d.nodes))
+	if err := d.addGraph(batch, e); err != nil {
+		return err
+	}
+	d.edit(batch).Incoming -= int32(len(e.New))
+	d.enqueue(batch)
+	for node := firstNew; int(node) < len(d.nodes); node++ {
+		if inherited, _ := d.inheritedOutcome(node); inherited == Skipped {
+			d.skipTree(node)
+		}
+	}
+	const neverRefused = true
+	return d.applyCancelToAdded(batch, firstNew, neverRefused)
 }
 
 // acceptsAppend reports whether the nodes of an Append event may go into a batch. If they may not,
@@ -69,6 +94,8 @@ func (d *decider) acceptsAppend(batch nodeIndex, e *Event) (bool, error) {
 		return false, refused("%s is cancelled; nothing can be appended to it", label(n))
 	case n.ID == Root:
 		return true, nil
+	case n.FailedFast && !e.Force:
+		return false, refused("%s has failed fast, so nothing can be appended to it; retry or dismiss its failures first", label(n))
 	case n.State == Ended:
 		return false, refused("%s has already ended (%s); append to the workflow instead", label(n), n.Outcome)
 	case d.isBeingSkipped(batch) || inherited == Skipped:
@@ -78,14 +105,23 @@ func (d *decider) acceptsAppend(batch nodeIndex, e *Event) (bool, error) {
 }
 
 // applyCancelToAdded treats the nodes that a job has added as if they had been there when a batch
-// around them was cancelled; see AddedBy. returned says that the job returned them with its success.
+// around them was cancelled, or their own batch failed fast; see AddedBy. returned says that the job returned them with its success.
 func (d *decider) applyCancelToAdded(batch, firstNew nodeIndex, returned bool) error {
 	for node := firstNew; int(node) < len(d.nodes); node++ {
 		if d.nodes[node].Batch != d.nodes[batch].ID {
 			continue // a cancel reaches it through the new batch that it is in
 		}
 		covered, loaded := d.isCoveredByCancel(node)
-		if !loaded || !covered {
+		if !loaded {
+			continue
+		}
+		if !covered && d.nodes[batch].FailedFast && !d.nodes[node].Cleanup {
+			if !returned {
+				return refused("%s has failed fast; only nodes that clean up can be added to it", label(&d.nodes[batch]))
+			}
+			d.stopMember(node)
+		}
+		if !covered {
 			continue
 		}
 		if !returned {
@@ -150,7 +186,7 @@ func (d *decider) addNodes(target nodeIndex, nodes []Node) error {
 		d.added.indexOf[n.ID] = node
 		d.added.members[n.Batch] = append(d.added.members[n.Batch], n.ID)
 		d.edit(node)
-		d.edit(batch).Total++
+		d.edit(batch).countMember(&n)
 
 		// The node is now the last one in the range of each new batch around it.
 		for ; batch != target; batch = d.added.indexOf[d.nodes[batch].Batch] {
@@ -176,6 +212,9 @@ func (n *Node) initAsNew() {
 	n.Life = 0
 	n.Total = 0
 	n.NumSucceeded, n.NumFailed, n.NumCancelled, n.NumSkipped = 0, 0, 0, 0
+	n.Producers = ProducerCounts{}
+	n.Queued = false
+	n.NumQueued, n.QueuedFrom = 0, 0
 	n.Lo, n.Hi = 0, -1
 	if n.IsBatch {
 		n.Lo, n.Hi = n.ID+1, n.ID
@@ -225,6 +264,9 @@ func (d *decider) addEdges(target, firstNew nodeIndex, edges []Edge) error {
 			if loaded && !inside {
 				return refused("%s is outside batch %d; a node in that batch can only wait for nodes inside it", label(&d.nodes[parent]), targetID)
 			}
+		}
+		if err := d.checkEdgeAvoidsPlaces(parent, child); err != nil {
+			return err
 		}
 		if !d.nodes[parent].HasChildren {
 			d.edit(parent).HasChildren = true

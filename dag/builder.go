@@ -47,6 +47,8 @@ type Builder struct {
 	batches     []Node        // all batches in ascending order, with the root first
 	batchIndex  map[int32]int // the position in batches, by number
 
+	hasLimitedBatch bool
+
 	mistakes        []error
 	omittedMistakes int // those beyond maxMistakes
 }
@@ -55,8 +57,8 @@ type Builder struct {
 type builderFlags uint8
 
 const (
-	flagBatch builderFlags = 1 << iota
-	flagReleased
+	flagBatch   builderFlags = 1 << iota
+	flagLimited              // the batch has a Concurrency
 )
 
 // NewBuilder begins a graph whose root has the options tolerance and open.
@@ -69,7 +71,7 @@ func NewBuilder(limits Limits, tolerance Tolerance, open bool) *Builder {
 	b := &Builder{
 		limits:      limits.withDefaults(),
 		batchOf:     beginColumn(int32(NoBatch)),
-		flags:       beginColumn(flagBatch | flagReleased),
+		flags:       beginColumn(flagBatch),
 		numParents:  beginColumn[int32](0),
 		numChildren: beginColumn[int32](0),
 		nameEnd:     beginColumn(0),
@@ -166,23 +168,35 @@ func (b *Builder) addNode(def *Def) Node {
 	n := Node{
 		ID: ID(id), Batch: ID(b.batchOf[id]), IsBatch: def.IsBatch,
 		Hold: def.Hold, Cleanup: def.Cleanup, Wait: def.Wait && !def.IsBatch, Flow: def.Flow && !def.IsBatch,
-		Join: def.Join, HasChildren: children > 0,
+		Producer: def.Producer, Join: def.Join, HasChildren: children > 0,
 	}
+	if def.Producer && (def.IsBatch || def.Wait || def.Flow || parents > 0 && !faulty(faultProducerHasParents)) {
+		b.addMistake("%s is a producer, so it must be a plain job without parents; let its batch wait for them instead", b.label(id))
+	}
+	batch := &b.batches[b.batchIndex[b.batchOf[id]]]
+	batch.countMember(&n)
 	n.Need = n.requiredEdges(parents)
 	n.Slack = parents - n.Need
-	if parents == 0 && b.flags[b.batchOf[id]]&flagReleased != 0 {
+	switch {
+	case parents > 0 || !batch.Released:
+	case batch.limits(&n): // a Settle event gives out the places
+		n.Queued = true
+		batch.countQueued(n.ID)
+	default:
 		n.State = Released
 		n.Released = true
-		b.flags[id] |= flagReleased
 	}
-	b.batches[b.batchIndex[b.batchOf[id]]].Total++
 	if def.IsBatch {
 		n.Open = def.Open
 		n.Tolerance = def.Tolerance
+		n.FailFast = def.FailFast
+		n.Concurrency = def.Concurrency
 		n.Lo, n.Hi = n.ID+1, n.ID // the range is empty so far
 		b.openBatch(&n)
 	} else if def.Open || def.Tolerance != (Tolerance{}) {
 		b.addMistake("%s is a job and cannot be open or have a tolerance", b.label(id))
+	} else if def.FailFast || def.Concurrency != 0 {
+		b.addMistake("%s is a job and cannot fail fast or have a concurrency", b.label(id))
 	}
 	return n
 }
@@ -191,7 +205,14 @@ func (b *Builder) addNode(def *Def) Node {
 func (b *Builder) openBatch(n *Node) {
 	id := int32(n.ID)
 	b.checkTolerance(id, n.Tolerance)
+	if n.Concurrency < 0 {
+		b.addMistake("the concurrency of %s is negative: %d", b.label(id), n.Concurrency)
+	}
 	b.flags[id] |= flagBatch
+	if n.Concurrency > 0 {
+		b.flags[id] |= flagLimited
+		b.hasLimitedBatch = true
+	}
 	b.batchIndex[id] = len(b.batches)
 	b.batches = append(b.batches, *n)
 	b.openBatches = append(b.openBatches, id)
@@ -280,9 +301,33 @@ func (b *Builder) Connect(e Edge) {
 	case !e.On.isCondition():
 		b.addMistake("the edge from %s to %s has the condition %d; it is a sum of 1, 2, 4 and 8", b.label(p), b.label(c), uint8(e.On))
 	}
+	b.checkEdgeAvoidsPlaces(p, c)
 	b.edgeParent = append(b.edgeParent, p)
 	b.edgeChild = append(b.edgeChild, c)
 	b.edgeOn = append(b.edgeOn, e.On)
+}
+
+// checkEdgeAvoidsPlaces is decider.checkEdgeAvoidsPlaces for a graph that is being built.
+func (b *Builder) checkEdgeAvoidsPlaces(parent, child int32) {
+	if !b.hasLimitedBatch || faulty(faultEdgeIntoPlace) {
+		return
+	}
+	for inner := b.batchOf[child]; inner > 0; inner = b.batchOf[inner] {
+		if b.flags[b.batchOf[inner]]&flagLimited != 0 && !b.isInside(parent, inner) {
+			b.addMistake(edgeIntoPlaceFormat, b.label(child), b.label(parent), b.label(inner), b.label(b.batchOf[inner]))
+			return
+		}
+	}
+}
+
+// isInside reports whether a node lies in a batch, at any depth.
+func (b *Builder) isInside(node, batch int32) bool {
+	for id := b.batchOf[node]; id >= batch; id = b.batchOf[id] {
+		if id == batch {
+			return true
+		}
+	}
+	return false
 }
 
 // Finish checks what only the whole graph shows: the announced numbers of edges, duplicate edges
@@ -315,12 +360,12 @@ func (b *Builder) closeOpenBatches() {
 // members. Call it after Finish.
 func (b *Builder) Batches() []Node { return b.batches }
 
-// Empty lists the batches that are released and have no members, in ascending
-// order; once written they need a Settle event.
+// Empty lists the batches that are released, but in which nothing has started: they have no members, or
+// have yet to give out their places. Once written, they need a Settle event. The order is ascending.
 func (b *Builder) Empty() []ID {
 	var ids []ID
 	for i := range b.batches {
-		if n := &b.batches[i]; n.State == Released && n.Total == 0 {
+		if n := &b.batches[i]; n.State == Released && (n.Total == 0 || n.NumQueued > 0) {
 			ids = append(ids, n.ID)
 		}
 	}

@@ -39,6 +39,7 @@ func (d *decider) cancelTree(top nodeIndex, force bool) {
 		case n.Flow && n.State == Released && (n.Begun || n.Running):
 			d.beginCancelOfFlow(node, force)
 		case n.Running:
+			d.setStopped(node, false) // no repair of its batch is to take this cancel back
 			if !n.Cancelled {
 				d.edit(node).Cancelled = true
 				d.marks[node] |= markCancelRequest
@@ -46,6 +47,7 @@ func (d *decider) cancelTree(top nodeIndex, force bool) {
 		case n.mustSkipAsLeftOut():
 			d.skipLeftOut(node)
 		default:
+			d.inheritStop(node)
 			d.endByRule(node, Cancelled)
 		}
 	}
@@ -62,7 +64,11 @@ func (d *decider) beginCancelOfBatch(batch nodeIndex, force bool) {
 	case n.Cancelled && (!force || n.Cascade == CascadeForceCancel):
 		return // this cancel adds nothing to the earlier one
 	}
+	d.inheritStop(batch)
 	d.edit(batch).Cancelled = true
+	if blocked {
+		d.setQueued(batch, false) // it only waits for its members to end
+	}
 	d.enqueue(batch)
 	if n.unendedMembers() == 0 {
 		n.Cascade = NoCascade
@@ -79,6 +85,11 @@ func (d *decider) beginCancelOfBatch(batch nodeIndex, force bool) {
 	}
 	n.Cascade = NoCascade
 	d.stackMembersForCancel(batch, force)
+}
+
+// isBeingCancelled reports whether the cancel of a batch has yet to reach some of its members.
+func (n *Node) isBeingCancelled() bool {
+	return n.Cascade == CascadeCancel || n.Cascade == CascadeForceCancel
 }
 
 // stackMembersForCancel puts the members of a cancelled batch or flow on the stack of cancelTree.

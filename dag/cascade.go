@@ -29,7 +29,7 @@ func (d *decider) startCascade(batch nodeIndex, cascade Cascade) {
 	d.marks[batch] |= markCascadeStarted
 }
 
-// advanceCascade applies a Step event: it starts, skips or cancels a chunk of a batch's direct members.
+// advanceCascade applies a Step event: it passes a cascade on to a chunk of a batch's direct members.
 func (d *decider) advanceCascade(e *Event) error {
 	batch, loaded := d.require(e.Node)
 	if !loaded {
@@ -52,9 +52,12 @@ func (d *decider) advanceCascade(e *Event) error {
 		}
 		switch cascade {
 		case CascadeStart:
-			if d.nodes[member].State == Blocked {
-				d.startMember(member)
-			}
+			d.startMember(member)
+		case CascadeStop:
+			d.stopMember(member)
+		case CascadeResume:
+			d.resumeWithParents(member)
+			d.startMember(member) // the stop may have replaced a pending start
 		case CascadeSkip:
 			d.skipTree(member)
 		case CascadeCancel, CascadeForceCancel:
@@ -64,6 +67,9 @@ func (d *decider) advanceCascade(e *Event) error {
 				d.cancelTree(member, force)
 			}
 		}
+	}
+	if cascade == CascadeResume {
+		d.reopenDependents()
 	}
 	if e.Last {
 		d.edit(batch).Cascade = NoCascade

@@ -17,7 +17,7 @@ func TestCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(cases) != 88 {
+	if len(cases) != 127 {
 		t.Fatalf("the table has %d cases", len(cases))
 	}
 	for _, c := range cases {
@@ -37,7 +37,10 @@ func runCase(c dagtest.Case, limit int32) error {
 	return c.Run(func(g *dag.Graph) (dagtest.Engine, error) {
 		var err error
 		sim, err = dagtest.New(g, limit)
-		return sim, err
+		if err != nil {
+			return nil, err
+		}
+		return sim, sim.Drain(1)
 	}, func() error {
 		return errors.Join(sim.Check(), sim.Drain(1), sim.Check())
 	})

@@ -1,13 +1,27 @@
 package dag
 
-// unendedMembers returns how many direct members of a batch have not ended.
+// unendedMembers returns how many direct members of a batch have not ended, including those that have yet to join it.
 func (n *Node) unendedMembers() int32 {
-	return n.Total - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
+	return n.Total + n.Incoming - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
 }
 
-// addToCount changes the number of a batch's members that have ended with an outcome.
-func (n *Node) addToCount(outcome Outcome, delta int32) {
-	switch outcome {
+// countMember counts a new member of a batch or flow.
+func (n *Node) countMember(member *Node) {
+	n.Total++
+	if member.Producer {
+		n.Producers.Total++
+	}
+}
+
+// countEnd counts the end of a member in its batch if delta is 1, and takes that back if it is -1.
+func (n *Node) countEnd(member *Node, delta int32) {
+	if member.SelfSkipped && (delta > 0 || !faulty(faultSelfSkipStays)) {
+		n.NumSelfSkipped += delta
+	}
+	if member.Producer {
+		n.Producers.countEnd(member.Outcome, delta)
+	}
+	switch member.Outcome {
 	case Succeeded:
 		n.NumSucceeded += delta
 	case Failed:
@@ -17,6 +31,29 @@ func (n *Node) addToCount(outcome Outcome, delta int32) {
 	case Skipped:
 		n.NumSkipped += delta
 	}
+}
+
+func (p *ProducerCounts) countEnd(outcome Outcome, delta int32) {
+	p.Ended += delta
+	switch outcome {
+	case Failed:
+		p.Failed += delta
+	case Cancelled:
+		p.Cancelled += delta
+	}
+}
+
+// items returns how many direct members of a batch are not producers.
+func (n *Node) items() int32 {
+	if faulty(faultProducerInPercentage) {
+		return n.Total
+	}
+	return n.Total - n.Producers.Total
+}
+
+// hasTooManyFailures reports whether a producer of a batch has failed, or more items than it tolerates.
+func (n *Node) hasTooManyFailures() bool {
+	return n.Producers.Failed > 0 && !faulty(faultProducerTolerated) || n.Tolerance.exceededBy(n.NumFailed, n.items())
 }
 
 // batchOutcome returns the outcome of a batch whose members have all ended. cancelled says
@@ -29,15 +66,15 @@ func (n *Node) batchOutcome(cancelled bool) Outcome {
 	switch {
 	case faulty(faultFailedBeatsCancel) && n.Tolerance.exceededBy(n.NumFailed, n.Total):
 		return Failed
-	case cancelled:
+	case cancelled, n.FailedFast && faulty(faultStopIsCancel):
 		return Cancelled
-	case n.Tolerance.exceededBy(n.NumFailed, n.Total):
+	case n.FailedFast, n.hasTooManyFailures():
 		return Failed
-	case n.Tolerance.exceededBy(failedOrCancelled, n.Total):
+	case n.Producers.Cancelled > 0 && !faulty(faultCancelledProducerTolerated), n.Tolerance.exceededBy(failedOrCancelled, n.items()):
 		return Cancelled
-	case n.LeftOut || n.ID == Root:
-		// Members that were left out do not make their batch skipped. The root needs no mark
-		// for that, since nothing else can skip all of its members.
+	case n.LeftOut || n.NumSelfSkipped > 0 && !faulty(faultSelfSkipSkipsBatch) || n.ID == Root:
+		// Members that were left out, or have skipped themselves, do not make their batch skipped. The root
+		// needs no mark for that, since nothing else can skip all of its members.
 		return Succeeded
 	case n.Total > 0 && n.NumSkipped == n.Total && !faulty(faultAllSkippedSucceeds):
 		return Skipped
@@ -49,7 +86,7 @@ func (n *Node) batchOutcome(cancelled bool) Outcome {
 func (t Tolerance) exceededBy(failures, total int32) bool {
 	if t.Percent > 0 {
 		// A share of exactly Percent rounds to the same number. A product would not: 2.3 * 3000 is below 6900.
-		return float64(failures)*100/float64(total) > t.Percent
+		return failures > 0 && float64(failures)*100/float64(total) > t.Percent
 	}
 	if faulty(faultToleranceStrict) && t.Count > 0 {
 		return failures >= t.Count
@@ -92,6 +129,7 @@ func (d *decider) recountEdges(node nodeIndex) {
 			dead++
 		}
 	}
+	d.setQueued(node, false) // if it is still ready, settle queues it again
 	n := d.edit(node)
 	total := int32(len(edges))
 	required := n.requiredEdges(total)

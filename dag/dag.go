@@ -55,7 +55,7 @@ const (
 // The zero value tolerates none. At most one field is set.
 type Tolerance struct {
 	Count   int32
-	Percent float64 // of all direct members, 0 to 100
+	Percent float64 // of the direct members that are not producers, 0 to 100
 }
 
 // Edge makes Child wait for Parent. The edge fires if the parent ends with one of the
@@ -65,7 +65,7 @@ type Edge struct {
 	On            Outcome
 }
 
-// Cascade is a start, skip or cancel that a large batch has yet to pass on to its members.
+// Cascade is a change, such as a start or a cancel, that a batch has yet to pass on to its members.
 // The caller keeps a cursor over the members, and sends them in chunks, as Step events.
 type Cascade uint8
 
@@ -76,6 +76,10 @@ const (
 	CascadeSkip
 	CascadeCancel
 	CascadeForceCancel
+	// CascadeStop stops the members of a batch that has failed fast.
+	CascadeStop
+	// CascadeResume lets them continue. Its steps also need the stopped members that have ended.
+	CascadeResume
 )
 
 // Node is what the rules know of one node.
@@ -92,6 +96,11 @@ type Node struct {
 	Call    bool // the node lies directly in a flow
 	Filling bool // the batch does not start until its flow has added all of its members
 
+	Producer bool // the job fills its batch, and is not one of the items that a tolerance is about
+	FailFast bool // the batch stops its members once it is certain to fail
+	// Concurrency is how many direct members of the batch may be under way at once. If it is 0, there is no limit.
+	Concurrency int32
+
 	State   State
 	Outcome Outcome // None until the node has ended
 	// Released says that the node was released in this life. It stays set when the node ends.
@@ -107,6 +116,15 @@ type Node struct {
 	// LeftOut says of a job that it never starts again. Of a batch other than the root, it
 	// says that a member was skipped for that reason.
 	LeftOut bool
+	// SelfSkipped says that the job has run, and that its handler has skipped it.
+	SelfSkipped bool
+	// FailedFast says that the batch has stopped its members, and that no repair has lifted the stop yet.
+	FailedFast bool
+	// Stopped says that a batch around the node has failed fast, and has cancelled the node or allows it no further attempt.
+	Stopped bool
+	// Queued says that the node is ready, but waits for a place: its own, or that of a batch or flow around it.
+	// It is still Blocked, unless it had been released before a retry.
+	Queued bool
 	// Life rises each time a retry resets the node.
 	Life int32
 
@@ -134,7 +152,25 @@ type Node struct {
 	// These count a batch's direct members by their outcomes (I3).
 	NumSucceeded, NumFailed, NumCancelled, NumSkipped int32
 
+	// The following counts are about the direct members of a batch too. The ones above include these members.
+	Producers      ProducerCounts
+	NumSelfSkipped int32 // the members with SelfSkipped
+	NumStopped     int32 // the members with Stopped
+	NumQueued      int32 // the members with Queued
+	NumPlaced      int32 // the members that have a place under Concurrency
+	// QueuedFrom is a lower bound of the numbers of the queued members. It is 0 if there are none.
+	QueuedFrom ID
+	// Incoming is how many accepted jobs have yet to join the batch; see Event.Incoming. Total does not include them.
+	Incoming int32
+
 	Tolerance Tolerance
 	// Cascade is what the batch has yet to pass on to its members.
 	Cascade Cascade
+}
+
+// ProducerCounts counts the producers among the direct members of a batch.
+type ProducerCounts struct {
+	Total, Ended int32
+	// Failed and Cancelled are among the ended ones.
+	Failed, Cancelled int32
 }

@@ -35,7 +35,9 @@ func (r *Region) Decide(events ...Event) (Decision, error) {
 			}
 			return Decision{}, err
 		}
-		d.settle()
+		if settlesWithNext := events[i].Kind == Settle && i+1 < len(events) && events[i+1].Kind == Settle; !settlesWithNext {
+			d.settle()
+		}
 	}
 	if !d.missing.Empty() {
 		return Decision{Missing: d.missing}, nil
@@ -60,6 +62,8 @@ func (d *decider) apply(eventIndex int, e *Event) error {
 		return d.applySeal(e)
 	case Append:
 		return d.applyAppend(eventIndex, e)
+	case Arrive:
+		return d.applyArrive(e)
 	case Step:
 		return d.advanceCascade(e)
 	case Drop:
@@ -89,7 +93,7 @@ func (d *decider) apply(eventIndex int, e *Event) error {
 // applyReport ends a released job.
 func (d *decider) applyReport(e *Event) error {
 	switch e.Outcome {
-	case Succeeded, Failed, Cancelled:
+	case Succeeded, Failed, Cancelled, Skipped:
 	default:
 		return invalid("a job cannot be reported %s (job %d)", e.Outcome, e.Node)
 	}
@@ -101,9 +105,11 @@ func (d *decider) applyReport(e *Event) error {
 	switch {
 	case n.IsBatch:
 		return invalid("%s is not a job, so nothing can be reported for it", label(n))
+	case e.Outcome == Skipped && (n.Flow || n.Wait):
+		return invalid("%s is a flow or a wait, so it cannot be reported skipped", label(n))
 	case n.State == Ended:
 		return refused("%s has already ended (%s)", label(n), n.Outcome)
-	case n.State == Blocked:
+	case n.State == Blocked || n.Queued:
 		return refused("%s has not been released", label(n))
 	case n.Flow && n.Total > 0:
 		return refused("%s has %d calls that have not ended", label(n), n.Total)
@@ -112,8 +118,8 @@ func (d *decider) applyReport(e *Event) error {
 	if n.LeftOut && outcome != Succeeded {
 		outcome = Skipped
 	}
-	if outcome == Failed {
-		// A success counts even after a cancel, but a failure then counts as cancelled.
+	if e.Outcome == Skipped && !n.LeftOut || outcome == Failed {
+		// A success counts even after a cancel, but a failure or a skip then counts as cancelled.
 		// That also holds if the cascade of the cancel has not reached this job yet.
 		inherited, loaded := d.inheritedOutcome(job)
 		if !loaded {
@@ -123,6 +129,10 @@ func (d *decider) applyReport(e *Event) error {
 			outcome = Cancelled
 		}
 	}
+	if outcome != Cancelled {
+		d.setStopped(job, false) // its last attempt has ended it, so there is nothing to continue
+	}
+	d.edit(job).SelfSkipped = outcome == Skipped && !n.LeftOut
 	d.end(job, outcome)
 	return nil
 }
@@ -153,7 +163,7 @@ func (d *decider) changes() []Change {
 	if !slices.IsSortedFunc(d.edited, byID) {
 		slices.SortFunc(d.edited, byID)
 	}
-	const changeFlags = markReleased | markEnded | markReset | markCancelRequest | markCascadeStarted | markWoken
+	const changeFlags = markReleased | markEnded | markReset | markCancelRequest | markCascadeStarted | markWoken | markPlaced
 	changes := make([]Change, 0, len(d.edited))
 	for _, node := range d.edited {
 		n := &d.nodes[node]
@@ -177,6 +187,7 @@ func (d *decider) changes() []Change {
 			Released: marks&markReleased != 0,
 			Ended:    marks&markEnded != 0,
 			Reset:    marks&markReset != 0,
+			Placed:   marks&markPlaced != 0 && n.State == Released && !n.Queued,
 			Told:     marks&markCancelRequest != 0,
 			Woken:    marks&markWoken != 0 && n.State == Released && !n.Parked,
 			Cascade:  marks&markCascadeStarted != 0,

@@ -18,12 +18,18 @@ const (
 	markCancelRequest                   // Change.Told
 	markWoken                           // Change.Woken
 	markCascadeStarted                  // Change.Cascade
+	markPlaced                          // Change.Placed
 
 	// These marks keep a node from entering a list of the decider twice.
 	markEdited    // decider.edited
 	markQueued    // decider.queue
 	markToRecount // decider.toRecount
 	markRacing    // decider.racingWaits
+	markToAdmit   // decider.toAdmit
+	markRepaired  // decider.repaired
+
+	// markDismissing says that the job only poses as running, and has no place.
+	markDismissing
 
 	// These marks override what the loaded counters say about a batch; see isBeingSkipped.
 	markSkipBegun
@@ -34,11 +40,15 @@ const (
 	markStartReached    // downstreamNodes
 	markEndReached      // downstreamNodes
 
+	// markParentsResumed says that resumeWithParents has visited the node.
+	markParentsResumed
+
 	// These marks keep a node from entering a list of decider.missing twice.
 	markOutMissing
 	markInMissing
 	markMembersMissing
 	markTroubledMissing
+	markQueuedMissing
 )
 
 // decider is the working state of one call of Decide.
@@ -63,10 +73,15 @@ type decider struct {
 	inlineMembers int64       // how many members were visited without a cascade
 	racingWaits   []nodeIndex // the waits that may have lost their race
 
+	toAdmit  []nodeIndex               // the batches that may have to fail fast, or to start queued members
+	queues   map[nodeIndex]*placeQueue // the queued members that the decision knows, by their batch
+	admitted int64                     // how many members were taken from those queues
+
 	// The lists of work of a retry.
 	reopened   []nodeIndex // were taken back; reopenDependents follows them
 	toUnskip   []nodeIndex // stayed skipped in earlier retries, because their batch was cancelled
 	toRecount  []nodeIndex // need their Need and Slack counted from the edges
+	repaired   []nodeIndex // have failed fast, and may no longer have a reason to
 	resetFlows []nodeIndex // were reset; reopenCalls looks at their calls
 
 	missing       Missing

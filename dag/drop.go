@@ -10,8 +10,8 @@ func (d *decider) applyDrop(e *Event) {
 			continue
 		}
 		n := &d.nodes[node]
-		succeeded := n.State == Ended && n.Outcome == Succeeded
-		if n.IsBatch || n.Running || succeeded || d.checkNotInCancelledBatch(node) != nil {
+		isDone := n.Outcome == Succeeded || n.SelfSkipped
+		if n.IsBatch || n.Running || isDone || d.checkNotInCancelledBatch(node) != nil {
 			continue
 		}
 		if n.LeftOut && !n.skippedAsLeftOut() {
@@ -36,5 +36,5 @@ func (d *decider) applyDrop(e *Event) {
 
 // skippedByDrop reports whether a node was skipped by a Drop event.
 func (n *Node) skippedByDrop() bool {
-	return n.Outcome == Skipped && n.Released && !n.IsBatch && !n.LeftOut
+	return n.SkippedWithoutRunning() && n.Released && !n.IsBatch && !n.LeftOut
 }

@@ -4,7 +4,7 @@ package dag
 type Kind uint8
 
 const (
-	// Report ends the released job Node with Outcome.
+	// Report ends the released job Node with Outcome. Only a plain job can be reported as Skipped.
 	Report Kind = iota
 	// Cancel cancels Node and what is inside it. With Force, cleanup nodes are cancelled too,
 	// and flows get no round to undo their work.
@@ -24,7 +24,7 @@ const (
 	// have ended may be omitted. It has nothing to do with the steps of handlers and flows.
 	Step
 	// Settle starts or ends Node if it is ready for that, such as an empty batch that was
-	// released at submit, or a blocked node whose counters allow its release.
+	// released at submit, or a blocked node whose counters allow its release. Consecutive Settle events count as one.
 	Settle
 	// Drop skips the jobs and waits in Members that are no longer wanted, also those
 	// that have failed or were cancelled. What has succeeded or is running stays, and so
@@ -45,6 +45,9 @@ const (
 	Wake
 	// LeaveOut marks the job Node for good. It is skipped instead of started, and a running one is asked to stop.
 	LeaveOut
+	// Arrive adds the jobs New to the batch Node, for which an Append has announced them in Incoming. It is never
+	// refused. If the batch was cancelled, stopped or skipped meanwhile, so are the jobs.
+	Arrive
 )
 
 // Event is something that happened to a graph.
@@ -62,7 +65,7 @@ type Event struct {
 	Flow ID
 	// Downstream makes a Retry take back what ran after Node too.
 	Downstream bool
-	// New are the nodes of an Append or Call, in depth-first order, and numbered from the
+	// New are the nodes of an Append, Arrive or Call, in depth-first order, and numbered from the
 	// workflow's next number. Graph.Grow makes them.
 	New []Node
 	// Edges are the edges of an Append or Call. They all lead to nodes in New.
@@ -70,6 +73,9 @@ type Event struct {
 	// Inside says that an Append comes from a running job of the batch. If the batch is
 	// cancelled, the event is dropped instead of refused. With Force, see AddedBy.
 	Inside bool
+	// Incoming is how many more jobs an Append announces for the batch Node. A new batch announces its own in
+	// Node.Incoming. Until they have all arrived, their batch neither ends nor fails fast.
+	Incoming int32
 	// Members are the nodes of a Step, Drop, Use or Park.
 	Members []ID
 	// Last says that no members are left after those of this Step.
@@ -105,6 +111,8 @@ type Change struct {
 	Ended bool
 	// Reset says that a retry took the node back. A job that had ended moves from the history to the open jobs.
 	Reset bool
+	// Placed says that the node had been released before a retry, and has now got the place that it waited for.
+	Placed bool
 	// Told says that the job is running, and that its worker must be asked to cancel it.
 	Told bool
 	// Woken says that the node is a released flow whose next round is due now.
@@ -117,12 +125,15 @@ type Change struct {
 // OtherInputs reports whether a job that had been released may now get other results from its parents:
 // it waits for them again, or they have released it again. was is the job before the decision.
 func (c *Change) OtherInputs(was *Node) bool {
-	if !c.Reset || was.Outcome == Skipped || c.Node.Outcome == Succeeded {
+	if !c.Reset || was.SkippedWithoutRunning() || c.Node.Outcome == Succeeded {
 		return false
 	}
 	blockedAgain := !c.Node.Released
 	return was.Outcome == Succeeded || was.Released && (blockedAgain || c.Released)
 }
+
+// SkippedWithoutRunning reports whether a node was skipped, and not by its own handler.
+func (n *Node) SkippedWithoutRunning() bool { return n.Outcome == Skipped && !n.SelfSkipped }
 
 // Missing is what has to be loaded before an event can be decided.
 type Missing struct {
@@ -137,9 +148,17 @@ type Missing struct {
 	Members []ID
 	// Troubled are batches and flows that need Region.PutTroubled, and Put for those members.
 	Troubled []ID
+	// Queued are batches that need Region.PutQueued, and Put for those members.
+	Queued []QueueRequest
+}
+
+// QueueRequest asks for the first Count queued members of a batch, in the order of their numbers.
+type QueueRequest struct {
+	Batch ID
+	Count int32
 }
 
 // Empty reports whether nothing is missing.
 func (m Missing) Empty() bool {
-	return len(m.Nodes)+len(m.Out)+len(m.In)+len(m.Members)+len(m.Troubled) == 0
+	return len(m.Nodes)+len(m.Out)+len(m.In)+len(m.Members)+len(m.Troubled)+len(m.Queued) == 0
 }

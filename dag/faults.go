@@ -29,6 +29,23 @@ const (
 	faultInheritedOutcomeIgnored
 	faultLoserNotWithdrawn
 	faultLoserNotReopened
+	faultProducerHasParents
+	faultProducerTolerated
+	faultCancelledProducerTolerated
+	faultProducerInPercentage
+	faultPercentageCountsEarly
+	faultStopIsCancel
+	faultStoppedStay
+	faultStopEntersInnerBatches
+	faultStopBarsRetries
+	faultResumeIgnoresEdges
+	faultEdgeIntoPlace
+	faultRetryTakesNoPlace
+	faultRetryLosesRelease
+	faultPlaceInQueuedBatch
+	faultSelfSkipSucceeds
+	faultSelfSkipSkipsBatch
+	faultSelfSkipStays
 	numFaults
 )
 

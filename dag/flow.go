@@ -60,7 +60,7 @@ func checkFlowIsInRound(n *Node) error {
 	switch {
 	case !n.Flow:
 		return invalid("%s is not a flow", label(n))
-	case n.State != Released || n.Parked:
+	case n.State != Released || n.Parked || n.Queued:
 		return refused("%s is not running", label(n))
 	}
 	return nil
@@ -167,9 +167,9 @@ func (d *decider) applyWake(e *Event) {
 	}
 }
 
-// wakeFlow makes a flow due for its next round, unless it is in one or was cancelled with force.
+// wakeFlow makes a flow due for its next round, unless it is in one, waits for a place or was cancelled with force.
 func (d *decider) wakeFlow(flow nodeIndex) {
-	if n := &d.nodes[flow]; !n.Flow || n.State != Released || n.Running || n.Cancelled {
+	if n := &d.nodes[flow]; !n.Flow || n.State != Released || n.Running || n.Queued || n.Cancelled {
 		return
 	}
 	f := d.edit(flow)

@@ -32,7 +32,11 @@ func checkSeeds(t *testing.T, property func(intn) error) {
 
 // withFlows draws a graph in which half of the jobs are flows.
 func withFlows(intn intn, nodes int) dag.Graph {
-	g := dagtest.Random(intn, dagtest.Shape{Nodes: nodes, Edges: nodes})
+	return withFlowsIn(intn, dagtest.Shape{Nodes: nodes, Edges: nodes})
+}
+
+func withFlowsIn(intn intn, shape dagtest.Shape) dag.Graph {
+	g := dagtest.Random(intn, shape)
 	for i := range g.Nodes {
 		g.Nodes[i].Flow = !g.Nodes[i].IsBatch && intn(2) == 0
 	}
@@ -120,7 +124,7 @@ func roundEvent(intn intn, sim *dagtest.Sim, flow dag.Node) (dag.Event, error) {
 }
 
 func flowsHold(intn intn) error {
-	g := withFlows(intn, 5)
+	g := withFlowsIn(intn, dagtest.Shape{Nodes: 5, Edges: 5, FailFast: intn(2) == 0, Concurrency: intn(2) == 0})
 	sim, err := dagtest.New(&g, int32(intn(2)))
 	if err != nil {
 		return err
@@ -198,7 +202,7 @@ func finishFlows(sim *dagtest.Sim) error {
 			switch {
 			case n.Filling && n.State != dag.Ended && !n.Cancelled:
 				e.Kind = dag.Filled
-			case n.IsBatch || n.State != dag.Released || n.Parked && (n.Awaits != 0 || n.Cancelled):
+			case n.IsBatch || n.State != dag.Released || n.Queued || n.Parked && (n.Awaits != 0 || n.Cancelled):
 				continue
 			case n.Parked:
 				e.Kind = dag.Wake

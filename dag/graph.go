@@ -13,8 +13,12 @@ type Def struct {
 	Wait    bool  // jobs only: see Node.Wait
 	Flow    bool  // jobs only: see Node.Flow
 
-	Open      bool      // batches only
-	Tolerance Tolerance // batches only
+	Producer bool // plain jobs without parents only: see Node.Producer
+
+	Open        bool      // batches only
+	Tolerance   Tolerance // batches only
+	FailFast    bool      // batches only: see Node.FailFast
+	Concurrency int32     // batches only: see Node.Concurrency
 
 	// Parents and Children are the numbers of edges into and out of the node.
 	// Builder.Add needs them, because the edges arrive only after all nodes.
@@ -69,7 +73,7 @@ func (g *Graph) Validate(limits Limits) error {
 
 // Initial returns the nodes as a submit writes them, with the root first. They have their counters
 // and ranges, and those that wait for nothing are released. The second result lists the batches that
-// are released and have no members, in ascending order; they need a Settle event. The graph must be valid.
+// need a Settle event, as Builder.Empty does. The graph must be valid.
 func (g *Graph) Initial() ([]Node, []ID) {
 	b := newBuilderFor(g)
 	nodes := make([]Node, len(g.Nodes)+1)
@@ -77,14 +81,10 @@ func (g *Graph) Initial() ([]Node, []ID) {
 		nodes[i+1] = b.addNode(&g.Nodes[i])
 	}
 	b.closeOpenBatches()
-	var empty []ID
 	for _, batch := range b.Batches() {
 		nodes[batch.ID] = batch
-		if batch.State == Released && batch.Total == 0 {
-			empty = append(empty, batch.ID)
-		}
 	}
-	return nodes, empty
+	return nodes, b.Empty()
 }
 
 // Build passes the whole graph to a Builder, and finishes it. The Builder can be asked about

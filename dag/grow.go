@@ -145,13 +145,14 @@ func (c *appendChecker) renumber(nodes []Node) {
 		}
 		n.State = Blocked
 		n.Released = false
+		n.Queued = false
 	}
 }
 
 // AddedBy returns the Append event for nodes that a running job adds to its own batch. If the job cleans up, so do
 // they, unless the job itself was told to stop.
 //
-// A cancel of a batch around them treats the nodes as if they had been there. Those that clean up follow their edges.
+// A cancel or stop of a batch around them treats the nodes as if they had been there. Those that clean up follow their edges.
 // The others are cancelled if the job has returned them with its success, and else the event is refused.
 func AddedBy(job Node, returned bool, nodes []Node, edges []Edge) Event {
 	for i := range nodes {

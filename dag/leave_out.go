@@ -10,7 +10,7 @@ func (d *decider) applyLeaveOut(e *Event) error {
 	if n.IsBatch || n.Wait || n.Flow || n.Call {
 		return invalid("node %d is a batch, a wait, a flow or a call of a flow; only plain jobs can be left out", e.Node)
 	}
-	if n.Outcome == Skipped && n.Released {
+	if n.SkippedWithoutRunning() && n.Released {
 		return nil // it was dropped, or left out before
 	}
 	d.edit(job).LeftOut = true
@@ -62,7 +62,7 @@ func (d *decider) skipLeftOut(job nodeIndex) {
 
 // skippedAsLeftOut reports whether a job was skipped only because it was left out.
 func (n *Node) skippedAsLeftOut() bool {
-	return n.LeftOut && !n.IsBatch && n.Released && n.Outcome == Skipped
+	return n.LeftOut && !n.IsBatch && n.Released && n.SkippedWithoutRunning()
 }
 
 // isEndedLeftOutLeaf reports whether n is a left-out job without children that has succeeded or
@@ -74,7 +74,7 @@ func (n *Node) isEndedLeftOutLeaf() bool {
 // ForEdges returns the outcome that the edges out of an ended node see. A job that was left out
 // lets its children go on as if it had succeeded.
 func (n *Node) ForEdges() Outcome {
-	if n.skippedAsLeftOut() {
+	if n.skippedAsLeftOut() || n.SelfSkipped && faulty(faultSelfSkipSucceeds) {
 		return Succeeded
 	}
 	return n.Outcome

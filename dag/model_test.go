@@ -12,6 +12,8 @@ import (
 type model struct {
 	nodes []fact
 	edges []dag.Edge
+	// turns are the batches that have yet to stop or resume their members, which each does after all else has settled.
+	turns, newTurns []dag.ID
 }
 
 type fact struct {
@@ -23,6 +25,12 @@ type fact struct {
 	withdrawn bool
 	leftOut   bool // of a batch: a member was skipped for that reason
 	dismissed bool // right now: it counts as running
+
+	selfSkipped bool
+	failedFast  bool
+	stopped     bool
+	placeless   bool        // it has been released and reset, and may not go on yet
+	pending     dag.Cascade // CascadeStop or CascadeResume
 }
 
 func newModel(g *dag.Graph) *model {
@@ -30,6 +38,11 @@ func newModel(g *dag.Graph) *model {
 	m.nodes = append(m.nodes, fact{def: dag.Def{IsBatch: true, Batch: dag.NoBatch, Tolerance: g.Tolerance, Open: g.Open}, released: true})
 	for _, def := range g.Nodes {
 		m.nodes = append(m.nodes, fact{def: def})
+	}
+	for i := range m.nodes[1:] { // a submission releases what needs no parent and no place
+		id := dag.ID(i + 1)
+		_, _, parents := m.tally(id)
+		m.nodes[id].released = parents == 0 && m.batchOf(id).released && !m.takesPlace(id)
 	}
 	m.settle()
 	return m
@@ -63,7 +76,7 @@ func (m *model) tally(id dag.ID) (fired, dead, k int) {
 		p := &m.nodes[e.Parent]
 		switch {
 		case p.outcome == dag.None || p.outcome == dag.Failed && p.def.Hold && e.On&dag.Failed == 0:
-		case p.leftOut && !p.def.IsBatch && p.released && p.outcome == dag.Skipped:
+		case p.leftOut && !p.def.IsBatch && p.released && p.outcome == dag.Skipped && !p.selfSkipped:
 			if e.On&dag.Succeeded != 0 {
 				fired++
 			} else {
@@ -91,7 +104,7 @@ func (m *model) settle() {
 		for i := len(m.nodes) - 1; i >= 0; i-- {
 			again = m.look(dag.ID(i)) || again
 		}
-		again = again || m.withdraw()
+		again = again || m.admit() || m.withdraw()
 	}
 }
 
@@ -159,6 +172,9 @@ func (m *model) look(id dag.ID) bool {
 	switch {
 	case n.outcome != dag.None:
 		return false
+	case n.placeless && !m.needsAdmission(id) && !m.batchOf(id).placeless:
+		n.placeless = false
+		return true
 	case n.released && n.def.IsBatch:
 		return m.endBatch(id)
 	case n.released, n.dismissed:
@@ -171,7 +187,7 @@ func (m *model) look(id dag.ID) bool {
 		return false
 	case dead < 0 || batch.outcome != dag.None && !batch.released:
 		return m.skip(id)
-	case batch.released && fired >= k:
+	case batch.released && !batch.placeless && fired >= k && !m.needsAdmission(id):
 		n.released = true
 		return true
 	}
@@ -203,43 +219,25 @@ func (m *model) inside(id, batch dag.ID) bool {
 
 func (m *model) endBatch(id dag.ID) bool {
 	n := &m.nodes[id]
-	var total, failed, cancelled, skipped int
-	for i := range m.nodes {
-		if m.nodes[i].def.Batch != id {
-			continue
-		}
-		total++
-		switch m.nodes[i].outcome {
-		case dag.None:
-			return false
-		case dag.Failed:
-			failed++
-		case dag.Cancelled:
-			cancelled++
-		case dag.Skipped:
-			skipped++
-		}
-	}
-	beyond := func(bad int) bool {
-		if n.def.Tolerance.Percent > 0 {
-			return float64(bad)*100/float64(total) > n.def.Tolerance.Percent
-		}
-		return bad > int(n.def.Tolerance.Count)
-	}
+	neverRan := func(f *fact) bool { return f.outcome == dag.Skipped && !f.selfSkipped }
+	total := len(m.members(id))
 	switch {
+	case m.count(id, func(f *fact) bool { return f.outcome == dag.None }) > 0 || n.pending == dag.CascadeResume:
+		return false
 	case n.cancelled:
 		n.outcome = dag.Cancelled
-	case n.def.Open:
+	case n.def.Open && !n.failedFast:
 		return false
-	case beyond(failed):
+	case n.failedFast || m.isSpoiled(id, dag.Failed):
 		n.outcome = dag.Failed
-	case beyond(failed + cancelled):
+	case m.isSpoiled(id, dag.Failed|dag.Cancelled):
 		n.outcome = dag.Cancelled
-	case total > 0 && skipped == total && !n.leftOut:
+	case total > 0 && m.count(id, neverRan) == total && !n.leftOut && id != dag.Root:
 		n.outcome = dag.Skipped
 	default:
 		n.outcome = dag.Succeeded
 	}
+	n.pending = dag.NoCascade
 	return true
 }
 
@@ -249,16 +247,18 @@ func (m *model) apply(e dag.Event) bool {
 	ok := true
 	switch e.Kind {
 	case dag.Report:
-		ok = !n.def.IsBatch && n.released && n.outcome == dag.None
+		ok = !n.def.IsBatch && n.released && n.outcome == dag.None && !n.placeless && (e.Outcome != dag.Skipped || !n.def.Wait)
 		if ok {
 			n.outcome = e.Outcome
-			if n.cancelled && e.Outcome == dag.Failed {
+			if n.cancelled && e.Outcome != dag.Succeeded {
 				n.outcome = dag.Cancelled
 			}
 			if n.leftOut && e.Outcome != dag.Succeeded {
 				n.outcome, m.nodes[n.def.Batch].leftOut = dag.Skipped, true
 			}
 			n.running = false
+			n.selfSkipped = n.outcome == dag.Skipped && !n.leftOut
+			n.stopped = n.stopped && n.outcome == dag.Cancelled
 		}
 	case dag.Cancel:
 		if n.outcome != dag.None {
@@ -292,6 +292,7 @@ func (m *model) apply(e dag.Event) bool {
 	if ok && e.Kind != dag.Retry {
 		m.settle()
 	}
+	m.takeTurns()
 	return ok
 }
 
@@ -300,7 +301,7 @@ func (m *model) cancel(id dag.ID, force bool) {
 	switch {
 	case n.outcome != dag.None:
 	case !n.def.IsBatch && n.released && n.running:
-		n.cancelled = true
+		n.cancelled, n.stopped = true, false
 	case !n.def.IsBatch:
 		n.outcome = dag.Cancelled
 	case !n.released:
@@ -312,7 +313,7 @@ func (m *model) cancel(id dag.ID, force bool) {
 		}
 	case n.cancelled && !force:
 	default:
-		n.cancelled = true
+		n.cancelled, n.pending = true, dag.NoCascade
 		for i := range m.nodes {
 			if in := &m.nodes[i]; in.def.Batch == id && (force || !in.def.Cleanup) {
 				m.cancel(dag.ID(i), force)
@@ -378,16 +379,9 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 		}
 	}
 	reset := map[dag.ID]bool{}
-	back := func(i dag.ID) {
-		in := &m.nodes[i]
-		in.outcome, in.withdrawn = dag.None, false
-		if !in.def.IsBatch {
-			in.cancelled = false
-		}
-		reset[i] = true
-	}
+	back := func(i dag.ID) { m.reset(i, reset) }
 	for i := range unmarked {
-		m.nodes[i].cancelled = false
+		m.nodes[i].cancelled, m.nodes[i].stopped = false, false
 		for j := range m.nodes {
 			if in := &m.nodes[j]; in.def.Batch == i && in.outcome == dag.Skipped && !in.released {
 				back(dag.ID(j))
@@ -400,14 +394,25 @@ func (m *model) retry(id dag.ID, downstream bool) bool {
 	for _, i := range unrun {
 		back(i)
 		m.nodes[i].released = false
-		m.nodes[i].cancelled = false
+		m.nodes[i].cancelled, m.nodes[i].failedFast = false, false
 	}
-	m.closeOver(reset, back)
+	m.closeOver(reset)
+	m.afterRepair(reset, unmarked)
 	m.settle()
 	return true
 }
 
-func (m *model) closeOver(reset map[dag.ID]bool, back func(dag.ID)) {
+// reset takes the outcome of a node back, and adds the node to a set.
+func (m *model) reset(id dag.ID, reset map[dag.ID]bool) {
+	n := &m.nodes[id]
+	if !n.def.IsBatch || n.stopped {
+		n.cancelled = false
+	}
+	n.outcome, n.withdrawn, n.selfSkipped, n.stopped, n.pending = dag.None, false, false, false, dag.NoCascade
+	reset[id] = true
+}
+
+func (m *model) closeOver(reset map[dag.ID]bool) {
 	for again := true; again; {
 		again = false
 		for i := range m.nodes {
@@ -431,8 +436,8 @@ func (m *model) closeOver(reset map[dag.ID]bool, back func(dag.ID)) {
 			if b := in.def.Batch; b != dag.NoBatch {
 				within = reset[b] && !m.nodes[b].released
 			}
-			if around || skipped && (after || within) {
-				back(id)
+			if around || skipped && (after || within) || within && in.stopped && !m.batchOf(id).cancelled {
+				m.reset(id, reset)
 				again = true
 			}
 		}

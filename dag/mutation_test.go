@@ -45,13 +45,8 @@ func noticed(cases []dagtest.Case, seeds uint64) string {
 	if len(by) > 0 {
 		return fmt.Sprintf("%d cases (%s)", len(by), strings.Join(by[:min(len(by), 3)], ", "))
 	}
-	properties := []struct {
-		name  string
-		holds func(intn) error
-	}{
-		{"model", followsModel}, {"cascades", cascadesAgree}, {"retries", retriesAmongCascades},
-		{"ends", endsInEveryOrder}, {"waits", endsAfterWaits}, {"mended", mends}, {"cycles", cyclesAreExact},
-		{"growth", grows}, {"together", togetherIsInTurn},
+	if refusesOptions() != nil {
+		return "the refused options"
 	}
 	for seed := range seeds {
 		for _, p := range properties {

@@ -32,7 +32,13 @@ var (
 	quiet = dagtest.Shape{Nodes: 12, Edges: 16}
 	// Who wins a race depends on the order of events, so properties that compare orders have none.
 	racing = dagtest.Shape{Nodes: 9, Edges: 24, Races: true}
+	// What a batch has done when it fails fast depends on the order too.
+	limited    = dagtest.Shape{Nodes: 12, Edges: 12, Producers: true, Concurrency: true}
+	stopping   = dagtest.Shape{Nodes: 12, Edges: 12, Producers: true, Concurrency: true, FailFast: true}
+	everything = dagtest.Shape{Nodes: 12, Edges: 12, Waits: true, Races: true, Producers: true, Concurrency: true, FailFast: true}
 )
+
+func oneOf[T any](intn intn, choices ...T) T { return choices[intn(len(choices))] }
 
 // TestModel plays random events on the rules and on the model: both accept the
 // same ones and come to the same states; the counters hold (P3) and no node is
@@ -40,7 +46,7 @@ var (
 func TestModel(t *testing.T) { check(t, followsModel) }
 
 func followsModel(intn intn) error {
-	g := dagtest.Random(intn, [...]dagtest.Shape{full, racing}[intn(2)])
+	g := dagtest.Random(intn, oneOf(intn, full, racing, stopping, everything))
 	sim, err := dagtest.New(&g, 0)
 	if err != nil {
 		return err
@@ -58,6 +64,9 @@ func followsModel(intn intn) error {
 			continue
 		}
 		_, err := sim.Apply(event)
+		if err == nil {
+			err = sim.Drain(len(g.Nodes))
+		}
 		if accepted := m.apply(event); accepted != (err == nil) {
 			return fmt.Errorf("the model says %v, the rules %w\n%v\n%+v", accepted, err, log, g)
 		}
@@ -74,6 +83,9 @@ func sameAsModel(sim *dagtest.Sim, m *model) error {
 		n := sim.Node(id)
 		if want := m.state(id); n.State != want.State || n.Outcome != want.Outcome {
 			return fmt.Errorf("node %d is %v %v, the model says %v %v", id, n.State, n.Outcome, want.State, want.Outcome)
+		}
+		if f := &m.nodes[id]; n.Stopped != f.stopped || n.State == dag.Released && n.Queued != f.placeless {
+			return fmt.Errorf("node %d is %+v, the model says %+v", id, n, *f)
 		}
 		if n.Released != m.nodes[id].released {
 			return fmt.Errorf("node %d: released is %v, the model says %v", id, n.Released, m.nodes[id].released)
@@ -115,7 +127,16 @@ func randomEvent(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
 		}
 		return dag.Event{Kind: dag.Seal, Node: node}, 0
 	}
-	return dag.Event{Kind: dag.Report, Node: could[intn(len(could))], Outcome: anyEnd(intn)}, 0
+	job := sim.Node(could[intn(len(could))])
+	return dag.Event{Kind: dag.Report, Node: job.ID, Outcome: anyEndOf(intn, job)}, 0
+}
+
+// anyEndOf is anyEnd, but lets a plain job skip itself now and then.
+func anyEndOf(intn intn, job dag.Node) dag.Outcome {
+	if !job.Wait && !job.Flow && intn(8) == 7 {
+		return dag.Skipped
+	}
+	return anyEnd(intn)
 }
 
 func anyEnd(intn intn) dag.Outcome {
@@ -199,7 +220,7 @@ func drain(sim *dagtest.Sim, log *[]string) error {
 func TestRetryDuringCascades(t *testing.T) { check(t, retriesAmongCascades) }
 
 func retriesAmongCascades(intn intn) error {
-	g := dagtest.Random(intn, [...]dagtest.Shape{quiet, racing}[intn(2)])
+	g := dagtest.Random(intn, oneOf(intn, quiet, racing, stopping))
 	sim, err := dagtest.New(&g, 1)
 	if err != nil {
 		return err
@@ -270,10 +291,10 @@ func ended(sim *dagtest.Sim, g *dag.Graph) error {
 func TestEnds(t *testing.T) { check(t, endsInEveryOrder) }
 
 func endsInEveryOrder(intn intn) error {
-	g := dagtest.Random(intn, quiet)
+	g := dagtest.Random(intn, oneOf(intn, quiet, limited))
 	fate := make([]dag.Outcome, len(g.Nodes)+1)
 	for i := range fate {
-		fate[i] = anyEnd(intn)
+		fate[i] = anyEndOf(intn, dag.Node{})
 	}
 	var first *dagtest.Sim
 	for range 3 {
@@ -289,6 +310,7 @@ func endsInEveryOrder(intn intn) error {
 		}
 		if first == nil {
 			first = sim
+			g = withoutConcurrency(g) // it must not change any outcome
 		}
 		if err := sameEnd(sim, first); err != nil {
 			return fmt.Errorf("%w\n%+v", err, g)
@@ -310,7 +332,7 @@ func sameEnd(a, b *dagtest.Sim) error {
 func TestExternalWaits(t *testing.T) { check(t, endsAfterWaits) }
 
 func endsAfterWaits(intn intn) error {
-	g := dagtest.Random(intn, full)
+	g := dagtest.Random(intn, oneOf(intn, full, everything))
 	sim, err := dagtest.New(&g, int32(intn(2)))
 	if err != nil {
 		return err
@@ -340,7 +362,7 @@ func endsAfterWaits(intn intn) error {
 func TestMended(t *testing.T) { check(t, mends) }
 
 func mends(intn intn) error {
-	g := dagtest.Random(intn, quiet)
+	g := dagtest.Random(intn, oneOf(intn, quiet, limited))
 	downstream := intn(2) == 0
 	// A mended job fails until it is retried; what it is in the clean run.
 	fate := make([]dag.Outcome, len(g.Nodes)+1)

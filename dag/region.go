@@ -19,6 +19,7 @@ type slot struct {
 	out, in  []Edge
 	members  []ID
 	troubled []ID
+	queued   []ID
 }
 
 // slotParts is a set of the fields of a slot.
@@ -106,6 +107,9 @@ func (r *Region) PutTroubled(batch ID, members []ID) {
 	s.troubled = members
 	s.parts |= partTroubled
 }
+
+// PutQueued adds the numbers of the first queued members of batch, in ascending order. It replaces an earlier list.
+func (r *Region) PutQueued(batch ID, members []ID) { r.slotFor(batch).queued = members }
 
 // Node returns a node as it was put.
 func (r *Region) Node(id ID) (Node, bool) {

@@ -79,12 +79,15 @@ func (d *decider) applyDismiss(e *Event) error {
 	d.resetFlows = d.resetFlows[:0]
 	d.reset(job)
 	// The job poses as running, so that settle does not skip, release or withdraw it.
+	d.setQueued(job, false)
+	d.marks[job] |= markDismissing
 	n.State = Released
 	n.Running = true
 	d.reopenDependents()
 	d.reopenCalls()
 	d.settle()
 	d.end(job, Succeeded)
+	d.marks[job] &^= markDismissing
 	return nil
 }
 
@@ -108,7 +111,7 @@ func (n *Node) failedOrCancelled() bool {
 }
 
 // skippedUnreleased reports whether a node was skipped by its edges or its batch, or was withdrawn.
-// Jobs that were dropped or left out count as released.
+// Jobs that were dropped or left out count as released, like those that have skipped themselves.
 func (n *Node) skippedUnreleased() bool {
 	return n.State == Ended && n.Outcome == Skipped && !n.Released
 }
@@ -139,6 +142,7 @@ func (d *decider) resetFailuresIn(top nodeIndex) (found bool) {
 	for len(batches) > 0 {
 		batch := pop(&batches)
 		b := &d.nodes[batch]
+		d.noteRepair(batch)
 		wasCancelled := b.Cancelled
 		if wasCancelled {
 			d.uncancelBatch(batch)
@@ -174,6 +178,8 @@ func (d *decider) resetFailuresIn(top nodeIndex) (found bool) {
 func (d *decider) uncancelBatch(batch nodeIndex) {
 	n := d.edit(batch)
 	n.Cancelled = false
+	d.marks[batch] |= markSkipStopped // the skip of a batch around it has passed it over, and must now reach it
+	d.setStopped(batch, false)
 	d.scheduleRecount(batch)
 	d.enqueue(batch)
 	if n.Cascade == NoCascade {
@@ -186,13 +192,17 @@ func (d *decider) uncancelBatch(batch nodeIndex) {
 }
 
 // reset gives a node a new life, without an outcome. A node that had been released stays
-// released. Any other waits for its edges.
+// released, but may have to wait for a place. Any other waits for its edges.
 func (d *decider) reset(node nodeIndex) {
+	d.freePlace(node)
+	d.setQueued(node, false)
+	d.setStopped(node, false)
 	n := d.edit(node)
 	if n.State == Ended {
 		d.uncountEndInBatch(n)
 		n.Outcome = None
 	}
+	n.SelfSkipped = false
 	n.Life++
 	n.Withdrawn = false
 	n.Cascade = NoCascade
@@ -205,13 +215,15 @@ func (d *decider) reset(node nodeIndex) {
 	}
 	if n.Released {
 		n.State = Released
+		d.queueForOwnPlace(node)
 	} else {
 		n.State = Blocked
+		n.FailedFast = false
 		n.ReleasedBy = 0
 		d.scheduleRecount(node)
 	}
 	d.marks[node] |= markReset
-	d.marks[node] &^= markEnded | markReleased | markCancelRequest | markSkipBegun
+	d.marks[node] &^= markEnded | markReleased | markPlaced | markCancelRequest | markSkipBegun
 	d.reopened = append(d.reopened, node)
 	d.noteRacingWait(node)
 }
@@ -235,6 +247,7 @@ func (d *decider) uncountEndInBatch(member *Node) {
 	if b.Flow {
 		b.Total++
 	} else {
-		b.addToCount(member.Outcome, -1)
+		b.countEnd(member, -1)
+		d.noteRepair(batch)
 	}
 }

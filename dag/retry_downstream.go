@@ -17,6 +17,9 @@ func (d *decider) resetDownstream() error {
 	}
 	for _, node := range downstream {
 		n := &d.nodes[node]
+		if n.State == Blocked && n.Queued {
+			d.scheduleRecount(node) // its batch may be blocked again
+		}
 		if !n.restartsWithDownstream() {
 			continue
 		}

@@ -3,7 +3,7 @@ package dag
 // reopenDependents follows the nodes in d.reopened to everything that ended or was skipped
 // because of them, and reopens that too. Only then does it recount the edges of these nodes.
 func (d *decider) reopenDependents() {
-	var visitedBatches []nodeIndex
+	var visitedBatches, released []nodeIndex
 	for len(d.reopened) > 0 {
 		node := pop(&d.reopened)
 		n := &d.nodes[node]
@@ -20,6 +20,8 @@ func (d *decider) reopenDependents() {
 		d.reopenChildren(node)
 		if n.State == Blocked {
 			d.reopenWithdrawnParents(node)
+		} else {
+			released = append(released, node)
 		}
 		if faulty(faultSettleDuringReopen) {
 			d.recountScheduled()
@@ -27,6 +29,10 @@ func (d *decider) reopenDependents() {
 		}
 	}
 	d.recountScheduled()
+	for _, node := range released {
+		d.queueInsideQueued(node)
+	}
+	d.liftStops()
 	for _, batch := range visitedBatches {
 		d.marks[batch] &^= markMembersReopened
 	}
@@ -88,7 +94,7 @@ func (d *decider) reopenChildren(parent nodeIndex) {
 	}
 }
 
-// reopenMembers takes back the skips in a batch that is blocked again.
+// reopenMembers takes back the skips and stops in a batch that is blocked again.
 func (d *decider) reopenMembers(batch nodeIndex) {
 	if faulty(faultMembersNotReopened) {
 		return
@@ -98,9 +104,12 @@ func (d *decider) reopenMembers(batch nodeIndex) {
 		if !loaded {
 			continue
 		}
-		if m := &d.nodes[member]; m.State == Blocked && m.IsBatch && !m.Cancelled {
+		switch m := &d.nodes[member]; {
+		case m.Stopped && !d.nodes[batch].Cancelled:
+			d.resume(member)
+		case m.State == Blocked && m.IsBatch && !m.Cancelled:
 			d.stopSkip(member)
-		} else {
+		default:
 			d.unskip(member)
 		}
 	}

@@ -2,7 +2,7 @@ package dag
 
 // settle starts and ends everything that follows from an event: it evaluates queued nodes until
 // none is left. An evaluation only ends or releases nodes, so the order does not change the result.
-// To keep it that way, waits are withdrawn only when the queue is empty.
+// To keep it that way, batches fail fast, give out places and withdraw waits only when the queue is empty.
 func (d *decider) settle() {
 	for {
 		for d.queueHead < len(d.queue) {
@@ -13,7 +13,7 @@ func (d *decider) settle() {
 		}
 		d.queue = d.queue[:0]
 		d.queueHead = 0
-		if !d.withdrawLosingWaits() {
+		if !d.admitMembers() && !d.withdrawLosingWaits() {
 			return
 		}
 	}
@@ -34,6 +34,12 @@ func (d *decider) evaluate(node nodeIndex) {
 			d.endReleasedBatch(node)
 		} else if n.Flow && n.Parked && n.Cancelled && n.Total == 0 {
 			d.endByRule(node, Cancelled) // it was cancelled with force, and its last call has ended
+		}
+		if n.Queued {
+			d.startOrQueue(node)
+		}
+		if n.IsBatch {
+			d.noteAdmission(node)
 		}
 	}
 }
@@ -82,7 +88,7 @@ func (d *decider) evaluateBlocked(node nodeIndex) {
 	case inherited == Skipped || canNeverStart:
 		d.skipTree(node)
 	case ready:
-		d.release(node)
+		d.startOrQueue(node)
 	}
 }
 
@@ -115,27 +121,38 @@ func (d *decider) release(node nodeIndex) {
 	}
 }
 
-// startMembers queues the blocked members of a released batch, or starts a cascade that will.
+// startMembers makes settle evaluate the waiting members of a batch that may now run, or starts a cascade that will.
 func (d *decider) startMembers(batch nodeIndex) {
-	if d.nodes[batch].unendedMembers() == 0 {
+	n := &d.nodes[batch]
+	switch {
+	case n.Cascade == CascadeStop || n.Cascade == CascadeResume || n.isBeingCancelled():
+		d.startCascade(batch, n.Cascade) // its steps evaluate the members that go on
+	case n.unendedMembers() == 0:
 		d.enqueue(batch)
-		return
-	}
-	if !d.reserveInline(batch) {
+	case !d.reserveInline(batch):
 		d.startCascade(batch, CascadeStart)
-		return
+	default:
+		d.startEachMember(batch)
 	}
+}
+
+// startEachMember calls startMember for the members of a batch or flow.
+func (d *decider) startEachMember(batch nodeIndex) {
 	for id := range concat(d.membersOf(batch)) {
-		if member, loaded := d.require(id); loaded && d.nodes[member].State == Blocked {
+		if member, loaded := d.require(id); loaded {
 			d.startMember(member)
 		}
 	}
 }
 
-// startMember queues a blocked member of a batch that has just been released. If the member
+// startMember makes settle evaluate a member of a batch that may now run, if the member is waiting. If it
 // starts now, it is the batch that releases it, and not the parent that ended last.
 func (d *decider) startMember(member nodeIndex) {
-	if d.nodes[member].ReleasedBy != 0 {
+	n := &d.nodes[member]
+	if n.State != Blocked && !n.Queued {
+		return
+	}
+	if n.ReleasedBy != 0 && !n.Queued {
 		d.edit(member).ReleasedBy = 0
 	}
 	d.enqueue(member)
@@ -180,7 +197,8 @@ func (d *decider) beginSkipOfBatch(batch nodeIndex) {
 // endReleasedBatch ends a released batch whose members have all ended, unless somebody may still add to it.
 func (d *decider) endReleasedBatch(batch nodeIndex) {
 	n := &d.nodes[batch]
-	if n.Open && !n.Cancelled && !faulty(faultOpenIgnored) {
+	isOpen := n.Open && !n.Cancelled && !n.FailedFast && !faulty(faultOpenIgnored)
+	if isOpen || n.Cascade == CascadeResume {
 		return
 	}
 	cancelled := n.Cancelled
@@ -203,6 +221,8 @@ func (d *decider) endByRule(node nodeIndex, outcome Outcome) {
 // end gives a node its outcome, resolves the edges out of it, and counts it in its batch.
 // The nodes that this affects are only queued, so a long chain needs no recursion.
 func (d *decider) end(node nodeIndex, outcome Outcome) {
+	d.freePlace(node)
+	d.setQueued(node, false)
 	n := d.edit(node)
 	n.State = Ended
 	n.Outcome = outcome
@@ -265,11 +285,12 @@ func (d *decider) countEndInBatch(member nodeIndex) {
 		return
 	}
 	b := d.edit(batch)
-	b.addToCount(m.Outcome, 1)
+	b.countEnd(m, 1)
 	if m.skippedAsLeftOut() && m.Batch != Root {
 		b.LeftOut = true
 	}
 	if b.unendedMembers() == 0 {
 		d.enqueue(batch)
 	}
+	d.noteAdmission(batch)
 }

@@ -46,8 +46,10 @@ func (r flowReader) IsLeased(lease api.LeaseRef) bool {
 // Level implements api.Flows.
 func (r flowReader) Level() ability.Level { return r.leader.Level() }
 
-// RequireRunWaits implements api.Flows.
-func (r flowReader) RequireRunWaits(ctx context.Context) error { return r.leader.RequireRunWaits(ctx) }
+// RequireLevel implements api.Flows.
+func (r flowReader) RequireLevel(ctx context.Context, level ability.Level, what string) error {
+	return r.leader.RequireLevel(ctx, level, what)
+}
 
 // Path implements api.Flows.
 func (r flowReader) Path(ctx context.Context, lease api.LeaseRef) (*string, error) {

@@ -15,8 +15,9 @@ SELECT workflow_id, node FROM cascades ORDER BY created_at, workflow_id, node LI
 -- name: Cascades :many
 SELECT node, cursor FROM cascades WHERE workflow_id = @id AND node = ANY(@nodes::int4[]) ORDER BY node;
 
+-- The cascade then waits behind the others, so that a long one does not hold them up.
 -- name: MoveCascade :exec
-UPDATE cascades SET cursor = @cursor WHERE workflow_id = @id AND node = @node;
+UPDATE cascades SET cursor = @cursor, created_at = now() WHERE workflow_id = @id AND node = @node;
 
 -- The next direct members of a batch that have not ended.
 -- name: OpenMembers :many
@@ -27,5 +28,21 @@ SELECT m.node FROM (
     UNION ALL
     (SELECT b.node FROM batches b
       WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND b.state <> 2
+      ORDER BY b.node LIMIT @lim)
+) m ORDER BY m.node LIMIT @lim;
+
+-- As OpenMembers, with the members that the batch has stopped.
+-- name: OpenOrStoppedMembers :many
+SELECT m.node FROM (
+    (SELECT j.node FROM jobs j
+      WHERE j.workflow_id = @id AND j.node BETWEEN @low AND @high AND j.batch = @batch::int4
+      ORDER BY j.node LIMIT @lim)
+    UNION ALL
+    (SELECT f.node FROM finished_jobs f
+      WHERE f.workflow_id = @id AND f.node BETWEEN @low AND @high AND f.batch = @batch::int4 AND f.flags & 131072 <> 0
+      ORDER BY f.node LIMIT @lim)
+    UNION ALL
+    (SELECT b.node FROM batches b
+      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> 2 OR b.flags & 1048576 <> 0)
       ORDER BY b.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;

@@ -31,7 +31,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
  WHERE r.troubled AND f.outcome + 0 <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node
  WHERE r.troubled = (b.state = 2);
 
@@ -47,7 +47,7 @@ UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
 -- One that has advanced forgets its attempts and its lost workers. stand_for 0: the round does not say where it stands.
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (8192 | 262144) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
            attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
            stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,

@@ -63,7 +63,7 @@ SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0)
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL;
 
 -- Attempts that did not finish their job: it waits again, and the attempt is
--- kept. A job that was told to cancel is left alone, it does not run again;
+-- kept. A job that was told to cancel, or that its batch has stopped, is left alone, it does not run again;
 -- so is a row whose being alone or in a graph is not as the caller saw it.
 -- cut_off sets FlagCutOff.
 -- name: RequeueJobs :many
@@ -79,7 +79,7 @@ WITH u AS (
                    unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran, unnest(@workers::text[]) AS worker, unnest(@errors::text[]) AS error,
                    unnest(@cut_offs::bool[]) AS cut_off) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
-       AND coalesce(j.flags, 0) & 32 = 0
+       AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,
               (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error
@@ -104,7 +104,7 @@ ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 -- Every writer of a graph takes this lock first, in the order of the ids.
 -- name: LockWorkflows :many
 SELECT w.id, w.state, w.outcome, w.flags, w.life, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent,
-       w.next_node, w.priority
+       w.next_node, w.priority, w.details
   FROM workflows w WHERE w.id = ANY(@ids::uuid[]) ORDER BY w.id FOR UPDATE;
 
 -- What is left of the items of a flush whose rows were not where they should

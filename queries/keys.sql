@@ -5,7 +5,7 @@
 SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, (count(*))::int4 AS graphs
   FROM (SELECT DISTINCT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN append_keys a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.by_node = r.node
- WHERE a.replaced OR strpos(a.key, '/') = 0
+ WHERE (a.replaced OR strpos(a.key, '/') = 0) AND a.is_part IS NULL
  GROUP BY r.id, r.node;
 
 -- name: FlowHistories :many

@@ -1,6 +1,6 @@
 -- What the rules need of a graph, and what they change in it. Every node is
 -- read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch. Its flags
--- have bit 30, which no row has, if it is a wait.
+-- have bit 30, which no row has, if it is a wait. The column opts has the details of a batch.
 
 -- Edges out of nodes that have ended, and out of the batches that end if none
 -- but lim of their members were open; each with its child, unless that has
@@ -24,7 +24,7 @@ SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -
        coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
        coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
-       b.tolerance_count, b.tolerance_percent, b.priority, j.opts, j.attempt, e.parent, e.on_set
+       b.tolerance_count, b.tolerance_percent, b.priority, coalesce(j.opts, b.details)::bytea AS opts, j.attempt, e.parent, e.on_set
   FROM p
   JOIN edges e ON e.workflow_id = p.id AND e.parent = p.node
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[e.workflow_id]) AND j.node = e.child
@@ -41,7 +41,7 @@ WITH RECURSIVE up AS (
 )
 SELECT 2::int2 AS kind, b.workflow_id, b.node, b.parent AS batch, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0::int4 AS turn, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority,
-       NULL::bytea AS opts, 0::int2 AS attempt
+       b.details AS opts, 0::int2 AS attempt
   FROM up JOIN batches b ON b.workflow_id = up.workflow_id AND b.node = up.node;
 
 -- name: NodesByNumber :many
@@ -58,7 +58,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
   FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = r.id AND b.node = r.node;
 
 -- name: EdgesOut :many
@@ -89,8 +89,23 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
  WHERE NOT r.troubled OR f.outcome <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = r.id AND b.node BETWEEN r.lo AND r.hi AND b.parent = r.batch;
+
+-- The first members of batches that wait for a place: up to lim jobs, and as many batches.
+-- name: QueuedMembers :many
+WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@los::int4[]) AS lo, unnest(@lims::int4[]) AS lim)
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       j.need, j.slack, j.join_k, j.life, j.released_by,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
+  FROM r CROSS JOIN LATERAL (
+    SELECT * FROM jobs i WHERE i.workflow_id = r.id AND i.batch = r.batch AND i.node >= r.lo AND i.flags & 262144 <> 0 ORDER BY i.node LIMIT r.lim) j
+UNION ALL
+SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
+  FROM r CROSS JOIN LATERAL (
+    SELECT * FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.node >= r.lo AND i.flags & 2097152 <> 0 ORDER BY i.node LIMIT r.lim) b;
 
 -- Sets jobs free. A job with a delay, a wait timeout or a deadline has them in
 -- its options; they come in microseconds, 0 for none.
@@ -136,7 +151,8 @@ SELECT d.workflow_id, d.run_at, now(), d.node, d.route, d.turn + 1, d.batch, nul
 -- Takes ends back: from the history to the open jobs. Budget is how many more
 -- attempts the new life has. One that never ran still waits for its time, and what waits
 -- for a signal or a time does so anew. A flow counts its attempts anew, and so its delays. One that has begun is due
--- at once: its run_at may be the timer of the wait in which force has ended it.
+-- at once: its run_at may be the timer of the wait in which force has ended it. A job that is released, but waits for
+-- a place, is blocked with the flag 256. Its time limits begin when ReleaseJobs gives it the place.
 -- name: ReviveJobs :many
 WITH d AS (
     DELETE FROM finished_jobs f
@@ -144,7 +160,7 @@ WITH d AS (
                    unnest(@slacks::int4[]) AS slack, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life, unnest(@released_bys::int4[]) AS released_by,
                    unnest(@budgets::int4[]) AS budget, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait, unnest(@deadlines::int8[]) AS deadline) r
      WHERE f.workflow_id = r.id AND f.node = r.node
-    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
+    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & 256 = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
                                    WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
               f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
               f.key, f.name, f.args, f.opts, (r.state)::int2 AS state, (r.need)::int4 AS need, (r.slack)::int4 AS slack, (r.flags)::int4 AS flags, (r.life)::int4 AS life,
@@ -191,23 +207,24 @@ ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 -- name: SetBatches :exec
 UPDATE batches b
    SET state = r.state, outcome = r.outcome, flags = r.flags, need = r.need, slack = r.slack, life = r.life, released_by = nullif(r.released_by, 0),
-       lo = r.lo, hi = r.hi, total = r.total, succeeded = r.succeeded, failed = r.failed, cancelled = r.cancelled, skipped = r.skipped,
+       lo = r.lo, hi = r.hi, total = r.total, succeeded = r.succeeded, failed = r.failed, cancelled = r.cancelled, skipped = r.skipped, details = r.details,
        started_at = CASE WHEN r.flags & 256 = 0 THEN NULL WHEN b.flags & 256 = 0 OR b.life <> r.life THEN now() ELSE b.started_at END,
        finished_at = CASE WHEN r.state <> 2 THEN NULL WHEN b.state <> 2 OR b.life <> r.life THEN now() ELSE b.finished_at END
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@states::int2[]) AS state, unnest(@outcomes::int2[]) AS outcome,
                unnest(@flags::int4[]) AS flags, unnest(@needs::int4[]) AS need, unnest(@slacks::int4[]) AS slack, unnest(@lives::int4[]) AS life,
                unnest(@released_bys::int4[]) AS released_by, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@totals::int4[]) AS total,
-               unnest(@succeeded::int4[]) AS succeeded, unnest(@failed::int4[]) AS failed, unnest(@cancelled::int4[]) AS cancelled, unnest(@skipped::int4[]) AS skipped) r
+               unnest(@succeeded::int4[]) AS succeeded, unnest(@failed::int4[]) AS failed, unnest(@cancelled::int4[]) AS cancelled, unnest(@skipped::int4[]) AS skipped,
+               unnest(@details::bytea[]) AS details) r
  WHERE b.workflow_id = r.id AND b.node = r.node;
 
 -- name: SetWorkflows :exec
 UPDATE workflows w
    SET state = r.state, outcome = r.outcome, flags = r.flags, life = r.life, total = r.total, succeeded = r.succeeded, failed = r.failed,
-       cancelled = r.cancelled, skipped = r.skipped,
+       cancelled = r.cancelled, skipped = r.skipped, details = r.details,
        finished_at = CASE WHEN r.state <> 2 THEN NULL WHEN w.state <> 2 OR w.life <> r.life THEN now() ELSE w.finished_at END
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@states::int2[]) AS state, unnest(@outcomes::int2[]) AS outcome, unnest(@flags::int4[]) AS flags,
                unnest(@lives::int4[]) AS life, unnest(@totals::int4[]) AS total, unnest(@succeeded::int4[]) AS succeeded, unnest(@failed::int4[]) AS failed,
-               unnest(@cancelled::int4[]) AS cancelled, unnest(@skipped::int4[]) AS skipped) r
+               unnest(@cancelled::int4[]) AS cancelled, unnest(@skipped::int4[]) AS skipped, unnest(@details::bytea[]) AS details) r
  WHERE w.id = r.id;
 
 -- name: AddAudit :exec
@@ -224,8 +241,8 @@ SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0
 
 -- A lone job becomes node 1 of a graph. That of a flow gets the name of its kind.
 -- name: AdoptWorkflow :exec
-INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome, name)
-VALUES (@id, @created_at, CASE WHEN @state::int2 = 2 THEN now() END, 2, @flags, 1, @succeeded, @failed, @cancelled, @state::int2, @outcome,
+INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, details, state, outcome, name)
+VALUES (@id, @created_at, CASE WHEN @state::int2 = 2 THEN now() END, 2, @flags, 1, @succeeded, @failed, @cancelled, @skipped, @details, @state::int2, @outcome,
         (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = @id AND j.node = 1 AND j.flags & 4096 <> 0));
 
 -- name: AdoptJob :exec

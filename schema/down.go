@@ -204,6 +204,8 @@ var contents = map[string]string{
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
 	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
 	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "",
+	"batches.details":   "producers, fail-fast and concurrency options of batches, which a retry would ignore",
+	"workflows.details": "records of the producers of workflows", "addition_parts": "", "append_keys.is_part": "",
 	"run_waits":  "targets of waits for other runs, without which those cannot be retried",
 	"audit.args": "former arguments of jobs", "schedules.paused_by": "", "schedules.pause_note": "",
 }
@@ -293,6 +295,12 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`,
 		what:      "flows have not ended, and the earlier release cannot run them",
 		cure:      "cancel them, or wait until they end, while the engines are running",
+	},
+	53: {
+		workflows: `SELECT w.id AS workflow_id FROM workflows w WHERE w.state <> 2
+			AND (w.details IS NOT NULL OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.details IS NOT NULL))`,
+		what: "workflows use producers, fail-fast batches, concurrency, skips or large additions, which the earlier release does not know",
+		cure: "let them end, or cancel them, while the engines are running",
 	},
 	37: {
 		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,

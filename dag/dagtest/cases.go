@@ -144,13 +144,13 @@ func (r *caseRunner) applyCommand(verb, name string) error {
 }
 
 // applyJobEvent starts a job if it is not running yet. After "a>" it goes on running, after "a+" it
-// has succeeded, and after "a-" it has failed.
+// has succeeded, after "a-" it has failed, and after "a~" it has skipped itself.
 func (r *caseRunner) applyJobEvent(event string) error {
 	id, err := r.idOf(event[:len(event)-1])
 	if err != nil {
 		return err
 	}
-	if n := r.engine.Node(id); n.State == dag.Released && !n.Running {
+	if n := r.engine.Node(id); n.State == dag.Released && !n.Running && !n.Queued {
 		if err := r.engine.Start(id); err != nil {
 			return err
 		}
@@ -162,6 +162,8 @@ func (r *caseRunner) applyJobEvent(event string) error {
 		_, err = r.engine.Apply(dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
 	case '-':
 		_, err = r.engine.Apply(dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Failed})
+	case '~':
+		_, err = r.engine.Apply(dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Skipped})
 	default:
 		err = fmt.Errorf("no event %q", event)
 	}
@@ -219,10 +221,14 @@ func (r *caseRunner) checkStates(text string) error {
 	return errors.Join(wrong...)
 }
 
-// Letter returns the state of a node as the table of cases writes it: B for blocked, P for parked, R for
-// ready, N for running, S for succeeded, F for failed, C for cancelled and K for skipped.
+// Letter returns the state of a node as the table of cases writes it: B for blocked, Q for queued, P for parked, R for
+// ready, N for running, S for succeeded, F for failed, C for cancelled, X for stopped and K for skipped.
 func Letter(n dag.Node) string {
 	switch {
+	case n.Queued:
+		return "Q"
+	case n.Stopped && n.State == dag.Ended:
+		return "X"
 	case n.State == dag.Blocked:
 		return "B"
 	case n.Parked:

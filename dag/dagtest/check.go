@@ -3,6 +3,7 @@ package dagtest
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 )
@@ -21,13 +22,16 @@ func (s *Sim) Check() error {
 			errs = append(errs, fmt.Errorf("job %d was left out, but is available", n.ID))
 		}
 		if n.IsBatch {
-			errs = append(errs, s.checkMembers(n))
+			errs = append(errs, s.checkMembers(n), s.checkControl(n))
+		}
+		if n.ID != dag.Root && n.State == dag.Released && !n.Queued && s.nodes[n.Batch].Queued {
+			errs = append(errs, fmt.Errorf("node %d is under way in %d, which waits for a place", n.ID, n.Batch))
 		}
 		if n.Flow {
 			errs = append(errs, s.checkFlow(n))
 		}
 		if len(s.cascades) == 0 {
-			errs = append(errs, s.checkNothingIsOverdue(n), s.checkRace(n))
+			errs = append(errs, s.checkNothingIsOverdue(n), s.checkQueued(n), s.checkRace(n))
 		}
 	}
 	for life, releases := range s.releasesPerLife {
@@ -65,6 +69,64 @@ func (s *Sim) checkMembers(n *dag.Node) error {
 	return nil
 }
 
+// takesPlace reports whether a node needs a place under the concurrency of its batch.
+func (s *Sim) takesPlace(n *dag.Node) bool {
+	return s.nodes[n.Batch].Concurrency > 0 && !n.Producer && !n.Wait
+}
+
+// checkControl compares the counts of a batch's producers, places, and stopped and self-skipped members with those members.
+func (s *Sim) checkControl(n *dag.Node) error {
+	type counts struct {
+		producers                            dag.ProducerCounts
+		selfSkipped, stopped, queued, placed int32
+	}
+	var want counts
+	for _, id := range s.members[n.ID] {
+		m := &s.nodes[id]
+		countIf(&want.producers.Total, m.Producer)
+		countIf(&want.producers.Ended, m.Producer && m.State == dag.Ended)
+		countIf(&want.producers.Failed, m.Producer && m.Outcome == dag.Failed)
+		countIf(&want.producers.Cancelled, m.Producer && m.Outcome == dag.Cancelled)
+		countIf(&want.selfSkipped, m.SelfSkipped)
+		countIf(&want.stopped, m.Stopped)
+		countIf(&want.queued, m.Queued)
+		countIf(&want.placed, s.takesPlace(m) && m.State == dag.Released && !m.Queued)
+		if m.Queued && (id < n.QueuedFrom || m.State == dag.Ended || m.Running) {
+			return fmt.Errorf("node %d is queued, but has ended, is running, or lies before %d", id, n.QueuedFrom)
+		}
+	}
+	switch got := (counts{n.Producers, n.NumSelfSkipped, n.NumStopped, n.NumQueued, n.NumPlaced}); {
+	case got != want:
+		return fmt.Errorf("batch %d counts %+v, its members are %+v", n.ID, got, want)
+	case n.NumPlaced > n.Concurrency:
+		return fmt.Errorf("batch %d has %d members under way, but allows %d", n.ID, n.NumPlaced, n.Concurrency)
+	case n.Outcome == dag.Succeeded && n.NumStopped > 0:
+		return fmt.Errorf("batch %d has succeeded without %d stopped members", n.ID, n.NumStopped)
+	}
+	return nil
+}
+
+func countIf(count *int32, condition bool) {
+	if condition {
+		*count++
+	}
+}
+
+// checkQueued returns an error if a node waits for a place although it is not ready, or could have one.
+func (s *Sim) checkQueued(n *dag.Node) error {
+	if !n.Queued {
+		return nil
+	}
+	batch := &s.nodes[n.Batch]
+	switch {
+	case !batch.Released || n.State == dag.Blocked && n.Need > 0:
+		return fmt.Errorf("node %d is queued, but not ready", n.ID)
+	case !batch.Queued && (!s.takesPlace(n) || batch.NumPlaced < batch.Concurrency):
+		return fmt.Errorf("node %d is queued, but could start", n.ID)
+	}
+	return nil
+}
+
 // checkFlow compares a flow with its calls.
 func (s *Sim) checkFlow(n *dag.Node) error {
 	switch open := s.countUnended(n.ID); {
@@ -89,7 +151,7 @@ func (s *Sim) checkFlow(n *dag.Node) error {
 func (s *Sim) checkNothingIsOverdue(n *dag.Node) error {
 	switch n.State {
 	case dag.Released:
-		if n.IsBatch && s.countUnended(n.ID) == 0 && (!n.Open || n.Cancelled) {
+		if n.IsBatch && s.countUnended(n.ID) == 0 && n.Incoming == 0 && (!n.Open || n.Cancelled || n.FailedFast) {
 			return fmt.Errorf("batch %d runs on without members to wait for", n.ID)
 		}
 	case dag.Blocked:
@@ -103,17 +165,23 @@ func (s *Sim) checkNothingIsOverdue(n *dag.Node) error {
 		}
 		batch := s.nodes[n.Batch]
 		switch {
+		case s.expectsJobs(n):
 		case n.Cancelled:
 			return fmt.Errorf("node %d is cancelled and waits", n.ID)
 		case edges-dead < required:
 			return fmt.Errorf("node %d is hopeless and waits", n.ID)
 		case batch.State == dag.Ended:
 			return fmt.Errorf("node %d waits in batch %d, which has ended", n.ID, batch.ID)
-		case batch.Released && fired >= required && !n.Filling:
+		case batch.Released && fired >= required && !n.Filling && !n.Queued:
 			return fmt.Errorf("node %d is ready and waits", n.ID)
 		}
 	}
 	return nil
+}
+
+// expectsJobs reports whether jobs have yet to arrive in a batch, or in one inside it.
+func (s *Sim) expectsJobs(n *dag.Node) bool {
+	return n.Incoming > 0 || slices.ContainsFunc(s.members[n.ID], func(id dag.ID) bool { return s.expectsJobs(&s.nodes[id]) })
 }
 
 // checkRace returns an error if a wait goes on although none of its children needs it.
@@ -123,7 +191,7 @@ func (s *Sim) checkRace(n *dag.Node) error {
 	}
 	for _, e := range s.out[n.ID] {
 		child := &s.nodes[e.Child]
-		dropped := child.Outcome == dag.Skipped && !child.IsBatch && !child.LeftOut
+		dropped := child.SkippedWithoutRunning() && !child.IsBatch && !child.LeftOut
 		startedWithout := child.Released && child.Join != 0 && !dropped
 		if !startedWithout && !child.Withdrawn {
 			return nil

@@ -13,8 +13,8 @@ import (
 //
 //	name[options][(members)][<[k/]parent[:conditions],...]
 //
-// The options are %n for a tolerance of n failures, ~ for open, ^ for hold, ! for cleanup, ? for a wait
-// and * for a flow. With k/, k of the edges are enough. The conditions are letters: s for succeeded,
+// The options are %n for a tolerance of n failures, %%n for one of n percent, ~ for open, ^ for hold, ! for cleanup,
+// ? for a wait, * for a flow, $ for a producer, & to fail fast and @n for a concurrency of n. With k/, k of the edges are enough. The conditions are letters: s for succeeded,
 // f for failed, c for cancelled, k for skipped, x for finished and a for always. The default is s.
 // A parent may be named before it is defined.
 func Parse(text string) (dag.Graph, map[string]dag.ID, error) {
@@ -94,6 +94,14 @@ func (p *parser) readWord() string {
 	return p.text[from:p.pos]
 }
 
+func (p *parser) readNumber() int32 {
+	n, err := strconv.ParseInt(p.readWord(), 10, 32)
+	if err != nil {
+		p.fail("%v", err)
+	}
+	return int32(n)
+}
+
 func isLetterOrDigit(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 }
@@ -147,12 +155,21 @@ func (p *parser) parseOptions(def *dag.Def) {
 		switch p.peek() {
 		case '%':
 			p.pos++
-			n, err := strconv.Atoi(p.readWord())
-			if err != nil {
-				p.fail("%v", err)
+			if p.peek() == '%' {
+				p.pos++
+				def.Tolerance.Percent = float64(p.readNumber())
+			} else {
+				def.Tolerance.Count = p.readNumber()
 			}
-			def.Tolerance.Count = int32(n)
 			continue
+		case '@':
+			p.pos++
+			def.Concurrency = p.readNumber()
+			continue
+		case '&':
+			def.FailFast = true
+		case '$':
+			def.Producer = true
 		case '~':
 			def.Open = true
 		case '^':

@@ -14,6 +14,10 @@ type Shape struct {
 	Waits bool
 	// Races allows jobs that are waits, which can lose a race.
 	Races bool
+	// Producers allows jobs that are producers.
+	Producers bool
+	// FailFast and Concurrency allow batches with these options.
+	FailFast, Concurrency bool
 }
 
 // Random returns a random graph. intn(n) must return a random number from 0 to n-1. There are only
@@ -25,7 +29,10 @@ func Random(intn func(int) int, shape Shape) dag.Graph {
 	}
 	openBatches := []dag.ID{dag.Root}
 	for i := range g.Nodes {
-		openBatches = openBatches[:1+intn(len(openBatches))]
+		staysInBatch := (shape.FailFast || shape.Concurrency) && intn(2) == 0 // these options need several members
+		if !staysInBatch {
+			openBatches = openBatches[:1+intn(len(openBatches))]
+		}
 		if intn(3) > 0 && len(openBatches) == 1 && i > 0 && g.Nodes[i-1].IsBatch {
 			openBatches = append(openBatches, dag.ID(i)) // without this, most batches would be empty
 		}
@@ -47,6 +54,12 @@ func Random(intn func(int) int, shape Shape) dag.Graph {
 			if intn(3) == 0 {
 				def.Tolerance = randomTolerance(intn)
 			}
+			def.FailFast = shape.FailFast && intn(2) == 0
+			if shape.Concurrency {
+				def.Concurrency = int32(intn(3))
+			}
+		} else {
+			def.Producer = shape.Producers && !def.Wait && intn(5) == 0
 		}
 	}
 	addRandomEdges(intn, shape, &g)

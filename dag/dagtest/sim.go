@@ -23,7 +23,7 @@ type Sim struct {
 	members         map[dag.ID][]dag.ID
 	releases        []int // by node, over all its lives
 	releasesPerLife map[nodeLife]int
-	cascades        []pendingCascade // the oldest first
+	cascades        []pendingCascade // in the order of their turns
 	loads           int              // how often a region had something missing
 }
 
@@ -102,9 +102,9 @@ func (s *Sim) Starts(id dag.ID) int { return s.releases[id] }
 // Rounds returns how often Region.Decide has asked for more to be loaded, over all events.
 func (s *Sim) Rounds() int { return s.loads }
 
-// Ready lists the released jobs that nobody runs, apart from parked flows.
+// Ready lists the released jobs that nobody runs, apart from parked flows and jobs that wait for a place.
 func (s *Sim) Ready() []dag.ID {
-	return s.jobsWhere(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running && !n.Parked })
+	return s.jobsWhere(func(n *dag.Node) bool { return n.State == dag.Released && !n.Running && !n.Parked && !n.Queued })
 }
 
 // Running lists the jobs that were started and have not ended.
@@ -125,7 +125,7 @@ func (s *Sim) jobsWhere(want func(*dag.Node) bool) []dag.ID {
 // Start marks a released job as running, as a lease does.
 func (s *Sim) Start(id dag.ID) error {
 	n := &s.nodes[id]
-	if n.IsBatch || n.State != dag.Released || n.Running || n.Parked {
+	if n.IsBatch || n.State != dag.Released || n.Running || n.Parked || n.Queued {
 		return fmt.Errorf("node %d is not available", id)
 	}
 	n.Running = true
@@ -228,7 +228,28 @@ func (s *Sim) loadMissing(region *dag.Region, missing dag.Missing) error {
 		region.PutTroubled(id, troubled)
 		put(troubled)
 	}
+	for _, request := range missing.Queued {
+		queued := s.firstQueued(request)
+		region.PutQueued(request.Batch, queued)
+		put(queued)
+	}
 	return nil
+}
+
+// firstQueued answers a request for queued members as an engine does, which reads from Node.QueuedFrom on.
+func (s *Sim) firstQueued(request dag.QueueRequest) (queued []dag.ID) {
+	members := s.members[request.Batch]
+	from, _ := slices.BinarySearch(members, s.nodes[request.Batch].QueuedFrom)
+	count := int(min(request.Count, s.nodes[request.Batch].NumQueued))
+	for _, id := range members[from:] {
+		if len(queued) == count {
+			break
+		}
+		if s.nodes[id].Queued {
+			queued = append(queued, id)
+		}
+	}
+	return queued
 }
 
 // applyChange checks and stores one change.
@@ -269,6 +290,8 @@ func checkFlags(was *dag.Node, c *dag.Change) error {
 		return fmt.Errorf("node %d is released without saying so", n.ID)
 	case was.State == dag.Ended && n.State == dag.Ended && was.Outcome != n.Outcome && !c.Reset:
 		return fmt.Errorf("node %d has another outcome without a reset", n.ID)
+	case was.State == dag.Released && was.Queued && n.State == dag.Released && !n.Queued && !c.Placed && !c.Released:
+		return fmt.Errorf("node %d has got its place without saying so", n.ID)
 	case was.Parked && n.State == dag.Released && !n.Parked && !c.Woken:
 		return fmt.Errorf("flow %d is woken without saying so", n.ID)
 	case n.Life < was.Life:
@@ -291,7 +314,7 @@ func (s *Sim) Append(batch dag.ID, g *dag.Graph, inside bool) (dag.ID, error) {
 	return first, err
 }
 
-// Cascades lists the batches with a pending cascade, the oldest first.
+// Cascades lists the batches with a pending cascade, beginning with the one that has waited longest.
 func (s *Sim) Cascades() []dag.ID {
 	ids := make([]dag.ID, len(s.cascades))
 	for i, c := range s.cascades {
@@ -302,11 +325,19 @@ func (s *Sim) Cascades() []dag.ID {
 
 // Step advances the cascade with index i in Cascades by at most chunk members.
 func (s *Sim) Step(i, chunk int) error {
-	c := &s.cascades[i]
-	members := slices.Clone(s.members[c.batch])
-	slices.Sort(members)
-	members = slices.DeleteFunc(members, func(id dag.ID) bool {
-		return id <= c.cursor || s.nodes[id].State == dag.Ended
+	_, err := s.Apply(s.NextStep(i, chunk))
+	return err
+}
+
+// NextStep moves the cursor of a cascade as Step does, and returns the event, which the caller must apply.
+// The cascade then waits behind the others.
+func (s *Sim) NextStep(i, chunk int) dag.Event {
+	s.cascades = append(slices.Delete(slices.Clone(s.cascades), i, i+1), s.cascades[i])
+	c := &s.cascades[len(s.cascades)-1]
+	resumes := s.nodes[c.batch].Cascade == dag.CascadeResume
+	members := slices.DeleteFunc(slices.Clone(s.members[c.batch]), func(id dag.ID) bool {
+		n := &s.nodes[id]
+		return id <= c.cursor || n.State == dag.Ended && !(resumes && n.Stopped)
 	})
 	last := len(members) <= chunk
 	if !last {
@@ -315,8 +346,7 @@ func (s *Sim) Step(i, chunk int) error {
 	if len(members) > 0 {
 		c.cursor = members[len(members)-1]
 	}
-	_, err := s.Apply(dag.Event{Kind: dag.Step, Node: c.batch, Members: members, Last: last})
-	return err
+	return dag.Event{Kind: dag.Step, Node: c.batch, Members: members, Last: last}
 }
 
 // ErrEndless means that Drain gave up, because cascades kept being pending.

@@ -35,6 +35,7 @@ var auditedChanges = map[string]auditedChange{
 	rpc.WorkflowServiceSubmitProcedure:       {audit.Submission, "submit", byCommand},
 	rpc.WorkflowServiceSubmitStreamProcedure: {audit.Submission, "submit", byCommand},
 	rpc.WorkflowServiceAppendProcedure:       {audit.Submission, "append", byAPI},
+	rpc.WorkflowServiceAppendPartProcedure:   {audit.Submission, "append part", byAPI},
 	rpc.WorkflowServiceSignalProcedure:       {audit.Submission, "signal", byAPI},
 	rpc.WorkflowServicePostProcedure:         {audit.Submission, "post", byAPI},
 	rpc.ApprovalServiceLinkProcedure:         {audit.Submission, "create link", byAPI},

@@ -8,6 +8,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/target"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -32,10 +33,15 @@ func (c scopedCaller) confineTarget(t *heddlev1.Target) {
 	}
 }
 
-// checkAddedTargets refuses the waits for other runs in a graph that is added to the run ownRun, if the caller may not
-// submit, or an engine that does not know them may still lead.
-func checkAddedTargets(ctx context.Context, flows Flows, ownRun []byte, graph *heddlev1.Graph) error {
+// checkAddedNodes checks a graph that is added to the run ownRun. It refuses nodes that an engine which may still lead
+// does not know, and waits for other runs if the caller may not submit.
+func checkAddedNodes(ctx context.Context, flows Flows, ownRun []byte, graph *heddlev1.Graph) error {
 	for _, node := range graph.GetNodes() {
+		if ability.NeedsBatches(node) {
+			if err := flows.RequireLevel(ctx, ability.Batches, ability.BatchOptions); err != nil {
+				return err
+			}
+		}
 		t := node.GetWait().GetEnded()
 		if t == nil {
 			continue
@@ -44,29 +50,32 @@ func checkAddedTargets(ctx context.Context, flows Flows, ownRun []byte, graph *h
 		if caller := access.From(ctx); caller.Role == access.Worker && !bytes.Equal(id.Workflow[:], ownRun) {
 			return fmt.Errorf("%w: %s has the role worker, so it cannot wait for another run; give its token the role worker+submitter", model.ErrDenied, caller.Name)
 		}
-		if err := flows.RequireRunWaits(ctx); err != nil {
+		if err := flows.RequireLevel(ctx, ability.Together, ability.RunWaits); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkTargetsOfRound is checkAddedTargets for the calls of a round.
-func checkTargetsOfRound(ctx context.Context, flows Flows, ownRun []byte, round *heddlev1.Round) error {
+// checkNodesOfRound is checkAddedNodes for the calls of a round.
+func checkNodesOfRound(ctx context.Context, flows Flows, ownRun []byte, round *heddlev1.Round) error {
 	for _, call := range round.GetNodes() {
-		if err := checkAddedTargets(ctx, flows, ownRun, call.GetGraph()); err != nil {
+		if err := checkAddedNodes(ctx, flows, ownRun, call.GetGraph()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkTargetsOfReport is checkAddedTargets for all that a report adds.
-func checkTargetsOfReport(ctx context.Context, flows Flows, report *heddlev1.AttemptReport) error {
-	if err := checkAddedTargets(ctx, flows, report.GetWorkflowId(), report.GetThen()); err != nil {
+// checkNodesOfReport is checkAddedNodes for all that a report adds.
+func checkNodesOfReport(ctx context.Context, flows Flows, report *heddlev1.AttemptReport) error {
+	if report.GetEnding() == heddlev1.Ending_ENDING_SKIPPED {
+		return flows.RequireLevel(ctx, ability.Batches, "jobs that skip themselves")
+	}
+	if err := checkAddedNodes(ctx, flows, report.GetWorkflowId(), report.GetThen()); err != nil {
 		return err
 	}
-	return checkTargetsOfRound(ctx, flows, report.GetWorkflowId(), report.GetRound())
+	return checkNodesOfRound(ctx, flows, report.GetWorkflowId(), report.GetRound())
 }
 
 // addWaiters adds the open waits for a run to a response, as far as they are in the caller's reach.

@@ -191,6 +191,8 @@ type Commander interface {
 	// Append returns the number of the first new node, and how many there are. created is false
 	// if an earlier append with the same key has added them.
 	Append(ctx context.Context, req Append) (first dag.ID, n int32, created bool, err error)
+	// AppendPart stores a part of a large addition. lease is that of the handler that adds it, or nil.
+	AppendPart(ctx context.Context, part *model.Part, lease *LeaseRef) error
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error
 	// Retry runs a job again, or what has failed or was cancelled in a batch. With downstream, what
 	// ran after it runs again too. With fresh, jobs forget their steps and flows their calls.

@@ -23,6 +23,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceSubmitProcedure:       {forOperatorsAndSubmitters, anyNode, brief, noRun, byHandler},
 	rpc.WorkflowServiceSubmitStreamProcedure: {forOperatorsAndSubmitters, anyNode, brief, noRun, byHandler},
 	rpc.WorkflowServiceAppendProcedure:       {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byHandler}, // a handler needs a lease; see Append
+	rpc.WorkflowServiceAppendPartProcedure:   {forOperatorsAndHandlers, leaderOnly, brief, namedRun, byHandler},
 	rpc.WorkflowServiceGetProcedure:          {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
 	rpc.WorkflowServiceFindProcedure:         {forViewersAndSubmitters, needsLeases, brief, liveRun, byHandler},
 	rpc.WorkflowServiceFindRowsProcedure:     {forViewersAndSubmitters, anyNode, brief, noRun, byHandler},

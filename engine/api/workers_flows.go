@@ -32,8 +32,8 @@ type Flows interface {
 	IsLeased(lease LeaseRef) bool
 	// Level returns the level that every engine which may lead has. It does no I/O.
 	Level() ability.Level
-	// RequireRunWaits returns an error unless every future leader will end the waits for other runs.
-	RequireRunWaits(ctx context.Context) error
+	// RequireLevel returns an error unless every future leader has a level. what names the work that needs it.
+	RequireLevel(ctx context.Context, level ability.Level, what string) error
 	// Path returns the path of the leased flow in its workflow. It returns nil if the flow or a
 	// batch around it has no name.
 	Path(ctx context.Context, lease LeaseRef) (*string, error)
@@ -164,7 +164,7 @@ func (s *workerService) convertLeasedRound(ctx context.Context, session uint64, 
 	if err := scopedCallerOf(ctx, s.limits).confineRound(m.GetRound()); err != nil {
 		return model.Report{}, auditRefusal(ctx, err)
 	}
-	if err := checkTargetsOfRound(ctx, s.flows, lease.Job.Workflow[:], m.GetRound()); err != nil {
+	if err := checkNodesOfRound(ctx, s.flows, lease.Job.Workflow[:], m.GetRound()); err != nil {
 		return model.Report{}, auditRefusal(ctx, err)
 	}
 	round, err := s.limits.Round(m.GetRound())

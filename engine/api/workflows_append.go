@@ -34,7 +34,7 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 	if err := s.checkMayAppend(ctx, id, lease); err != nil {
 		return nil, err
 	}
-	if err := checkAddedTargets(ctx, s.flows, id[:], m.GetGraph()); err != nil {
+	if err := checkAddedNodes(ctx, s.flows, id[:], m.GetGraph()); err != nil {
 		return nil, err
 	}
 	if lease != nil && m.GetKey() == "" {
@@ -56,6 +56,30 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: int32(first), Nodes: nodeCount, Created: created}), nil
+}
+
+// AppendPart stores some jobs of a graph that is too large for one request. Its callers are those of Append,
+// and handlers that return a graph with their success.
+func (s *workflowService) AppendPart(ctx context.Context, req *connect.Request[heddlev1.AppendPartRequest]) (*connect.Response[heddlev1.AppendPartResponse], error) {
+	m := req.Msg
+	if err := scopedCallerOf(ctx, s.limits).confineGraph(&heddlev1.Graph{Nodes: m.GetNodes()}); err != nil {
+		return nil, err
+	}
+	part, err := s.limits.Part(m)
+	if err != nil {
+		return nil, err
+	}
+	lease, err := convertLeaseRef(part.Workflow, m.GetLease())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkMayAppend(ctx, part.Workflow, lease); err != nil {
+		return nil, err
+	}
+	if err := s.commander.AppendPart(ctx, &part, lease); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&heddlev1.AppendPartResponse{}), nil
 }
 
 // checkMayAppend refuses a caller that neither controls a workflow nor names a lease in a session of its own.

@@ -34,6 +34,9 @@ const (
 	tagBatch = 1
 	tagJob   = 2
 	tagEdge  = 3
+	// The next two precede tagBatch or tagJob, and only if their options are set. So older digests stay the same.
+	tagProducer     = 4
+	tagBatchControl = 5
 )
 
 // NewDigest begins a digest with the name, the headers and the root of a submission.
@@ -109,6 +112,14 @@ func (d *Digest) AddNode(n *model.NewNode) {
 	d.number(int64(n.Join))
 	d.flag(n.Hold)
 	d.flag(n.Cleanup)
+	if n.Producer {
+		d.number(tagProducer)
+	}
+	if n.Batch != nil && (n.Batch.FailFast || n.Batch.Concurrency != 0) {
+		d.number(tagBatchControl)
+		d.flag(n.Batch.FailFast)
+		d.number(int64(n.Batch.Concurrency))
+	}
 	if n.Batch != nil {
 		d.number(tagBatch)
 		d.batch(n.Batch)

@@ -48,18 +48,7 @@ func NewGraphPlanner(config Config, sub *model.Submission, now time.Time) (*Grap
 func (g *GraphPlanner) AddNode(n *model.NewNode) (*JobRow, error) {
 	g.LastNode++
 	g.digest.AddNode(n)
-	def := dag.Def{
-		Name: n.Name, Batch: n.Container, IsBatch: n.Batch != nil, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
-		Parents: n.Parents, Children: n.Children,
-	}
-	if n.Batch != nil {
-		def.Open = n.Batch.Open
-		def.Tolerance = n.Batch.Tolerance
-	} else {
-		def.Kind = n.Job.Kind
-		def.Flow = n.Job.Flow
-	}
-	node := g.structure.Add(def)
+	node := g.structure.Add(n.Def())
 	var inheritedPriority int16
 	if i, ok := g.batchIndex[n.Container]; ok {
 		inheritedPriority = g.Batches[i].Priority
@@ -111,6 +100,14 @@ func NodeFlags(n *dag.Node) int32 {
 	if n.Open {
 		flags |= tables.FlagOpen
 	}
+	if n.Producer {
+		flags |= tables.FlagProducer
+	}
+	if n.Queued && n.IsBatch {
+		flags |= tables.FlagBatchQueued
+	} else if n.Queued {
+		flags |= tables.FlagQueued
+	}
 	return flags
 }
 
@@ -137,12 +134,13 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 		row.Total = node.Total
 		row.Flags = NodeFlags(&node)
 		row.Tolerance = node.Tolerance
+		row.Details = tables.EncodeDetails(&node)
 		row.released = node.State == dag.Released
 		if row.released {
 			row.Flags |= tables.FlagReleased
 			row.need = 0
 			row.slack = 0
-			if node.Total == 0 && !node.Open {
+			if node.Total == 0 && !node.Open || node.NumQueued > 0 {
 				p.EmptyBatchEvents = append(p.EmptyBatchEvents, dag.Event{Kind: dag.Settle, Node: node.ID})
 			}
 		}

@@ -31,7 +31,8 @@ type Plan struct {
 	Edges    []dag.Edge
 	Cards    *cards // nil if they are computed only when somebody looks at the graph
 	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
-	// EmptyBatchEvents has an event for each batch that is released without members. The rules must end those after the insert.
+	// EmptyBatchEvents has an event for each batch that is released without members, or has yet to give out its places.
+	// The rules must settle those after the insert.
 	EmptyBatchEvents []dag.Event
 	// RoutesEdition is the version of the dictionary of routes that the plan was made with. If the database has lost routes since, the
 	// numbers of the routes in the rows may be wrong.

@@ -29,6 +29,8 @@ type Planner struct {
 	Config Config
 	ID     uid.Workflow
 	Now    time.Time
+	// IsAccepted says that the jobs were checked when the engine accepted them, so no limit may refuse them now.
+	IsAccepted bool
 }
 
 // PlanJob checks a job, and returns its row. released says that the job waits for no other node. Its delay and its time
@@ -42,7 +44,7 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 	fail := func(err error) (JobRow, error) {
 		return JobRow{}, fmt.Errorf("%s: %w", DescribeNode(number, n.Name), err)
 	}
-	if err := p.checkJob(n); err != nil {
+	if err := p.checkJob(n); err != nil && !p.IsAccepted {
 		return fail(err)
 	}
 	route, ok := p.Config.RouteID(Route{Queue: queue, Kind: j.Kind})

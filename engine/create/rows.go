@@ -45,6 +45,7 @@ type BatchRow struct {
 	Flags             int32
 	Total             int32 // the number of its direct members
 	Tolerance         dag.Tolerance
+	Details           []byte // see tables.EncodeDetails
 	released          bool
 	Priority          int16 // what its members inherit, or 0
 	Name              string
@@ -117,6 +118,7 @@ func AddWorkflow(p *db.InsertWorkflowsParams, plan *Plan) {
 	p.Names = append(p.Names, plan.Name)
 	p.Digests = append(p.Digests, plan.Digest)
 	p.Headers = append(p.Headers, plan.Headers)
+	p.Details = append(p.Details, root.Details)
 }
 
 func appendBatchParams(p *db.InsertBatchesParams, id uid.Workflow, now int64, b *BatchRow) {
@@ -142,6 +144,7 @@ func appendBatchParams(p *db.InsertBatchesParams, id uid.Workflow, now int64, b 
 	p.States = append(p.States, state)
 	p.Priorities = append(p.Priorities, b.Priority)
 	p.Names = append(p.Names, b.Name)
+	p.Details = append(p.Details, b.Details)
 }
 
 func appendEdgeParams(p *db.InsertEdgesParams, id uid.Workflow, e dag.Edge) {

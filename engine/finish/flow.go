@@ -34,7 +34,7 @@ func applyFlowPolicy(finish *model.Finish, end *attemptEnd, job *leasedJob, jitt
 	case end.StepTries > 0 && end.Round != nil:
 		finish.Delay = max(retry.Delay(retry.Decode(job.opts).Retry, int(end.StepTries), jitter)-end.Ago, 0)
 	default:
-		if end.Ending == model.EndCancelled {
+		if end.Ending == model.EndCancelled || end.Ending == model.EndSkipped {
 			finish.Ending = model.EndFailed
 		}
 		finish.Delay = flowDelay(job, jitter)

@@ -80,7 +80,7 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	case job.cancelRequested:
 		finish.Ending = model.EndCancelled
 		return
-	case end.Final:
+	case end.Final, end.Ending == model.EndSkipped:
 		return
 	}
 	options := retry.Decode(job.opts)

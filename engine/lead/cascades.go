@@ -10,14 +10,17 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// runCascades starts, skips or cancels the members of large batches, one chunk per transaction, until ctx ends.
+// runCascades passes changes on to the members of batches, and lets the parts of large additions join theirs.
+// It does one chunk per transaction, until ctx ends.
 func (l *Leader) runCascades(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "cascade")
 	for {
 		var more bool
-		failed, stop := loop.try(ctx, func() (err error) {
-			more, err = l.advanceCascade(ctx)
-			return err
+		failed, stop := loop.try(ctx, func() error {
+			moreCascades, cascadeErr := l.advanceCascade(ctx)
+			moreParts, partErr := l.joinNextPart(ctx)
+			more = moreCascades || moreParts
+			return errors.Join(cascadeErr, partErr)
 		})
 		switch {
 		case stop:
@@ -54,6 +57,21 @@ func (l *Leader) advanceCascade(ctx context.Context) (more bool, err error) {
 	// The end of ctx must not interrupt the COMMIT, which would leave it in doubt. The fence stops a transaction that
 	// comes too late.
 	eff, more, err := l.store.AdvanceCascades(context.WithoutCancel(ctx), reign, leased)
+	l.afterTx(mark, &eff, err)
+	if errors.Is(err, model.ErrDoubt) {
+		l.node.Fenced(reign.Epoch)
+	}
+	return more, err
+}
+
+// joinNextPart adds the next part of a large addition to its batches, and reports whether there was one.
+func (l *Leader) joinNextPart(ctx context.Context) (more bool, err error) {
+	reign, leading := l.cfg.Reign()
+	if !leading {
+		return false, ctx.Err()
+	}
+	mark := l.node.Begin()
+	eff, more, err := l.store.JoinNextPart(context.WithoutCancel(ctx), reign) // see advanceCascade
 	l.afterTx(mark, &eff, err)
 	if errors.Is(err, model.ErrDoubt) {
 		l.node.Fenced(reign.Epoch)

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
@@ -120,6 +121,20 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 		return first, l.commandError(reign, err)
 	})
 	return first, n, created, err
+}
+
+// AppendPart implements api.Commander.
+func (c commander) AppendPart(ctx context.Context, part *model.Part, lease *api.LeaseRef) error {
+	l := c.leader
+	if err := l.RequireLevel(ctx, ability.Batches, "additions in several parts"); err != nil {
+		return err
+	}
+	if lease != nil {
+		if _, err := l.Admit(*lease); err != nil {
+			return err
+		}
+	}
+	return l.store.PutPart(ctx, part)
 }
 
 // Cancel implements api.Commander.

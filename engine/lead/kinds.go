@@ -43,7 +43,7 @@ func (s storedKinds) Put(ctx context.Context, defaults *heddlev1.KindDefaults) (
 	if err := s.leader.checkMembersAtLevel(ability.Languages, description); err != nil {
 		return false, err
 	}
-	if err := s.leader.requireLevel(ctx, ability.Languages, description); err != nil {
+	if err := s.leader.RequireLevel(ctx, ability.Languages, description); err != nil {
 		return false, err
 	}
 	return s.change(ctx, func(ctx context.Context, reign model.Reign) (bool, error) {

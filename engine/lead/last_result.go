@@ -14,7 +14,7 @@ func (c commander) LastResult(ctx context.Context, lease api.LeaseRef, kind, nam
 		return nil, err
 	}
 	// The retention of an earlier release would drop the run that has the result.
-	if err := c.leader.requireLevel(ctx, ability.Together, "the last results of schedules"); err != nil {
+	if err := c.leader.RequireLevel(ctx, ability.Together, "the last results of schedules"); err != nil {
 		return nil, err
 	}
 	return c.leader.store.LastResult(ctx, lease.Job, kind, name)

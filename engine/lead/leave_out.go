@@ -11,7 +11,7 @@ import (
 
 // LeaveOut implements api.Commander.
 func (c commander) LeaveOut(ctx context.Context, id uid.Workflow, req model.LeaveOut) (result model.LeftOut, err error) {
-	if err := c.leader.requireLevel(ctx, ability.LeaveOut, "jobs that are left out"); err != nil {
+	if err := c.leader.RequireLevel(ctx, ability.LeaveOut, "jobs that are left out"); err != nil {
 		return result, err
 	}
 	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {

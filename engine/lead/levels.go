@@ -21,9 +21,9 @@ const levelTimeout = 2 * time.Second
 // Level returns the level that every engine which may lead has. It does no I/O.
 func (l *Leader) Level() ability.Level { return l.cfg.Abilities.InUse() }
 
-// requireLevel returns nil once the database refuses leaders below a level, and waits up to levelTimeout for that. It
+// RequireLevel returns nil once the database refuses leaders below a level, and waits up to levelTimeout for that. It
 // fails at once if a member is known to be below the level. what names the work in errors.
-func (l *Leader) requireLevel(ctx context.Context, level ability.Level, what string) error {
+func (l *Leader) RequireLevel(ctx context.Context, level ability.Level, what string) error {
 	for until := time.Now().Add(levelTimeout); l.Level() < level; {
 		if err := l.cfg.Abilities.Refresh(ctx); err != nil {
 			return fmt.Errorf("%w: %w", api.ErrUnavailable, err)
@@ -42,7 +42,7 @@ func (l *Leader) requireLevel(ctx context.Context, level ability.Level, what str
 }
 
 // checkMembersAtLevel returns an error if a member is known to be below a level. Such a member may still join later, so
-// work that depends on the level has to call requireLevel.
+// work that depends on the level has to call RequireLevel.
 func (l *Leader) checkMembersAtLevel(level ability.Level, what string) error {
 	for _, m := range l.node.Status().Members {
 		if m.Below(level) {
@@ -55,7 +55,7 @@ func (l *Leader) checkMembersAtLevel(level ability.Level, what string) error {
 // requireLevelOf returns an error unless every future leader will understand a submission.
 func (l *Leader) requireLevelOf(ctx context.Context, sub *model.Submission) error {
 	if sub.By != nil {
-		if err := l.requireLevel(ctx, ability.Owners, "submitters and tokens with a scope"); err != nil {
+		if err := l.RequireLevel(ctx, ability.Owners, "submitters and tokens with a scope"); err != nil {
 			return err
 		}
 	}
@@ -64,18 +64,33 @@ func (l *Leader) requireLevelOf(ctx context.Context, sub *model.Submission) erro
 
 // requireLevelOfNodes is requireLevelOf for the nodes of a graph.
 func (l *Leader) requireLevelOfNodes(ctx context.Context, nodes []model.NewNode) error {
-	if !slices.ContainsFunc(nodes, isRunWait) {
-		return nil
+	switch {
+	case slices.ContainsFunc(nodes, hasBatchOptions):
+		return l.RequireLevel(ctx, ability.Batches, ability.BatchOptions)
+	case slices.ContainsFunc(nodes, isRunWait):
+		return l.RequireLevel(ctx, ability.Together, ability.RunWaits)
 	}
-	return l.RequireRunWaits(ctx)
+	return nil
+}
+
+// hasBatchOptions is ability.NeedsBatches for a node that has been converted.
+func hasBatchOptions(n model.NewNode) bool {
+	return n.Producer || n.Batch != nil && (n.Batch.FailFast || n.Batch.Concurrency != 0)
 }
 
 // requireLevelOfSchedules is requireLevelOf for the work of schedules.
 func (l *Leader) requireLevelOfSchedules(ctx context.Context, all ...*heddlev1.Schedule) error {
 	waitsForRun := func(n *heddlev1.NodeSpec) bool { return n.GetWait().GetEnded() != nil }
 	for _, s := range all {
-		if slices.ContainsFunc(s.GetWork().GetGraph().GetNodes(), waitsForRun) {
-			return l.RequireRunWaits(ctx)
+		var err error
+		switch nodes := s.GetWork().GetGraph().GetNodes(); {
+		case slices.ContainsFunc(nodes, ability.NeedsBatches):
+			err = l.RequireLevel(ctx, ability.Batches, ability.BatchOptions)
+		case slices.ContainsFunc(nodes, waitsForRun):
+			err = l.RequireLevel(ctx, ability.Together, ability.RunWaits)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -86,7 +101,7 @@ func (l *Leader) requireLevelOfSchedules(ctx context.Context, all ...*heddlev1.S
 func (l *Leader) publishLevel(ctx context.Context) {
 	loop := l.newLoop("announcement of features") // operators know this name from the logs and the status of earlier releases
 	for _, level := range ability.CommentLevels {
-		for l.requireLevel(ctx, level, "submissions in transactions") != nil {
+		for l.RequireLevel(ctx, level, "submissions in transactions") != nil {
 			if !pace.Wait(ctx, nil, levelTimeout) {
 				return
 			}

@@ -14,7 +14,7 @@ import (
 // flows due.
 func (c commander) MoveUnread(ctx context.Context, move model.UnreadMove) (moved int, err error) {
 	// An older leader would let a round receive a message that is gone.
-	if err := c.leader.requireLevel(ctx, ability.WholeFlows, "changes of mailboxes"); err != nil {
+	if err := c.leader.RequireLevel(ctx, ability.WholeFlows, "changes of mailboxes"); err != nil {
 		return 0, err
 	}
 	for range maxPostTries {

@@ -45,9 +45,9 @@ func (l *Leader) runRetention(ctx context.Context) {
 	})
 }
 
-// removeOldRecords removes old statistics, unique keys, saved starts, times of schedules and entries of the audit.
+// removeOldRecords removes old statistics, unique keys, saved starts, abandoned uploads, times of schedules and entries of the audit.
 func (l *Leader) removeOldRecords(ctx context.Context) error {
-	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.DeleteOldStarts(ctx))
+	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.DeleteOldStarts(ctx), l.store.RemoveAbandonedUploads(ctx))
 	if keep := l.cfg.Retention.Default; keep != retention.Forever {
 		err = errors.Join(err, l.schedules.Retain(ctx, l.now().Add(-keep)))
 	}

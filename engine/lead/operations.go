@@ -54,29 +54,29 @@ func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow b
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
 	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
-		if err := o.leader.requireLevel(ctx, ability.FlowNotes, "the marks of flows"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.FlowNotes, "the marks of flows"); err != nil {
 			return nil, err
 		}
 	}
 	// An earlier release would take these for retries too.
 	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
-		if err := o.leader.requireLevel(ctx, ability.WholeFlows, "posts to many flows, and their retries from a call"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.WholeFlows, "posts to many flows, and their retries from a call"); err != nil {
 			return nil, err
 		}
 	}
 	if req.GetSelection().GetWholeFlows() { // an earlier release would not delete the earlier runs of a chain
-		if err := o.leader.requireLevel(ctx, ability.WholeFlows, "deletes of whole flows"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.WholeFlows, "deletes of whole flows"); err != nil {
 			return nil, err
 		}
 	}
 	// An earlier release would end these without having done them.
 	if access.From(ctx).Scope.String() != "" || req.GetSelection().GetTaggedWorkflows() {
-		if err := o.leader.requireLevel(ctx, ability.Operations, "operations under a scope, or on workflows by their tag"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.Operations, "operations under a scope, or on workflows by their tag"); err != nil {
 			return nil, err
 		}
 	}
 	if flow.FilterNeedsWholeFlows(req.GetSelection().GetFilter()) { // an older leader would stop, or change too many jobs
-		if err := o.leader.requireLevel(ctx, ability.WholeFlows, "operations with this filter"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.WholeFlows, "operations with this filter"); err != nil {
 			return nil, err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/group"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -36,11 +35,6 @@ func (l *Leader) ExamineRunWaits(ctx context.Context, waits []uid.Job) error {
 }
 
 func isRunWait(n model.NewNode) bool { return n.Job != nil && n.Job.Target != nil }
-
-// RequireRunWaits returns an error unless every future leader will end the waits for other runs.
-func (l *Leader) RequireRunWaits(ctx context.Context) error {
-	return l.requireLevel(ctx, ability.Together, "waits for other runs")
-}
 
 // runWaitWriter implements targets.Writer.
 type runWaitWriter struct{ leader *Leader }

@@ -108,6 +108,8 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 			sum.Succeeded++
 			ofRoute.Succeeded++
 			t.succeeded++
+		case f.Ending == model.EndSkipped:
+			continue // the statistics do not count skipped jobs
 		case f.Ending == model.EndCancelled:
 			rate.cancelled++
 			sum.Cancelled++

@@ -22,11 +22,14 @@ const (
 	EndThrottled // the job was put off, because a resource has turned it away
 	EndParked    // the round of a flow is over, and the flow waits
 	EndStored    // the attempt has not ended: the round of a flow stores its calls, and continues
+	EndSkipped   // the handler has skipped its job
 )
 
 // Uncounted reports whether an attempt with this ending does not count towards the job's limit, provided that the job
 // runs again.
-func (e Ending) Uncounted() bool { return e == EndSnoozed || e == EndReleased || e >= EndThrottled }
+func (e Ending) Uncounted() bool {
+	return e == EndSnoozed || e == EndReleased || e >= EndThrottled && e != EndSkipped
+}
 
 // Report is a worker's account of how an attempt has ended. The job's retry policy decides what follows from it.
 type Report struct {

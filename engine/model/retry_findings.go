@@ -9,6 +9,8 @@ import (
 type RetryFindings struct {
 	// CancelsTakenBack counts the cancelled jobs and flows that go on after all.
 	CancelsTakenBack int64
+	// ResumedMembers counts the members that continue, because their batches no longer fail fast. A dismissal can do that too.
+	ResumedMembers int64
 	// FlowsWithoutRepeats counts the failed flows of which no call is made again.
 	FlowsWithoutRepeats int64
 	// HandledCall names the last failed call that one of those flows has gone on after. It may be empty.
@@ -35,6 +37,9 @@ func (f *RetryFindings) Notes() []string {
 	var notes []string
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry takes back the cancel of %s, so that work is done after all.", countOf(f.CancelsTakenBack, "job")))
+	}
+	if f.ResumedMembers > 0 {
+		notes = append(notes, fmt.Sprintf("The batch is back within its tolerance, so it also continues with %s that it had stopped.", countOf(f.ResumedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
 		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded since. The success that ends last becomes the last result, "+

@@ -38,6 +38,7 @@ type NewNode struct {
 	Children  int32  // the number of edges out of the node
 	Hold      bool   // the option HoldOnFailure is set
 	Cleanup   bool   // the node follows its edges even after a batch around it is cancelled
+	Producer  bool   // the job fills its batch; see dag.Node
 	Job       *Job
 	Batch     *NewBatch
 }
@@ -47,6 +48,28 @@ type NewBatch struct {
 	Tolerance dag.Tolerance
 	Open      bool  // members can be added until the batch is sealed
 	Priority  int16 // the priority that its members inherit
+	// These are as in dag.Node.
+	FailFast    bool
+	Concurrency int32
+}
+
+// Def returns the node in the form that the rules check.
+func (n *NewNode) Def() dag.Def {
+	def := dag.Def{
+		Name: n.Name, Batch: n.Container, IsBatch: n.Batch != nil, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup,
+		Producer: n.Producer, Parents: n.Parents, Children: n.Children,
+	}
+	if n.Batch != nil {
+		def.Open = n.Batch.Open
+		def.Tolerance = n.Batch.Tolerance
+		def.FailFast = n.Batch.FailFast
+		def.Concurrency = n.Batch.Concurrency
+	} else {
+		def.Kind = n.Job.Kind
+		def.Wait = n.Job.Queue == WaitQueue
+		def.Flow = n.Job.Flow
+	}
+	return def
 }
 
 // Submission describes a workflow, or a lone job, that is to be created.
@@ -85,6 +108,22 @@ type Origin struct {
 type Chunk struct {
 	Nodes []NewNode
 	Edges []dag.Edge
+	// Parts names further jobs of a large addition, or is nil.
+	Parts *Parts
+}
+
+// Parts names the stored parts of a large addition. They are numbered from 0.
+type Parts struct {
+	Upload [16]byte
+	Count  int32
+}
+
+// Part is some jobs of a large addition. They have no edges, and their containers are numbered as in its Chunk.
+type Part struct {
+	Workflow uid.Workflow
+	Upload   [16]byte
+	Number   int32
+	Jobs     []NewNode
 }
 
 // Submitted is the result of writing one Submission.

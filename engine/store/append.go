@@ -37,7 +37,7 @@ type AppendRequest struct {
 	Lease *fsm.Lease
 }
 
-// Append adds nodes to a batch of a workflow. It returns the number of the first new node, how many there are, and
+// Append adds nodes to a batch of a workflow. It returns the number of the first new node, how many the chunk has, and
 // whether this call has added them. It locks the workflow or lone job before it reads anything, so a parent of a new
 // node ends either before the append or after it (C8).
 func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n int32, created bool, effects model.Effects, err error) {
@@ -55,6 +55,10 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	batch := max(req.Batch, dag.Root)
+	upload, err := s.checkUpload(ctx, req.ID, batch, &req.Chunk)
+	if err != nil {
+		return fail(err)
+	}
 	tx, graphs, lone, err := s.beginWithLock(ctx, req.Reign, req.ID)
 	if err != nil {
 		return fail(err)
@@ -70,6 +74,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	case req.Lease != nil && !g.leaseAllowsAppend(req.Lease):
 		return fail(fmt.Errorf("%w: %s", model.ErrStale, req.Lease.Job))
 	case reads.earlierCount > 0:
+		if err := upload.discard(ctx, tx); err != nil {
+			return fail(err)
+		}
 		return reads.earlierFirst, reads.earlierCount, false, model.Effects{}, nil
 	case g.isTopLevelFlow(1) && batch == dag.Root:
 		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
@@ -77,6 +84,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
 	}
 
+	if err := upload.refusal(s, g); err != nil {
+		return fail(err)
+	}
 	if lone != nil {
 		reads.takenNames = append(reads.takenNames, lone.name)
 	}
@@ -84,7 +94,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	if err != nil {
 		return fail(err)
 	}
-	g.stampKeys(&event, g.appendScope(&req).Nodes(keyNodes(&req.Chunk)))
+	upload.announceIn(&event)
+	scope := g.appendScope(&req)
+	g.stampKeys(&event, scope.Nodes(keyNodes(&req.Chunk)))
 	if lease := req.Lease; lease != nil && g.rows[dag.ID(lease.Job.Node)].before.Batch == batch {
 		const returned = false // the job is still running
 		event = g.asAddedByJob(dag.ID(lease.Job.Node), lone != nil, returned, event)
@@ -106,7 +118,15 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	writer.queue(tx)
-	queueAppendRecord(ctx, tx, &req, first, n)
+	queueAppendRecord(ctx, tx, &req, first, n, upload.jobCount())
+	if upload != nil {
+		var adder dag.ID
+		if req.Lease != nil {
+			adder = dag.ID(req.Lease.Job.Node)
+		}
+		acceptance := upload.acceptance(g, &event, scope, adder)
+		queueAcceptance(tx, &acceptance, &writer.effects)
+	}
 	if err := tx.commit(ctx); err != nil {
 		return fail(err)
 	}
@@ -192,7 +212,7 @@ func (graphs *graphSet) decideAppend(ctx context.Context, tx *pipelinedTx, g *gr
 
 // queueAppendRecord stores the key of an append, by which a repeat is recognized, and the entry of the audit.
 // What a running job adds is part of its work, and is not audited.
-func queueAppendRecord(ctx context.Context, tx *pipelinedTx, req *AppendRequest, first dag.ID, count int32) {
+func queueAppendRecord(ctx context.Context, tx *pipelinedTx, req *AppendRequest, first dag.ID, count, jobsInParts int32) {
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
@@ -201,6 +221,6 @@ func queueAppendRecord(ctx context.Context, tx *pipelinedTx, req *AppendRequest,
 		tx.queue(db.PutAppendKeySQL, req.ID, req.Key, int32(first), count)
 	}
 	if req.Lease == nil {
-		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNoteFormat, count), access.From(ctx).Name)
+		tx.queue(db.AddAuditSQL, req.ID, int32(first), "append", fmt.Sprintf(tables.AppendNoteFormat, count+jobsInParts), access.From(ctx).Name)
 	}
 }

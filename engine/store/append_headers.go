@@ -27,6 +27,8 @@ type inheritance struct {
 	packedKey string // the flow's column key, which packs its key and tenant
 	priority  int16  // the flow's priority
 	maxNodes  int    // how many nodes the workflow may have afterwards
+	// isAccepted is true for the jobs of a part, which no limit may refuse any more.
+	isAccepted bool
 
 	// These cache the options of the previous job, without and with the inherited headers.
 	// Consecutive jobs mostly have the same options.

@@ -97,7 +97,7 @@ func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chun
 		g.addition.firstNode = g.nextNode
 	}
 	if int(g.nextNode)-1+len(chunk.Nodes) > inherited.maxNodes {
-		return dag.Event{}, tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", inherited.maxNodes)
+		return dag.Event{}, tooManyNodesError(inherited.maxNodes)
 	}
 	limits := s.graphLimits()
 	limits.Nodes = inherited.maxNodes
@@ -109,7 +109,7 @@ func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chun
 	if err != nil {
 		return dag.Event{}, create.AsInvalid(err)
 	}
-	planner := &create.Planner{Config: s.plannerConfig(), ID: g.id, Now: now}
+	planner := &create.Planner{Config: s.plannerConfig(), ID: g.id, Now: now, IsAccepted: inherited.isAccepted}
 	planned := newAddition(now)
 	planned.edges = edges
 	batchPriority := g.priorityOfBatch(batch, inherited.priority)
@@ -144,6 +144,10 @@ func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chun
 	g.addition.merge(planned)
 	g.nextNode += int32(len(nodes))
 	return dag.Event{Kind: dag.Append, Node: batch, New: nodes, Edges: edges}, nil
+}
+
+func tooManyNodesError(maxNodes int) error {
+	return tables.Invalid("the workflow would have more than %d nodes; submit another one, or start the engine with a larger --max-nodes", maxNodes)
 }
 
 // priorityOfBatch returns the priority of a batch that is loaded or is being added, and otherwise the fallback.
@@ -183,27 +187,19 @@ func (g *graph) asAddedByJob(job dag.ID, lone, returned bool, event dag.Event) d
 		root.Cancelled = true
 		g.region.Put(root)
 	}
-	return dag.AddedBy(adder, returned, event.New, event.Edges)
+	added := dag.AddedBy(adder, returned, event.New, event.Edges)
+	added.Incoming = event.Incoming
+	return added
 }
 
 // chunkGraph returns the structure of a chunk that is added to a batch, in the form that the rules need.
 func chunkGraph(chunk *model.Chunk, batch dag.ID) dag.Graph {
 	g := dag.Graph{Nodes: make([]dag.Def, len(chunk.Nodes)), Edges: make([]dag.Edge, len(chunk.Edges))}
 	for i := range chunk.Nodes {
-		n := &chunk.Nodes[i]
-		def := dag.Def{Name: n.Name, Batch: n.Container, IsBatch: n.Batch != nil, Join: n.Join, Hold: n.Hold, Cleanup: n.Cleanup}
-		if n.Container >= 0 {
-			def.Batch = batch
+		g.Nodes[i] = chunk.Nodes[i].Def()
+		if g.Nodes[i].Batch >= 0 {
+			g.Nodes[i].Batch = batch
 		}
-		if n.Batch != nil {
-			def.Open = n.Batch.Open
-			def.Tolerance = n.Batch.Tolerance
-		} else {
-			def.Kind = n.Job.Kind
-			def.Wait = n.Job.Queue == model.WaitQueue
-			def.Flow = n.Job.Flow
-		}
-		g.Nodes[i] = def
 	}
 	for i, e := range chunk.Edges {
 		g.Edges[i] = dag.Edge{Parent: e.Parent, Child: e.Child, On: outcomesOrDefault(e.On)}

@@ -109,7 +109,7 @@ func removeStructure(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) error {
 	var err error
 	for _, remove := range []func(context.Context, []uid.Workflow) error{
 		q.RemoveWorkflows, q.RemoveBatches, q.RemoveGroups, q.RemoveGroupEdges, q.RemoveGroupRanges,
-		q.RemoveAppendKeys, q.RemoveCascades, q.RemoveSignals, q.RemoveLinks, q.RemoveLeftOut, q.RemoveRunWaits,
+		q.RemoveAppendKeys, q.RemoveAdditionParts, q.RemoveCascades, q.RemoveSignals, q.RemoveLinks, q.RemoveLeftOut, q.RemoveRunWaits,
 	} {
 		err = errors.Join(err, remove(ctx, ids))
 	}

@@ -63,6 +63,8 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 		return effects, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
 	case row.rowKind == kindFinishedJob:
 		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
+	case row.before.Queued:
+		return effects, fmt.Errorf("%w: the job is waiting for a place under the concurrency of its batch, not for a time", model.ErrRefused)
 	case row.before.State == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
 	case row.before.Parked && row.before.Cancelled:
@@ -247,7 +249,7 @@ func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step
 			continue
 		}
 		switch row, known := g.rows[dag.ID(j.Node)]; {
-		case !known || row.rowKind != kindOpenJob || row.before.State != dag.Released:
+		case !known || row.rowKind != kindOpenJob || stateOfRow(&row.before) != dag.Released:
 		case row.before.Parked:
 			parked.add(j.Workflow, dag.ID(j.Node))
 		case !g.isRunning(step.Leased[j.Workflow], j.Node):

@@ -47,6 +47,9 @@ func (p *finishParams) add(item *model.Finish, large *largeResults) {
 	if item.CutOff && item.Ending != model.EndSucceeded {
 		flags |= tables.FlagCutOff
 	}
+	if item.Ending == model.EndSkipped {
+		flags |= tables.FlagSelfSkipped
+	}
 	runTime := runTimeMicros(item)
 	if item.Worker == "" { // it has never started
 		runTime = unknownRunTime
@@ -120,13 +123,15 @@ func (p *requeueParams) args() []any {
 }
 
 // outcomeOf returns the outcome of a job whose last attempt has this ending. If the job was asked to cancel, the
-// statements store "cancelled" in place of "failed".
+// statements store "cancelled" in place of "failed" or "skipped".
 func outcomeOf(ending model.Ending) dag.Outcome {
 	switch ending {
 	case model.EndSucceeded:
 		return dag.Succeeded
 	case model.EndCancelled:
 		return dag.Cancelled
+	case model.EndSkipped:
+		return dag.Skipped
 	}
 	return dag.Failed
 }

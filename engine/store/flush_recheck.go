@@ -126,12 +126,12 @@ func (j *storedJob) awaitsEndOf(item *model.Finish) bool {
 	return j.open.exists && j.open.turn == item.Turn && j.open.state == tables.StateReleased
 }
 
-// correct brings an item up to date with the row of its open job. A job that was asked to cancel gets no further
-// attempt (T5). For a flow, flow.RoundEnd decides that.
+// correct brings an item up to date with the row of its open job. A job that was asked to cancel, or that its batch
+// has stopped, gets no further attempt (T5). For a flow, flow.RoundEnd decides that.
 func (j *storedJob) correct(item *model.Finish) {
 	item.Batch = j.open.batch
 	item.Flags = j.open.flags
-	if item.WillRetry && j.open.flags&tables.FlagCancelled != 0 && !isFlowItem(item) {
+	if item.WillRetry && j.open.flags&(tables.FlagCancelled|tables.FlagStopped) != 0 && !isFlowItem(item) {
 		item.Ending = model.EndCancelled
 		item.WillRetry = false
 	}

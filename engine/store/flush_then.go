@@ -25,6 +25,7 @@ type thensPlan struct {
 	ends           finishParams
 	largeResults   largeResults
 	returnedGraphs db.PutReturnedGraphsParams
+	parts          []db.AcceptPartsParams
 }
 
 // thenItem is a success that returns a graph, with what the transaction has found out about it.
@@ -34,6 +35,19 @@ type thenItem struct {
 	promoted   *promotedJob // set if the job is lone, and so becomes node 1 of a new workflow
 	// appendEvent is the index, in graph.events, of the event that adds its graph. The job's end is the next event.
 	appendEvent int
+}
+
+// checkReturnedParts checks the parts of the graph that an item returns, if it has any.
+func (f *flush) checkReturnedParts(ctx context.Context, index int) (err error) {
+	item := &f.items[index]
+	if !returnsGraph(item) || item.Then.Parts == nil {
+		return nil
+	}
+	if f.uploads == nil {
+		f.uploads = map[int]*checkedUpload{}
+	}
+	f.uploads[index], err = f.store.checkUpload(ctx, item.Job.Workflow, dag.ID(max(item.Batch, 0)), item.Then)
+	return err
 }
 
 // queueThenReads queues the reads of the jobs that return graphs, and of the batches that those go into. It also locks
@@ -118,8 +132,13 @@ func (f *flush) decideWithThens(ctx context.Context, tx *pipelinedTx, graphs *gr
 
 	for id, thens := range planned {
 		for _, then := range thens {
-			newNodes := graphs.byID[id].events[then.appendEvent].New
-			plan.thens.addAccepted(&f.items[then.index], newNodes)
+			g, item := graphs.byID[id], &f.items[then.index]
+			event := &g.events[then.appendEvent]
+			plan.thens.addAccepted(item, event.New)
+			if upload := f.uploads[then.index]; upload != nil {
+				job := dag.ID(item.Job.Node)
+				plan.thens.parts = append(plan.thens.parts, upload.acceptance(g, event, g.thenScope(job), job))
+			}
 		}
 	}
 	return unsettled, nil
@@ -147,10 +166,15 @@ func (f *flush) planThen(g *graph, then *thenItem) error {
 	if isLone {
 		then.takenNames = append(then.takenNames, then.promoted.name)
 	}
+	upload := f.uploads[then.index]
+	if err := upload.refusal(f.store, g); err != nil {
+		return err
+	}
 	event, err := g.planAppend(f.store, f.now, row.before.Batch, item.Then, then.takenNames)
 	if err != nil {
 		return err
 	}
+	upload.announceIn(&event)
 	g.stampKeys(&event, g.thenScope(id).Nodes(keyNodes(item.Then)))
 	if isLone {
 		g.addition.promoted = then.promoted
@@ -197,7 +221,7 @@ func (plan *thensPlan) addAccepted(item *model.Finish, newNodes []dag.Node) {
 }
 
 // queueEnds queues the statements for the accepted items.
-func (plan *thensPlan) queueEnds(tx *pipelinedTx) {
+func (plan *thensPlan) queueEnds(tx *pipelinedTx, effects *effectsBuilder) {
 	if len(plan.ends.Ids) == 0 {
 		return
 	}
@@ -205,4 +229,7 @@ func (plan *thensPlan) queueEnds(tx *pipelinedTx) {
 	p := &plan.returnedGraphs
 	tx.queue(db.PutReturnedGraphsSQL, p.Ids, p.FirstNodes, p.Nodes, p.ByNodes)
 	plan.largeResults.queue(tx)
+	for i := range plan.parts {
+		queueAcceptance(tx, &plan.parts[i], effects)
+	}
 }

@@ -390,7 +390,7 @@ func (f *flush) decideAndQueue(ctx context.Context, tx *pipelinedTx, graphs *gra
 			return nil, err
 		}
 	}
-	plan.thens.queueEnds(tx)
+	plan.thens.queueEnds(tx, &writer.effects)
 	plan.rounds.queueWritesAndEnds(tx, &writer.effects)
 	writer.queue(tx)
 	plan.rounds.queueRequeues(tx, &writer.effects)

@@ -99,6 +99,7 @@ func (g *graph) putRoot(row db.LockWorkflowsView) {
 		Tolerance:    dag.Tolerance{Count: row.ToleranceCount(), Percent: row.TolerancePercent()},
 	}
 	applyRuleFlags(&root, row.Flags())
+	tables.DecodeDetails(&root, row.Details())
 	root.Released = true
 	g.region.Put(root)
 	g.rows[dag.Root] = nodeRow{rowKind: kindBatch, flags: row.Flags(), priority: g.rootPriority, before: root}
@@ -128,6 +129,7 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 		Wait:       row.Flags()&flagWait != 0,
 	}
 	applyRuleFlags(&node, flags)
+	opts := row.Opts()
 	switch kind {
 	case kindOpenJob:
 		node.Total = row.Total() // the open calls of a flow
@@ -137,6 +139,9 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 			node.State = dag.Released
 			node.Awaits = dag.ID(node.Need)
 			node.Need = 0
+		}
+		if node.Queued && node.Released { // its row is blocked only until it has a place
+			node.State = dag.Released
 		}
 		node.Released = node.State == dag.Released
 	case kindBatch:
@@ -148,10 +153,12 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 		node.NumCancelled = row.Cancelled()
 		node.NumSkipped = row.Skipped()
 		node.Tolerance = dag.Tolerance{Count: row.ToleranceCount(), Percent: row.TolerancePercent()}
+		tables.DecodeDetails(&node, opts)
+		opts = nil
 	}
 	g.region.Put(node)
 	g.rows[id] = nodeRow{
-		rowKind: kind, flags: flags, turn: row.Turn(), priority: row.Priority(), opts: row.Opts(), attempt: row.Attempt(), before: node,
+		rowKind: kind, flags: flags, turn: row.Turn(), priority: row.Priority(), opts: opts, attempt: row.Attempt(), before: node,
 	}
 	return id
 }
@@ -177,7 +184,7 @@ func (g *graph) leaseIsCurrent(lease fsm.Lease) bool {
 func (g *graph) markRunning(leases Leases) {
 	for _, lease := range leases {
 		node, loaded := g.region.Node(dag.ID(lease.Job.Node))
-		couldRun := loaded && node.State == dag.Released && !node.Parked
+		couldRun := loaded && node.State == dag.Released && !node.Parked && !node.Queued
 		if couldRun && !node.Running && g.leaseIsCurrent(lease) {
 			node.Running = true
 			g.region.Put(node)

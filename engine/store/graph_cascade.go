@@ -21,7 +21,7 @@ const (
 	maxCascadesPerTx = 1_000
 )
 
-// AdvanceCascades advances the oldest cascade by one chunk. If there is room in the chunk, it also advances the
+// AdvanceCascades advances the cascade that has waited longest by one chunk. If there is room in the chunk, it also advances the
 // cascades of the same workflow that come next. more is true if there was a cascade, so the caller should call again.
 //
 // leasesOf returns the leases of a workflow: a job that has one is asked to cancel, and not ended at once. If leasesOf
@@ -137,6 +137,9 @@ func (g *graph) chooseCascades(batches []int32, cursors map[dag.ID]int32, maxMem
 			}
 		}
 		openMembers := batch.Total - batch.NumSucceeded - batch.NumFailed - batch.NumCancelled - batch.NumSkipped
+		if batch.Cascade == dag.CascadeResume {
+			openMembers += batch.NumStopped
+		}
 		if !isFirst && (openMembers > membersLeft || insideOther || containsFirst[id]) {
 			continue
 		}
@@ -152,7 +155,11 @@ func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *grap
 	for _, chunk := range chunks {
 		batch, _ := g.region.Node(chunk.batch)
 		limit := size + 1 // one more shows whether this is the last chunk
-		queueQuery(tx, db.OpenMembersQuery, g.id, chunk.cursor, int32(batch.Hi), int32(chunk.batch), limit).forEach(func(row db.OpenMembersView) {
+		query := db.OpenMembersQuery
+		if batch.Cascade == dag.CascadeResume {
+			query = db.OpenOrStoppedMembersQuery
+		}
+		queueQuery(tx, query, g.id, chunk.cursor, int32(batch.Hi), int32(chunk.batch), limit).forEach(func(row db.OpenMembersView) {
 			chunk.members = append(chunk.members, dag.ID(row.Node()))
 		})
 	}

@@ -12,9 +12,13 @@ const (
 	cascadeMask  int32 = 7 << cascadeShift
 )
 
-// ruleFlags are the bits of a row's flags that withRuleFlags clears, before it sets them from a dag.Node.
-const ruleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
-	tables.FlagWithdrawn | cascadeMask | tables.FlagParked | tables.FlagStopping | tables.FlagFilling
+// These are the bits of a row's flags that withRuleFlags clears, before it sets them from a dag.Node.
+const (
+	commonRuleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
+		tables.FlagWithdrawn | tables.FlagParked | tables.FlagStopping
+	jobRuleFlags   = commonRuleFlags | tables.FlagProducer | tables.FlagStopped | tables.FlagQueued | tables.FlagSelfSkipped
+	batchRuleFlags = commonRuleFlags | cascadeMask | tables.FlagFilling | tables.FlagBatchStopped | tables.FlagBatchQueued
+)
 
 // flagWait is never stored. The queries of nodes add it to the flags of a node that is a wait.
 const flagWait int32 = 1 << 30
@@ -30,19 +34,32 @@ func applyRuleFlags(node *dag.Node, flags int32) {
 	node.Released = has(tables.FlagReleased)
 	node.Withdrawn = has(tables.FlagWithdrawn) && node.Outcome == dag.Skipped // a retry by an earlier release leaves the bit set
 	node.LeftOut = has(tables.FlagLeftOut) && node.ID != dag.Root             // on the root, this bit is FlagPaused
-	node.Cascade = dag.Cascade((flags & cascadeMask) >> cascadeShift)
-	node.Flow = has(tables.FlagFlow) && !node.IsBatch // on the root, the bit says that node 1 is a flow
+	node.Flow = has(tables.FlagFlow) && !node.IsBatch                         // on the root, the bit says that node 1 is a flow
 	node.Parked = has(tables.FlagParked)
 	node.Stopping = has(tables.FlagStopping)
 	node.Begun = has(tables.FlagBegun)
 	node.Call = has(tables.FlagCall)
 	node.Used = has(tables.FlagUsed)
-	node.Filling = has(tables.FlagFilling)
+	if node.IsBatch {
+		node.Cascade = dag.Cascade((flags & cascadeMask) >> cascadeShift)
+		node.Filling = has(tables.FlagFilling)
+		node.Stopped = has(tables.FlagBatchStopped)
+		node.Queued = has(tables.FlagBatchQueued)
+		return
+	}
+	node.Producer = has(tables.FlagProducer)
+	node.Stopped = has(tables.FlagStopped)
+	node.Queued = has(tables.FlagQueued)
+	node.SelfSkipped = has(tables.FlagSelfSkipped) && node.Outcome == dag.Skipped // a cancel may have come first
 }
 
 // withRuleFlags returns the flags to store for a node whose row has storedFlags. It is the reverse of applyRuleFlags,
 // and keeps the bits that the rules know nothing about.
 func withRuleFlags(node *dag.Node, storedFlags int32) int32 {
+	ruleFlags, stoppedFlag := jobRuleFlags, tables.FlagStopped
+	if node.IsBatch {
+		ruleFlags, stoppedFlag = batchRuleFlags, tables.FlagBatchStopped
+	}
 	flags := storedFlags &^ ruleFlags
 	flags |= create.NodeFlags(node)
 	flags |= int32(node.Cascade) << cascadeShift
@@ -57,7 +74,13 @@ func withRuleFlags(node *dag.Node, storedFlags int32) int32 {
 	if node.Withdrawn {
 		flags |= tables.FlagWithdrawn
 	}
-	if node.Released && (node.IsBatch || node.State == dag.Ended) { // an open job has its column state for this
+	if node.Stopped {
+		flags |= stoppedFlag
+	}
+	if node.SelfSkipped {
+		flags |= tables.FlagSelfSkipped
+	}
+	if node.Released && (node.IsBatch || node.State == dag.Ended || node.Queued) { // any other job has its column state for this
 		flags |= tables.FlagReleased
 	}
 	if node.Flow || node.Call {

@@ -93,6 +93,7 @@ type loadRequest struct {
 	edgesInto nodeList
 	members   db.MembersOfParams // of batches
 	calls     db.CallNodesParams // of flows, which to the rules are their members
+	queued    db.QueuedMembersParams
 }
 
 // asker is a graph in which the rules have asked for more.
@@ -117,6 +118,14 @@ func (r *loadRequest) add(g *graph, missing dag.Missing) {
 	}
 	for _, id := range missing.Troubled {
 		r.addMembersOf(g, id, troubledMembers)
+	}
+	for _, request := range missing.Queued {
+		batch, _ := g.region.Node(request.Batch)
+		p := &r.queued
+		p.Ids = append(p.Ids, g.id)
+		p.Batches = append(p.Batches, int32(batch.ID))
+		p.Los = append(p.Los, int32(batch.QueuedFrom))
+		p.Lims = append(p.Lims, min(request.Count, batch.NumQueued))
 	}
 }
 
@@ -156,6 +165,7 @@ type loadResult struct {
 	edgesFrom map[nodeKey][]dag.Edge
 	edgesInto map[nodeKey][]dag.Edge
 	members   map[nodeKey][]dag.ID
+	queued    map[nodeKey][]dag.ID
 	// neighbours are the nodes at the other ends of the edges. A node may be listed more than once.
 	neighbours []nodeKey
 }
@@ -166,6 +176,7 @@ func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, reques
 	result := &loadResult{edgesFrom: map[nodeKey][]dag.Edge{}, edgesInto: map[nodeKey][]dag.Edge{}, members: map[nodeKey][]dag.ID{}}
 	queueEdgeReads(tx, request, result)
 	graphs.queueMemberReads(tx, request, result)
+	graphs.queueReadOfQueuedMembers(tx, &request.queued, result)
 	graphs.queueNodeReads(tx, request.nodes)
 	if err := tx.send(ctx); err != nil {
 		return nil, err
@@ -179,6 +190,9 @@ func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, reques
 			}
 		}
 		a.graph.putEdgesAndMembers(a.missing, result)
+		if err := a.graph.putQueuedMembers(a.missing.Queued, result); err != nil {
+			return nil, err
+		}
 	}
 	graphs.queueNodeReads(tx, graphs.notLoadedAmong(result.neighbours))
 	return notFound, tx.send(ctx)
@@ -222,6 +236,33 @@ func (graphs *graphSet) queueMemberReads(tx *pipelinedTx, request *loadRequest, 
 		}
 		queueQuery(tx, tables.WithDayPartitions(db.MembersOfQuery, p.Ids), p.Ids, p.Batches, p.Los, p.His, p.Troubled).forEach(putMember)
 	}
+}
+
+func (graphs *graphSet) queueReadOfQueuedMembers(tx *pipelinedTx, p *db.QueuedMembersParams, result *loadResult) {
+	if len(p.Ids) == 0 {
+		return
+	}
+	result.queued = map[nodeKey][]dag.ID{}
+	queueQuery(tx, db.QueuedMembersQuery, p.Ids, p.Batches, p.Los, p.Lims).forEach(func(row db.NodeView) {
+		id := graphs.get(row.WorkflowID()).putNode(row)
+		batch := nodeKey{row.WorkflowID(), dag.ID(row.Batch())}
+		result.queued[batch] = append(result.queued[batch], id)
+	})
+}
+
+// putQueuedMembers gives the rules the first members that wait for a place. The query limits jobs and batches separately.
+func (g *graph) putQueuedMembers(requests []dag.QueueRequest, result *loadResult) error {
+	for _, request := range requests {
+		batch, _ := g.region.Node(request.Batch)
+		members := result.queued[nodeKey{g.id, batch.ID}]
+		count := int(min(request.Count, batch.NumQueued))
+		if len(members) < count {
+			return fmt.Errorf("batch %d of workflow %s counts %d members that wait for a place, but has %d", batch.ID, g.id, batch.NumQueued, len(members))
+		}
+		slices.Sort(members)
+		g.region.PutQueued(batch.ID, members[:count])
+	}
+	return nil
 }
 
 // putEdgesAndMembers gives the rules the edges and members that they have asked for. An empty list is put too, or they

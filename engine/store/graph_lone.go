@@ -46,14 +46,24 @@ func (g *graph) implyRoot(lone *promotedJob, jobFlags int32) {
 	root := dag.Node{ID: dag.Root, Batch: dag.NoBatch, IsBatch: true, State: dag.Released, Released: true, Lo: 1, Hi: 1, Total: 1}
 	if lone.kind == kindFinishedJob {
 		root.State = dag.Ended
-		root.Outcome = lone.outcome
+		root.Outcome = lone.rootOutcome()
 		root.NumSucceeded = lone.count(dag.Succeeded)
 		root.NumFailed = lone.count(dag.Failed)
 		root.NumCancelled = lone.count(dag.Cancelled)
+		root.NumSkipped = lone.count(dag.Skipped)
+		root.NumSelfSkipped = root.NumSkipped // nothing else can skip a lone job
 	}
 	g.nextNode = 2
 	g.region.Put(root)
 	g.rows[dag.Root] = nodeRow{rowKind: kindBatch, flags: lone.rootFlags, before: root}
+}
+
+// rootOutcome returns the outcome of a graph that has only this job. A graph is never skipped.
+func (lone *promotedJob) rootOutcome() dag.Outcome {
+	if lone.outcome == dag.Skipped {
+		return dag.Succeeded
+	}
+	return lone.outcome
 }
 
 // count returns how many members of the root have an outcome. That is 1 or 0, since the job is the only member.
@@ -73,7 +83,8 @@ func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
 		adoptJobSQL = db.AdoptFinishedJobSQL
 	}
 	createdAt := create.TimestampOfMicros(uid.Time(id).UnixMicro())
+	details := tables.EncodeDetails(&dag.Node{NumSelfSkipped: lone.count(dag.Skipped)})
 	tx.queue(db.AdoptWorkflowSQL, id, createdAt, state, lone.rootFlags,
-		lone.count(dag.Succeeded), lone.count(dag.Failed), lone.count(dag.Cancelled), int16(lone.outcome))
+		lone.count(dag.Succeeded), lone.count(dag.Failed), lone.count(dag.Cancelled), lone.count(dag.Skipped), details, int16(lone.rootOutcome()))
 	tx.queue(adoptJobSQL, id)
 }

@@ -137,6 +137,7 @@ func (w *decisionWriter) addWorkflowUpdate(id uid.Workflow, root *dag.Node, row 
 	p.Failed = append(p.Failed, root.NumFailed)
 	p.Cancelled = append(p.Cancelled, root.NumCancelled)
 	p.Skipped = append(p.Skipped, root.NumSkipped)
+	p.Details = append(p.Details, tables.EncodeDetails(root))
 }
 
 func (w *decisionWriter) addBatchUpdate(id uid.Workflow, batch *dag.Node, row *nodeRow) {
@@ -157,6 +158,7 @@ func (w *decisionWriter) addBatchUpdate(id uid.Workflow, batch *dag.Node, row *n
 	p.Failed = append(p.Failed, batch.NumFailed)
 	p.Cancelled = append(p.Cancelled, batch.NumCancelled)
 	p.Skipped = append(p.Skipped, batch.NumSkipped)
+	p.Details = append(p.Details, tables.EncodeDetails(batch))
 }
 
 // addCascade starts the cascade of a large batch at its first member. AdvanceCascades carries it out later, in chunks.
@@ -184,15 +186,22 @@ func (w *decisionWriter) addOpenJobChange(g *graph, change *dag.Change, row *nod
 	if change.Told {
 		w.effects.CancelRequests = append(w.effects.CancelRequests, job)
 	}
-	wasReleased := row.before.State == dag.Released
-	isReleased := node.State == dag.Released
+	wasReleased := stateOfRow(&row.before) == dag.Released
+	isReleased := stateOfRow(node) == dag.Released
 	switch {
 	case node.State == dag.Ended:
 		w.addJobEnd(g.id, node, flags)
-	case node.Flow && isReleased && wasReleased:
+	case isReleased && !wasReleased && !node.Parked:
+		options := decodeJobOptions(row.opts)
+		if !change.Released && !node.Wait { // a retried job has got its place, and has had its delay before
+			options.Delay = nil
+		}
+		w.addJobRelease(g.id, node, flags, options)
+		if node.Total != row.before.Total { // it is a flow, and only SetFlows stores the number of its calls
+			w.flows.addUpdate(g.id, node, flags, roundUpdate{}, flowKeepsItsTime, sameTurn)
+		}
+	case node.Flow && node.State == dag.Released && row.before.State == dag.Released:
 		w.flows.addChange(w, g, change, row)
-	case isReleased && !wasReleased:
-		w.addJobRelease(g.id, node, flags, decodeJobOptions(row.opts))
 	default:
 		w.addOpenJobUpdate(g.id, node, flags)
 	}
@@ -234,7 +243,7 @@ func (w *decisionWriter) addOpenJobUpdate(id uid.Workflow, job *dag.Node, flags 
 	p := &w.setJobs
 	p.Ids = append(p.Ids, id)
 	p.Nodes = append(p.Nodes, int32(job.ID))
-	p.States = append(p.States, int16(job.State))
+	p.States = append(p.States, int16(stateOfRow(job)))
 	p.Needs = append(p.Needs, need)
 	p.Slacks = append(p.Slacks, slack)
 	p.Flags = append(p.Flags, flags)
@@ -246,7 +255,7 @@ func (w *decisionWriter) addOpenJobUpdate(id uid.Workflow, job *dag.Node, flags 
 func (w *decisionWriter) addFinishedJobChange(g *graph, change *dag.Change, row *nodeRow) {
 	job := &change.Node
 	flags := withRuleFlags(job, row.flags)
-	wasSkipped := row.before.Outcome == dag.Skipped // then it has never run, so it leaves nothing behind
+	wasSkipped := row.before.SkippedWithoutRunning() // then it leaves nothing behind
 	if change.Reset && !wasSkipped {
 		w.takeBackEnd(g, change, row)
 	}
@@ -287,7 +296,7 @@ func (w *decisionWriter) addJobRevival(id uid.Workflow, job *dag.Node, flags int
 	p := &w.reviveJobs
 	p.Ids = append(p.Ids, id)
 	p.Nodes = append(p.Nodes, int32(job.ID))
-	p.States = append(p.States, int16(job.State))
+	p.States = append(p.States, int16(stateOfRow(job)))
 	p.Needs = append(p.Needs, need)
 	p.Slacks = append(p.Slacks, slack)
 	p.Flags = append(p.Flags, flags)
@@ -350,10 +359,10 @@ func (w *decisionWriter) queue(tx *pipelinedTx) {
 	}
 	if p := &w.setBatches; len(p.Ids) > 0 {
 		tx.queue(db.SetBatchesSQL, p.Ids, p.Nodes, p.States, p.Outcomes, p.Flags, p.Needs, p.Slacks, p.Lives, p.ReleasedBys, p.Los, p.His,
-			p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
+			p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped, p.Details)
 	}
 	if p := &w.setWorkflows; len(p.Ids) > 0 {
-		tx.queue(db.SetWorkflowsSQL, p.Ids, p.States, p.Outcomes, p.Flags, p.Lives, p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped)
+		tx.queue(db.SetWorkflowsSQL, p.Ids, p.States, p.Outcomes, p.Flags, p.Lives, p.Totals, p.Succeeded, p.Failed, p.Cancelled, p.Skipped, p.Details)
 	}
 	if p := &w.dropCascades; len(p.Ids) > 0 {
 		tx.queue(db.DropCascadesSQL, p.Ids, p.Nodes)
@@ -367,6 +376,14 @@ func (w *decisionWriter) queue(tx *pipelinedTx) {
 	if w.uniqueKeys.HasRevivedRuns() { // a run that goes on after its end may find that another one has taken its key
 		tx.commitChecks = append(tx.commitChecks, w.uniqueKeys.LostKeyError)
 	}
+}
+
+// stateOfRow returns the column state of an open job. One that waits for a place is blocked, even if it is released.
+func stateOfRow(job *dag.Node) dag.State {
+	if job.Queued {
+		return dag.Blocked
+	}
+	return job.State
 }
 
 // blockedCounters returns the counters to store for a node. They mean something only while it is blocked, and are 0 otherwise.

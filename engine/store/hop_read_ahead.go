@@ -68,7 +68,7 @@ func (r *readAhead) foreseeEndIn(g *graph) {
 	var released *dag.Node
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
-		if node := &change.Node; change.Released && node.State == dag.Released && !node.IsBatch {
+		if node := &change.Node; change.Released && stateOfRow(node) == dag.Released && !node.IsBatch {
 			if released != nil {
 				return
 			}

@@ -47,8 +47,11 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			was := &row.before
 			job := uid.Job{Workflow: g.id, Node: int32(was.ID)}
 			onlyUndoes := !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
+			if was.FailedFast && !change.Node.FailedFast {
+				findings.ResumedMembers += int64(was.NumStopped)
+			}
 			switch {
-			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || onlyUndoes:
+			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || was.Stopped || onlyUndoes:
 			case was.Outcome == dag.Cancelled:
 				// A flow cancels its open calls when it fails, and the rows of lists have a note of their own.
 				if !g.isInCall(was.ID) && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] == "" {

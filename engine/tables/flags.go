@@ -9,7 +9,7 @@ import (
 )
 
 // These are the bits of the column flags in jobs, finished_jobs, batches and workflows. NULL there means 0.
-// Bits 16 to 18 hold the cascade of a batch (package store), and bits 20 to 24 the size of large arguments.
+// In batches, bits 16 to 18 hold the cascade (package store). In jobs, bits 20 to 24 hold the size of large arguments.
 const (
 	// FlagPaused is set on a workflow none of whose jobs may be handed out.
 	FlagPaused int32 = 1
@@ -31,7 +31,7 @@ const (
 	FlagArgsInPayloads int32 = 64
 	// FlagResultInPayloads is set on a job whose result is in the table payloads, under SlotResult.
 	FlagResultInPayloads int32 = 128
-	// FlagReleased is set on a batch or a finished job that was released in its current life.
+	// FlagReleased is set on a batch, a finished job or a queued job that was released in its current life.
 	FlagReleased int32 = 256
 	// FlagRefused is set on a finished job that only records a refused submission.
 	FlagRefused int32 = 512
@@ -64,6 +64,17 @@ const (
 	// FlagCutOff is set on a job of which an attempt was lost or timed out, so it may have done its work even if it does
 	// not succeed. A flow loses the flag when it gets further. It is the sign bit, so SQL tests it with "flags < 0".
 	FlagCutOff int32 = math.MinInt32
+)
+
+// These bits mean something else in a job than in a batch. See the fields of dag.Node with the same names.
+const (
+	FlagProducer    int32 = 1 << 16
+	FlagStopped     int32 = 1 << 17
+	FlagQueued      int32 = 1 << 18 // the row has StateBlocked
+	FlagSelfSkipped int32 = 1 << 26
+
+	FlagBatchStopped int32 = 1 << 20
+	FlagBatchQueued  int32 = 1 << 21
 )
 
 // If the arguments of a job are in payloads, five bits of its flags have their size class: class c stands for less than

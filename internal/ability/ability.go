@@ -14,6 +14,8 @@ package ability
 import (
 	"fmt"
 	"strings"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // Level is what an engine can do. Each level includes those below it.
@@ -39,9 +41,11 @@ const (
 	Languages = 9
 	// Operations finishes an operation that has a scope, or that takes workflows by their tag.
 	Operations = 10
+	// Batches knows producers, fail-fast batches, concurrency, jobs that skip themselves, and additions in parts.
+	Batches = 11
 
 	// Now is the level of this build.
-	Now = Operations
+	Now = Batches
 )
 
 // Feature is the name under which a member announces its level among its features.
@@ -104,10 +108,35 @@ func OfFlags(m Flagged) Level {
 
 // Revision returns the revision of the workers' protocol that announces a level. See PollResponse.revision.
 func Revision(level Level) int32 {
-	if level >= Languages {
+	switch {
+	case level >= Batches:
+		return 2
+	case level >= Languages:
 		return 1
 	}
 	return 0
+}
+
+// OfRevision returns the highest level that a revision of the workers' protocol vouches for.
+func OfRevision(revision int32) Level {
+	switch {
+	case revision >= 2:
+		return Batches
+	case revision == 1:
+		return Languages
+	}
+	return Oldest
+}
+
+// These name, for errors, the nodes that need the levels Together and Batches.
+const (
+	RunWaits     = "waits for other runs"
+	BatchOptions = "producers, fail-fast batches and the concurrency of batches"
+)
+
+// NeedsBatches reports whether a node has one of the BatchOptions.
+func NeedsBatches(node *heddlev1.NodeSpec) bool {
+	return node.GetProducer() || node.GetBatch().GetFailFast() || node.GetBatch().GetConcurrency() != 0
 }
 
 // The comment of the table submissions announces a level by these clauses. The functions of the schema and released
@@ -117,15 +146,18 @@ const (
 	jsonClause      = " and reads JSON"
 	togetherClause  = " and links runs"
 	languagesClause = " and hashes arguments"
+	batchesClause   = " and controls batches"
 	lastClause      = " and takes unique keys"
 )
 
 // CommentLevels are the levels that the comment tells apart, in rising order.
-var CommentLevels = []Level{Oldest, Together, Languages}
+var CommentLevels = []Level{Oldest, Together, Languages, Batches}
 
 // Clauses returns the end of a comment that announces a level. It is empty below Oldest.
 func Clauses(level Level) string {
 	switch {
+	case level >= Batches:
+		return oldestClauses + togetherClause + languagesClause + batchesClause + lastClause
 	case level >= Languages:
 		return oldestClauses + togetherClause + languagesClause + lastClause
 	case level >= Together:
@@ -158,6 +190,8 @@ func OfComment(comment string) Level {
 		return Oldest
 	case !strings.Contains(comment, languagesClause):
 		return Together
+	case !strings.Contains(comment, batchesClause):
+		return Languages
 	}
-	return Languages
+	return Batches
 }

@@ -56,10 +56,60 @@ func (k Key) RunNodes(nodes []Node, isLone bool) []Key {
 // Nodes returns the keys of a graph that is added in the scope.
 func (s Scope) Nodes(nodes []Node) []Key { return keysOf(s, nil, nodes) }
 
+// Inside returns, for each node of a graph that is added in the scope, the scope of that node's members.
+func (s Scope) Inside(nodes []Node) []Scope {
+	_, inside := deriveAll(s, nil, nodes)
+	return inside
+}
+
+// Member returns the key of one node that lies directly in the scope, as Nodes would. twins is how many earlier
+// nodes of its graph have the same Identity.
+func (s Scope) Member(node *Node, twins int32) Key {
+	if node.Name != "" && !s.nameless {
+		return s.key.derive("name", node.Name)
+	}
+	return s.content(node).derive(decimal(twins))
+}
+
+func (s Scope) content(node *Node) Key {
+	return s.key.derive("content", decimal(s.before), node.Name, node.Kind, node.Key, node.Tenant, string(node.Args))
+}
+
+// Identity is equal for two nodes in the same batch of one graph that have the same name, or no name and the same content.
+func (n *Node) Identity() Key {
+	container := decimal(min(n.Container, 0))
+	if n.Name != "" {
+		return Key{}.derive("name", container, n.Name)
+	}
+	return Key{}.derive("content", container, n.Kind, n.Key, n.Tenant, string(n.Args))
+}
+
+// ScopeBytes is the size of a stored Scope.
+const ScopeBytes = len(Key{}) + 1
+
+// AppendTo appends the stored form of a scope that is not from Sequence.
+func (s Scope) AppendTo(stored []byte) []byte {
+	stored = append(stored, s.key[:]...)
+	if s.nameless {
+		return append(stored, 1)
+	}
+	return append(stored, 0)
+}
+
+// ReadScope returns the scope that AppendTo has put at the start of stored.
+func ReadScope(stored []byte) Scope {
+	return Scope{key: Key(stored), nameless: stored[ScopeBytes-1] == 1}
+}
+
 // keysOf returns the keys of nodes. If first is not nil, it is the key of the first node.
 func keysOf(outer Scope, first *Key, nodes []Node) []Key {
-	keys := make([]Key, len(nodes))
-	inside := make([]Scope, len(nodes))
+	keys, _ := deriveAll(outer, first, nodes)
+	return keys
+}
+
+func deriveAll(outer Scope, first *Key, nodes []Node) (keys []Key, inside []Scope) {
+	keys = make([]Key, len(nodes))
+	inside = make([]Scope, len(nodes))
 	twins := map[Key]int32{}
 	for i := range nodes {
 		node, scope := &nodes[i], outer
@@ -70,14 +120,14 @@ func keysOf(outer Scope, first *Key, nodes []Node) []Key {
 		case i == 0 && first != nil:
 			keys[i] = *first
 		case node.Name != "" && !scope.nameless:
-			keys[i] = scope.key.derive("name", node.Name)
+			keys[i] = scope.Member(node, 0)
 		default:
 			// Not the position: a handler that runs again after a restore may add its jobs in another order.
-			content := scope.key.derive("content", decimal(scope.before), node.Name, node.Kind, node.Key, node.Tenant, string(node.Args))
+			content := scope.content(node)
 			keys[i] = content.derive(decimal(twins[content]))
 			twins[content]++
 		}
 		inside[i] = Scope{key: keys[i], nameless: scope.nameless || node.Name == ""}
 	}
-	return keys
+	return keys, inside
 }

@@ -15,7 +15,7 @@ var views = []view{
 	{name: "Ready", queries: []string{
 		"LoadReady", "WalkStreams", "WalkRows", "LeasedRows", "RequeueJobs", "ReleaseJobs", "ReviveJobs", "RunJobsNow", "SetFlows", "StartNextRuns",
 	}},
-	{name: "Node", queries: []string{"NodesByNumber", "BatchesUp", "MembersOf", "CallNodes"}},
+	{name: "Node", queries: []string{"NodesByNumber", "BatchesUp", "MembersOf", "CallNodes", "QueuedMembers"}},
 	{name: "EdgesOfEnds", beginsWith: "Node"},
 	{name: "FlowRows", beginsWith: "Node"},
 	{name: "LoneJob", queries: []string{"LockLone", "LockFinishedLone"}},
@@ -46,7 +46,7 @@ var views = []view{
 	{name: "LockWorkflows"},
 	{name: "LostKeys"},
 	{name: "MailboxSizes"},
-	{name: "OpenMembers"},
+	{name: "OpenMembers", queries: []string{"OpenMembers", "OpenOrStoppedMembers"}},
 	{name: "PutReplies"},
 	{name: "ReadCalls"},
 	{name: "ReadMail"},

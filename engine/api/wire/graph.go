@@ -19,6 +19,9 @@ const (
 
 // convertGraph checks the nodes and edges of a new workflow, and writes them to sub.
 func (l Limits) convertGraph(graph *heddlev1.Graph, defaults *jobDefaults, sub *model.Submission) error {
+	if graph.GetParts() != nil {
+		return errPartsOutsideAddition
+	}
 	nodes, order, err := l.convertNodes(graph, defaults, newGraph)
 	if err != nil {
 		return err

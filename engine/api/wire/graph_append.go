@@ -52,7 +52,11 @@ func (l Limits) Append(graph *heddlev1.Graph, findExisting func(path string) (da
 	if err := validateAppendedGraph(nodes, edges); err != nil {
 		return nil, err
 	}
-	return &model.Chunk{Nodes: nodes, Edges: edges}, nil
+	parts, err := convertParts(graph.GetParts(), order)
+	if err != nil {
+		return nil, Within("parts", err)
+	}
+	return &model.Chunk{Nodes: nodes, Edges: edges, Parts: parts}, nil
 }
 
 // convertAppendedEdge converts an edge of an appended graph, and gives its new nodes their

@@ -16,7 +16,7 @@ func validateGraph(root model.NewBatch, nodes []model.NewNode, edges []dag.Edge)
 		Tolerance: root.Tolerance, Open: root.Open,
 	}
 	for i := range nodes {
-		graph.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
+		graph.Nodes[i] = nodes[i].Def()
 	}
 	return graphError(graph.Validate(graphLimits()))
 }
@@ -30,26 +30,10 @@ const firstAppendedNumber = 1 << 30
 func validateAppendedGraph(nodes []model.NewNode, edges []dag.Edge) error {
 	graph := dag.Graph{Nodes: make([]dag.Def, len(nodes)), Edges: edges}
 	for i := range nodes {
-		graph.Nodes[i] = nodeDef(&nodes[i], nodes[i].Container)
+		graph.Nodes[i] = nodes[i].Def()
 	}
 	_, _, err := graph.Grow(dag.Into{Batch: dag.Root, First: firstAppendedNumber}, graphLimits())
 	return graphError(err)
-}
-
-// nodeDef returns a node in the form that package dag checks. container is the number of its batch.
-func nodeDef(node *model.NewNode, container dag.ID) dag.Def {
-	def := dag.Def{
-		Name: node.Name, Batch: container, Join: node.Join, Hold: node.Hold, Cleanup: node.Cleanup,
-		Parents: node.Parents, Children: node.Children,
-	}
-	if node.Batch != nil {
-		def.IsBatch = true
-		def.Open = node.Batch.Open
-		def.Tolerance = node.Batch.Tolerance
-	} else {
-		def.Kind = node.Job.Kind
-	}
-	return def
 }
 
 // graphLimits returns the limits for package dag. They do not bound the number of nodes, because

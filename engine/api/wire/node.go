@@ -19,7 +19,7 @@ func (l Limits) convertNode(spec *heddlev1.NodeSpec, defaults *jobDefaults, job 
 	if spec.GetJoin() < 0 {
 		return Invalid("join", "%d is negative", spec.GetJoin())
 	}
-	*out = model.NewNode{Name: spec.GetName(), Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup()}
+	*out = model.NewNode{Name: spec.GetName(), Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Producer: spec.GetProducer()}
 	switch work := spec.GetNode().(type) {
 	case *heddlev1.NodeSpec_Job:
 		out.Job = job
@@ -56,7 +56,11 @@ func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return model.NewBatch{}, err
 	}
+	if spec.GetConcurrency() < 0 {
+		return model.NewBatch{}, Invalid("concurrency", "%d is negative; for no limit, leave it out", spec.GetConcurrency())
+	}
 	return model.NewBatch{
+		FailFast: spec.GetFailFast(), Concurrency: spec.GetConcurrency(),
 		Tolerance: dag.Tolerance{Count: spec.GetToleranceCount(), Percent: spec.GetTolerancePercent()},
 		Open:      spec.GetOpen(),
 		Priority:  int16(spec.GetPriority()),

@@ -21,6 +21,7 @@ var endings = map[heddlev1.Ending]model.Ending{
 	heddlev1.Ending_ENDING_RELEASED:        model.EndReleased,
 	heddlev1.Ending_ENDING_TIMEOUT:         model.EndTimeout,
 	heddlev1.Ending_ENDING_PARKED:          model.EndParked,
+	heddlev1.Ending_ENDING_SKIPPED:         model.EndSkipped,
 }
 
 // Report is ReportWithPaths for a report whose graph names existing nodes only by number.
@@ -80,6 +81,9 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		report.Error = sanitizeText(m.GetError(), maxErrorBytes)
 	}
 	if m.GetRound() != nil {
+		if ending == model.EndSkipped {
+			return model.Report{}, Invalid("ending", "is skipped, but a flow cannot skip itself; let it succeed or fail")
+		}
 		if m.GetThen() != nil {
 			return model.Report{}, Invalid("then", "is set, but so is round; a flow adds nodes with its calls")
 		}

@@ -212,6 +212,9 @@ func (l Limits) convertCallNodes(m *heddlev1.CallNodes, call *heddlev1.Call, has
 			return out, nil
 		}
 	}
+	if m.GetGraph().GetParts() != nil {
+		return out, Within("graph", errPartsOutsideAddition)
+	}
 	chunk, err := l.Append(m.GetGraph(), nil)
 	if err != nil {
 		return out, Within("graph", err)

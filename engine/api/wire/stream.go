@@ -37,6 +37,9 @@ func (d *SubmissionDecoder) Nodes() int { return d.nodeCount }
 // Chunk converts the next chunk. In its errors, the indexes of nodes and edges count from the
 // beginning of the stream.
 func (d *SubmissionDecoder) Chunk(graph *heddlev1.Graph) (*model.Chunk, error) {
+	if graph.GetParts() != nil {
+		return nil, errPartsOutsideAddition
+	}
 	nodes, err := d.addNodes(graph.GetNodes())
 	if err != nil {
 		return nil, err

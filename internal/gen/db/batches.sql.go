@@ -13,12 +13,13 @@ import (
 )
 
 const insertBatches = `-- name: InsertBatches :exec
-INSERT INTO batches (workflow_id, started_at, node, parent, lo, hi, need, slack, join_k, flags, total, tolerance_count, tolerance_percent, state, priority, name)
-SELECT u.workflow_id, u.started_at, u.node, u.parent, u.lo, u.hi, u.need, u.slack, NULLIF(u.join_k, 0), u.flags, u.total, u.tolerance_count, u.tolerance_percent, u.state, u.priority, NULLIF(u.name, '')
+INSERT INTO batches (workflow_id, started_at, node, parent, lo, hi, need, slack, join_k, flags, total, tolerance_count, tolerance_percent, state, priority, name, details)
+SELECT u.workflow_id, u.started_at, u.node, u.parent, u.lo, u.hi, u.need, u.slack, NULLIF(u.join_k, 0), u.flags, u.total, u.tolerance_count, u.tolerance_percent, u.state, u.priority, NULLIF(u.name, ''), u.details
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::timestamptz[]) AS started_at, unnest($3::int4[]) AS node, unnest($4::int4[]) AS parent,
                unnest($5::int4[]) AS lo, unnest($6::int4[]) AS hi, unnest($7::int4[]) AS need, unnest($8::int4[]) AS slack, unnest($9::int4[]) AS join_k,
                unnest($10::int4[]) AS flags, unnest($11::int4[]) AS total, unnest($12::int4[]) AS tolerance_count,
-               unnest($13::float8[]) AS tolerance_percent, unnest($14::int2[]) AS state, unnest($15::int2[]) AS priority, unnest($16::text[]) AS name) u
+               unnest($13::float8[]) AS tolerance_percent, unnest($14::int2[]) AS state, unnest($15::int2[]) AS priority, unnest($16::text[]) AS name,
+               unnest($17::bytea[]) AS details) u
 `
 
 type InsertBatchesParams struct {
@@ -38,6 +39,7 @@ type InsertBatchesParams struct {
 	States            []int16
 	Priorities        []int16
 	Names             []string
+	Details           [][]byte
 }
 
 func (q *Queries) InsertBatches(ctx context.Context, arg InsertBatchesParams) error {
@@ -58,6 +60,7 @@ func (q *Queries) InsertBatches(ctx context.Context, arg InsertBatchesParams) er
 		arg.States,
 		arg.Priorities,
 		arg.Names,
+		arg.Details,
 	)
 	return err
 }

@@ -61,7 +61,7 @@ func (q *Queries) DropCascades(ctx context.Context, arg DropCascadesParams) erro
 }
 
 const moveCascade = `-- name: MoveCascade :exec
-UPDATE cascades SET cursor = $1 WHERE workflow_id = $2 AND node = $3
+UPDATE cascades SET cursor = $1, created_at = now() WHERE workflow_id = $2 AND node = $3
 `
 
 type MoveCascadeParams struct {
@@ -70,6 +70,7 @@ type MoveCascadeParams struct {
 	Node   int32
 }
 
+// The cascade then waits behind the others, so that a long one does not hold them up.
 func (q *Queries) MoveCascade(ctx context.Context, arg MoveCascadeParams) error {
 	_, err := q.db.Exec(ctx, moveCascade, arg.Cursor, arg.ID, arg.Node)
 	return err
@@ -128,6 +129,57 @@ type OpenMembersParams struct {
 // The next direct members of a batch that have not ended.
 func (q *Queries) OpenMembers(ctx context.Context, arg OpenMembersParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, openMembers,
+		arg.ID,
+		arg.Low,
+		arg.High,
+		arg.Batch,
+		arg.Lim,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const openOrStoppedMembers = `-- name: OpenOrStoppedMembers :many
+SELECT m.node FROM (
+    (SELECT j.node FROM jobs j
+      WHERE j.workflow_id = $1 AND j.node BETWEEN $2 AND $3 AND j.batch = $4::int4
+      ORDER BY j.node LIMIT $5)
+    UNION ALL
+    (SELECT f.node FROM finished_jobs f
+      WHERE f.workflow_id = $1 AND f.node BETWEEN $2 AND $3 AND f.batch = $4::int4 AND f.flags & 131072 <> 0
+      ORDER BY f.node LIMIT $5)
+    UNION ALL
+    (SELECT b.node FROM batches b
+      WHERE b.workflow_id = $1 AND b.node BETWEEN $2 AND $3 AND b.parent = $4::int4 AND (b.state <> 2 OR b.flags & 1048576 <> 0)
+      ORDER BY b.node LIMIT $5)
+) m ORDER BY m.node LIMIT $5
+`
+
+type OpenOrStoppedMembersParams struct {
+	ID    uid.Workflow
+	Low   int32
+	High  int32
+	Batch int32
+	Lim   int32
+}
+
+// As OpenMembers, with the members that the batch has stopped.
+func (q *Queries) OpenOrStoppedMembers(ctx context.Context, arg OpenOrStoppedMembersParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, openOrStoppedMembers,
 		arg.ID,
 		arg.Low,
 		arg.High,

@@ -725,7 +725,7 @@ func (q *Queries) TaggedFlowsBound(ctx context.Context, arg TaggedFlowsBoundPara
 }
 
 const workflowsByID = `-- name: WorkflowsByID :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows WHERE id = ANY($1::uuid[])
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows WHERE id = ANY($1::uuid[])
 `
 
 func (q *Queries) WorkflowsByID(ctx context.Context, ids []uid.Workflow) ([]Workflow, error) {
@@ -758,6 +758,7 @@ func (q *Queries) WorkflowsByID(ctx context.Context, ids []uid.Workflow) ([]Work
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}

@@ -47,7 +47,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
  WHERE r.troubled AND f.outcome + 0 <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node
  WHERE r.troubled = (b.state = 2)
 `
@@ -950,7 +950,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
                                       WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child
                                         AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) f ON true
-                  LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
+                  LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name, i.details FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i
                                       WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 0
                                         AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) a ON true
@@ -1167,7 +1167,7 @@ func (q *Queries) SetFlowJob(ctx context.Context, arg SetFlowJobParams) error {
 const setFlows = `-- name: SetFlows :many
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & 8192 = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (8192 | 262144) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
            attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
            stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,

@@ -279,7 +279,7 @@ func (q *Queries) LockLoneJobs(ctx context.Context, ids []uid.Workflow) error {
 
 const lockWorkflows = `-- name: LockWorkflows :many
 SELECT w.id, w.state, w.outcome, w.flags, w.life, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent,
-       w.next_node, w.priority
+       w.next_node, w.priority, w.details
   FROM workflows w WHERE w.id = ANY($1::uuid[]) ORDER BY w.id FOR UPDATE
 `
 
@@ -298,6 +298,7 @@ type LockWorkflowsRow struct {
 	TolerancePercent float64
 	NextNode         int32
 	Priority         int16
+	Details          []byte
 }
 
 // Every writer of a graph takes this lock first, in the order of the ids.
@@ -325,6 +326,7 @@ func (q *Queries) LockWorkflows(ctx context.Context, ids []uid.Workflow) ([]Lock
 			&i.TolerancePercent,
 			&i.NextNode,
 			&i.Priority,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -430,7 +432,7 @@ WITH u AS (
                    unnest($9::int8[]) AS ago, unnest($10::int8[]) AS ran, unnest($11::text[]) AS worker, unnest($12::text[]) AS error,
                    unnest($13::bool[]) AS cut_off) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
-       AND coalesce(j.flags, 0) & 32 = 0
+       AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,
               (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error
@@ -483,7 +485,7 @@ type RequeueJobsRow struct {
 }
 
 // Attempts that did not finish their job: it waits again, and the attempt is
-// kept. A job that was told to cancel is left alone, it does not run again;
+// kept. A job that was told to cancel, or that its batch has stopped, is left alone, it does not run again;
 // so is a row whose being alone or in a graph is not as the caller saw it.
 // cut_off sets FlagCutOff.
 func (q *Queries) RequeueJobs(ctx context.Context, arg RequeueJobsParams) ([]RequeueJobsRow, error) {

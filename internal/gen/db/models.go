@@ -9,6 +9,32 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+type AdditionPart struct {
+	WorkflowID  uid.Workflow
+	UploadID    uid.Workflow
+	Part        int32
+	CreatedAt   pgtype.Timestamptz
+	Jobs        int32
+	Containers  []int32
+	Identities  []uid.Workflow
+	Names       []string
+	Kinds       []string
+	Queues      []string
+	Keys        []string
+	Priorities  []int16
+	MaxAttempts []int16
+	RunAts      []int64
+	Args        [][]byte
+	Opts        [][]byte
+	Twins       []int32
+	Batch       *int32
+	FirstNode   *int32
+	ByNode      *int32
+	AtOnce      *bool
+	Cleanup     *bool
+	Scopes      []byte
+}
+
 type AppendKey struct {
 	WorkflowID uid.Workflow
 	Key        string
@@ -16,6 +42,7 @@ type AppendKey struct {
 	Nodes      int32
 	ByNode     *int32
 	Replaced   *bool
+	IsPart     *bool
 }
 
 type Attempt struct {
@@ -82,6 +109,7 @@ type Batch struct {
 	Outcome          int16
 	Priority         int16
 	Name             *string
+	Details          []byte
 }
 
 type Bearing struct {
@@ -714,4 +742,5 @@ type Workflow struct {
 	UniqueKey        *string
 	Digest           []byte
 	Headers          []byte
+	Details          []byte
 }

@@ -8,6 +8,10 @@ const (
 	PutReturnedGraphsSQL = putReturnedGraphs
 	ReplaceAdditionsSQL  = replaceAdditions
 	ForgetProgressSQL    = forgetProgress
+	AcceptPartsSQL       = acceptParts
+	DropPartSQL          = dropPart
+	DropUploadSQL        = dropUpload
+	PutAddedPartSQL      = putAddedPart
 )
 
 // AdditionOf finds the addition that has a node, among the rows of Additions.

@@ -54,8 +54,8 @@ func (q *Queries) AdoptJob(ctx context.Context, id uid.Workflow) error {
 }
 
 const adoptWorkflow = `-- name: AdoptWorkflow :exec
-INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, state, outcome, name)
-VALUES ($1, $2, CASE WHEN $3::int2 = 2 THEN now() END, 2, $4, 1, $5, $6, $7, $3::int2, $8,
+INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, details, state, outcome, name)
+VALUES ($1, $2, CASE WHEN $3::int2 = 2 THEN now() END, 2, $4, 1, $5, $6, $7, $8, $9, $3::int2, $10,
         (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = $1 AND j.node = 1 AND j.flags & 4096 <> 0))
 `
 
@@ -67,6 +67,8 @@ type AdoptWorkflowParams struct {
 	Succeeded int32
 	Failed    int32
 	Cancelled int32
+	Skipped   int32
+	Details   []byte
 	Outcome   int16
 }
 
@@ -80,6 +82,8 @@ func (q *Queries) AdoptWorkflow(ctx context.Context, arg AdoptWorkflowParams) er
 		arg.Succeeded,
 		arg.Failed,
 		arg.Cancelled,
+		arg.Skipped,
+		arg.Details,
 		arg.Outcome,
 	)
 	return err
@@ -129,7 +133,7 @@ WITH RECURSIVE up AS (
 )
 SELECT 2::int2 AS kind, b.workflow_id, b.node, b.parent AS batch, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0::int4 AS turn, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority,
-       NULL::bytea AS opts, 0::int2 AS attempt
+       b.details AS opts, 0::int2 AS attempt
   FROM up JOIN batches b ON b.workflow_id = up.workflow_id AND b.node = up.node
 `
 
@@ -269,7 +273,7 @@ SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -
        coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
        coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
-       b.tolerance_count, b.tolerance_percent, b.priority, j.opts, j.attempt, e.parent, e.on_set
+       b.tolerance_count, b.tolerance_percent, b.priority, coalesce(j.opts, b.details)::bytea AS opts, j.attempt, e.parent, e.on_set
   FROM p
   JOIN edges e ON e.workflow_id = p.id AND e.parent = p.node
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[e.workflow_id]) AND j.node = e.child
@@ -316,7 +320,7 @@ type EdgesOfEndsRow struct {
 
 // What the rules need of a graph, and what they change in it. Every node is
 // read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch. Its flags
-// have bit 30, which no row has, if it is a wait.
+// have bit 30, which no row has, if it is a wait. The column opts has the details of a batch.
 // Edges out of nodes that have ended, and out of the batches that end if none
 // but lim of their members were open; each with its child, unless that has
 // ended itself.
@@ -563,7 +567,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
  WHERE NOT r.troubled OR f.outcome <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = r.id AND b.node BETWEEN r.lo AND r.hi AND b.parent = r.batch
 `
 
@@ -671,7 +675,7 @@ SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.f
   FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
-       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, NULL::bytea, 0::int2
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r JOIN batches b ON b.workflow_id = r.id AND b.node = r.node
 `
 
@@ -791,6 +795,108 @@ func (q *Queries) PutResult(ctx context.Context, arg PutResultParams) error {
 	return err
 }
 
+const queuedMembers = `-- name: QueuedMembers :many
+WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS batch, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS lim)
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       j.need, j.slack, j.join_k, j.life, j.released_by,
+       j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
+       0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
+  FROM r CROSS JOIN LATERAL (
+    SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.workflow_id = r.id AND i.batch = r.batch AND i.node >= r.lo AND i.flags & 262144 <> 0 ORDER BY i.node LIMIT r.lim) j
+UNION ALL
+SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
+       0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
+  FROM r CROSS JOIN LATERAL (
+    SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.node >= r.lo AND i.flags & 2097152 <> 0 ORDER BY i.node LIMIT r.lim) b
+`
+
+type QueuedMembersParams struct {
+	Ids     []uid.Workflow
+	Batches []int32
+	Los     []int32
+	Lims    []int32
+}
+
+type QueuedMembersRow struct {
+	Kind             int16
+	WorkflowID       uid.Workflow
+	Node             int32
+	Batch            *int32
+	State            int16
+	Outcome          int16
+	Flags            int32
+	Need             *int32
+	Slack            *int32
+	JoinK            *int32
+	Life             *int32
+	ReleasedBy       *int32
+	Turn             int32
+	Lo               int32
+	Hi               int32
+	Total            int32
+	Succeeded        int32
+	Failed           int32
+	Cancelled        int32
+	Skipped          int32
+	ToleranceCount   int32
+	TolerancePercent float64
+	Priority         int16
+	Opts             []byte
+	Attempt          int16
+}
+
+// The first members of batches that wait for a place: up to lim jobs, and as many batches.
+func (q *Queries) QueuedMembers(ctx context.Context, arg QueuedMembersParams) ([]QueuedMembersRow, error) {
+	rows, err := q.db.Query(ctx, queuedMembers,
+		arg.Ids,
+		arg.Batches,
+		arg.Los,
+		arg.Lims,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []QueuedMembersRow
+	for rows.Next() {
+		var i QueuedMembersRow
+		if err := rows.Scan(
+			&i.Kind,
+			&i.WorkflowID,
+			&i.Node,
+			&i.Batch,
+			&i.State,
+			&i.Outcome,
+			&i.Flags,
+			&i.Need,
+			&i.Slack,
+			&i.JoinK,
+			&i.Life,
+			&i.ReleasedBy,
+			&i.Turn,
+			&i.Lo,
+			&i.Hi,
+			&i.Total,
+			&i.Succeeded,
+			&i.Failed,
+			&i.Cancelled,
+			&i.Skipped,
+			&i.ToleranceCount,
+			&i.TolerancePercent,
+			&i.Priority,
+			&i.Opts,
+			&i.Attempt,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const releaseJobs = `-- name: ReleaseJobs :many
 UPDATE jobs j
    SET entered = coalesce(j.entered, j.xmin), state = 1, released_by = nullif(r.released_by, 0), flags = nullif(r.flags, 0), life = nullif(r.life, 0),
@@ -894,7 +1000,7 @@ WITH d AS (
                    unnest($5::int4[]) AS slack, unnest($6::int4[]) AS flags, unnest($7::int4[]) AS life, unnest($8::int4[]) AS released_by,
                    unnest($9::int4[]) AS budget, unnest($10::int8[]) AS delay, unnest($11::int8[]) AS wait, unnest($12::int8[]) AS deadline) r
      WHERE f.workflow_id = r.id AND f.node = r.node
-    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
+    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & 256 = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
                                    WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
               f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
               f.key, f.name, f.args, f.opts, (r.state)::int2 AS state, (r.need)::int4 AS need, (r.slack)::int4 AS slack, (r.flags)::int4 AS flags, (r.life)::int4 AS life,
@@ -955,7 +1061,8 @@ type ReviveJobsRow struct {
 // Takes ends back: from the history to the open jobs. Budget is how many more
 // attempts the new life has. One that never ran still waits for its time, and what waits
 // for a signal or a time does so anew. A flow counts its attempts anew, and so its delays. One that has begun is due
-// at once: its run_at may be the timer of the wait in which force has ended it.
+// at once: its run_at may be the timer of the wait in which force has ended it. A job that is released, but waits for
+// a place, is blocked with the flag 256. Its time limits begin when ReleaseJobs gives it the place.
 func (q *Queries) ReviveJobs(ctx context.Context, arg ReviveJobsParams) ([]ReviveJobsRow, error) {
 	rows, err := q.db.Query(ctx, reviveJobs,
 		arg.Ids,
@@ -1011,13 +1118,14 @@ func (q *Queries) ReviveJobs(ctx context.Context, arg ReviveJobsParams) ([]Reviv
 const setBatches = `-- name: SetBatches :exec
 UPDATE batches b
    SET state = r.state, outcome = r.outcome, flags = r.flags, need = r.need, slack = r.slack, life = r.life, released_by = nullif(r.released_by, 0),
-       lo = r.lo, hi = r.hi, total = r.total, succeeded = r.succeeded, failed = r.failed, cancelled = r.cancelled, skipped = r.skipped,
+       lo = r.lo, hi = r.hi, total = r.total, succeeded = r.succeeded, failed = r.failed, cancelled = r.cancelled, skipped = r.skipped, details = r.details,
        started_at = CASE WHEN r.flags & 256 = 0 THEN NULL WHEN b.flags & 256 = 0 OR b.life <> r.life THEN now() ELSE b.started_at END,
        finished_at = CASE WHEN r.state <> 2 THEN NULL WHEN b.state <> 2 OR b.life <> r.life THEN now() ELSE b.finished_at END
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int2[]) AS state, unnest($4::int2[]) AS outcome,
                unnest($5::int4[]) AS flags, unnest($6::int4[]) AS need, unnest($7::int4[]) AS slack, unnest($8::int4[]) AS life,
                unnest($9::int4[]) AS released_by, unnest($10::int4[]) AS lo, unnest($11::int4[]) AS hi, unnest($12::int4[]) AS total,
-               unnest($13::int4[]) AS succeeded, unnest($14::int4[]) AS failed, unnest($15::int4[]) AS cancelled, unnest($16::int4[]) AS skipped) r
+               unnest($13::int4[]) AS succeeded, unnest($14::int4[]) AS failed, unnest($15::int4[]) AS cancelled, unnest($16::int4[]) AS skipped,
+               unnest($17::bytea[]) AS details) r
  WHERE b.workflow_id = r.id AND b.node = r.node
 `
 
@@ -1038,6 +1146,7 @@ type SetBatchesParams struct {
 	Failed      []int32
 	Cancelled   []int32
 	Skipped     []int32
+	Details     [][]byte
 }
 
 func (q *Queries) SetBatches(ctx context.Context, arg SetBatchesParams) error {
@@ -1058,6 +1167,7 @@ func (q *Queries) SetBatches(ctx context.Context, arg SetBatchesParams) error {
 		arg.Failed,
 		arg.Cancelled,
 		arg.Skipped,
+		arg.Details,
 	)
 	return err
 }
@@ -1208,11 +1318,11 @@ func (q *Queries) SetWorkflowFlags(ctx context.Context, arg SetWorkflowFlagsPara
 const setWorkflows = `-- name: SetWorkflows :exec
 UPDATE workflows w
    SET state = r.state, outcome = r.outcome, flags = r.flags, life = r.life, total = r.total, succeeded = r.succeeded, failed = r.failed,
-       cancelled = r.cancelled, skipped = r.skipped,
+       cancelled = r.cancelled, skipped = r.skipped, details = r.details,
        finished_at = CASE WHEN r.state <> 2 THEN NULL WHEN w.state <> 2 OR w.life <> r.life THEN now() ELSE w.finished_at END
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int2[]) AS state, unnest($3::int2[]) AS outcome, unnest($4::int4[]) AS flags,
                unnest($5::int4[]) AS life, unnest($6::int4[]) AS total, unnest($7::int4[]) AS succeeded, unnest($8::int4[]) AS failed,
-               unnest($9::int4[]) AS cancelled, unnest($10::int4[]) AS skipped) r
+               unnest($9::int4[]) AS cancelled, unnest($10::int4[]) AS skipped, unnest($11::bytea[]) AS details) r
  WHERE w.id = r.id
 `
 
@@ -1227,6 +1337,7 @@ type SetWorkflowsParams struct {
 	Failed    []int32
 	Cancelled []int32
 	Skipped   []int32
+	Details   [][]byte
 }
 
 func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) error {
@@ -1241,6 +1352,7 @@ func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) erro
 		arg.Failed,
 		arg.Cancelled,
 		arg.Skipped,
+		arg.Details,
 	)
 	return err
 }

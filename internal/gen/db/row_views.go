@@ -66,6 +66,7 @@ const NodesByNumberQuery Query[NodeView] = nodesByNumber
 const BatchesUpQuery Query[NodeView] = batchesUp
 const MembersOfQuery Query[NodeView] = membersOf
 const CallNodesQuery Query[NodeView] = callNodes
+const QueuedMembersQuery Query[NodeView] = queuedMembers
 
 func (v NodeView) Kind() int16                     { return v.raw.int2(0) }
 func (v NodeView) KindIsNull() bool                { return v.raw[0] == nil }
@@ -678,6 +679,9 @@ func (v LockWorkflowsView) NextNode() int32              { return v.raw.int4(12)
 func (v LockWorkflowsView) NextNodeIsNull() bool         { return v.raw[12] == nil }
 func (v LockWorkflowsView) Priority() int16              { return v.raw.int2(13) }
 func (v LockWorkflowsView) PriorityIsNull() bool         { return v.raw[13] == nil }
+func (v LockWorkflowsView) Details() []byte              { return v.raw.bytes(14) }
+func (v LockWorkflowsView) DetailsIsNull() bool          { return v.raw[14] == nil }
+func (v LockWorkflowsView) DetailsNoCopy() []byte        { return v.raw[14] }
 
 // LostKeysView is a row of the queries below it.
 type LostKeysView struct{ raw rawRow }
@@ -709,6 +713,7 @@ func (v MailboxSizesView) BytesIsNull() bool    { return v.raw[4] == nil }
 type OpenMembersView struct{ raw rawRow }
 
 const OpenMembersQuery Query[OpenMembersView] = openMembers
+const OpenOrStoppedMembersQuery Query[OpenMembersView] = openOrStoppedMembers
 
 func (v OpenMembersView) Node() int32      { return v.raw.int4(0) }
 func (v OpenMembersView) NodeIsNull() bool { return v.raw[0] == nil }

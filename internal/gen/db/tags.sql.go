@@ -263,7 +263,7 @@ func (q *Queries) TaggedJobs(ctx context.Context, arg TaggedJobsParams) ([]Tagge
 }
 
 const taggedWorkflows = `-- name: TaggedWorkflows :many
-SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers FROM tags t JOIN workflows w ON w.id = t.workflow_id
+SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM tags t JOIN workflows w ON w.id = t.workflow_id
  WHERE t.hash = $1 AND t.workflow_id < $2 ORDER BY t.workflow_id DESC LIMIT $3
 `
 
@@ -303,6 +303,7 @@ func (q *Queries) TaggedWorkflows(ctx context.Context, arg TaggedWorkflowsParams
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}

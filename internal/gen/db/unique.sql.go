@@ -222,7 +222,7 @@ func (q *Queries) KeyHolders(ctx context.Context, arg KeyHoldersParams) ([]KeyHo
 }
 
 const keyedWorkflows = `-- name: KeyedWorkflows :many
-SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers FROM keyed d JOIN workflows w ON w.id = d.workflow_id
+SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM keyed d JOIN workflows w ON w.id = d.workflow_id
  WHERE d.key = $1 AND d.run = d.workflow_id AND d.workflow_id < $2
    AND ($3::text = '' OR w.name = $3) AND (w.state = 1 AND $4::bool OR w.state = 2 AND w.outcome & $5::int4 <> 0)
  ORDER BY d.workflow_id DESC LIMIT $6
@@ -274,6 +274,7 @@ func (q *Queries) KeyedWorkflows(ctx context.Context, arg KeyedWorkflowsParams) 
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}

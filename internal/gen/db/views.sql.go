@@ -128,7 +128,7 @@ func (q *Queries) BatchSums(ctx context.Context, ids []uid.Workflow) ([]BatchSum
 }
 
 const batchesByNode = `-- name: BatchesByNode :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name FROM batches WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
 `
 
 type BatchesByNodeParams struct {
@@ -170,6 +170,7 @@ func (q *Queries) BatchesByNode(ctx context.Context, arg BatchesByNodeParams) ([
 			&i.Outcome,
 			&i.Priority,
 			&i.Name,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -451,7 +452,7 @@ func (q *Queries) FindJob(ctx context.Context, arg FindJobParams) ([]int32, erro
 }
 
 const findWorkflow = `-- name: FindWorkflow :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows WHERE id = $1
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows WHERE id = $1
 `
 
 func (q *Queries) FindWorkflow(ctx context.Context, id uid.Workflow) ([]Workflow, error) {
@@ -484,6 +485,7 @@ func (q *Queries) FindWorkflow(ctx context.Context, id uid.Workflow) ([]Workflow
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -647,7 +649,7 @@ func (q *Queries) FinishedJobsBound(ctx context.Context, arg FinishedJobsBoundPa
 }
 
 const getBatch = `-- name: GetBatch :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name FROM batches WHERE workflow_id = $1 AND node = $2
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 AND node = $2
 `
 
 type GetBatchParams struct {
@@ -689,6 +691,7 @@ func (q *Queries) GetBatch(ctx context.Context, arg GetBatchParams) ([]Batch, er
 			&i.Outcome,
 			&i.Priority,
 			&i.Name,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -701,7 +704,7 @@ func (q *Queries) GetBatch(ctx context.Context, arg GetBatchParams) ([]Batch, er
 }
 
 const getWorkflow = `-- name: GetWorkflow :one
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows WHERE id = $1
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows WHERE id = $1
 `
 
 func (q *Queries) GetWorkflow(ctx context.Context, id uid.Workflow) (Workflow, error) {
@@ -728,6 +731,7 @@ func (q *Queries) GetWorkflow(ctx context.Context, id uid.Workflow) (Workflow, e
 		&i.UniqueKey,
 		&i.Digest,
 		&i.Headers,
+		&i.Details,
 	)
 	return i, err
 }
@@ -1159,7 +1163,7 @@ func (q *Queries) LaterKeys(ctx context.Context, arg LaterKeysParams) ([]LaterKe
 }
 
 const listBatches = `-- name: ListBatches :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name FROM batches WHERE workflow_id = $1 ORDER BY node LIMIT $2
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 ORDER BY node LIMIT $2
 `
 
 type ListBatchesParams struct {
@@ -1201,6 +1205,7 @@ func (q *Queries) ListBatches(ctx context.Context, arg ListBatchesParams) ([]Bat
 			&i.Outcome,
 			&i.Priority,
 			&i.Name,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -1242,7 +1247,7 @@ func (q *Queries) MatchingRoutes(ctx context.Context, arg MatchingRoutesParams) 
 }
 
 const namedWorkflowsBetween = `-- name: NamedWorkflowsBetween :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows
  WHERE name = $1::text AND id < $2 AND id >= $3 AND (state = 1 AND $4::bool OR state = 2 AND outcome & $5::int4 <> 0)
  ORDER BY id DESC LIMIT $6
 `
@@ -1293,6 +1298,7 @@ func (q *Queries) NamedWorkflowsBetween(ctx context.Context, arg NamedWorkflowsB
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -1335,7 +1341,7 @@ func (q *Queries) NamedWorkflowsBound(ctx context.Context, arg NamedWorkflowsBou
 }
 
 const nodeBatches = `-- name: NodeBatches :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name FROM batches b WHERE b.workflow_id = $1 AND b.node > $2::int4 AND b.node <= $3::int4 AND ($4::int4 = -1 OR b.parent = $4::int4)
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches b WHERE b.workflow_id = $1 AND b.node > $2::int4 AND b.node <= $3::int4 AND ($4::int4 = -1 OR b.parent = $4::int4)
    AND (b.state = 0 AND $5::bool OR b.state = 1 AND $6::bool OR b.state = 2 AND b.outcome & $7::int4 <> 0)
  ORDER BY b.node LIMIT $8
 `
@@ -1395,6 +1401,7 @@ func (q *Queries) NodeBatches(ctx context.Context, arg NodeBatchesParams) ([]Bat
 			&i.Outcome,
 			&i.Priority,
 			&i.Name,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -1843,7 +1850,7 @@ func (q *Queries) OpenParents(ctx context.Context, arg OpenParentsParams) ([]int
 }
 
 const otherWorkflows = `-- name: OtherWorkflows :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows WHERE outcome = $1 AND outcome > 1 AND id < $2 ORDER BY id DESC LIMIT $3
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows WHERE outcome = $1 AND outcome > 1 AND id < $2 ORDER BY id DESC LIMIT $3
 `
 
 type OtherWorkflowsParams struct {
@@ -1883,6 +1890,7 @@ func (q *Queries) OtherWorkflows(ctx context.Context, arg OtherWorkflowsParams) 
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -2090,7 +2098,7 @@ func (q *Queries) Results(ctx context.Context, arg ResultsParams) ([]ResultsRow,
 }
 
 const runningWorkflows = `-- name: RunningWorkflows :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows WHERE state = 1 AND id < $1 ORDER BY id DESC LIMIT $2
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows WHERE state = 1 AND id < $1 ORDER BY id DESC LIMIT $2
 `
 
 type RunningWorkflowsParams struct {
@@ -2128,6 +2136,7 @@ func (q *Queries) RunningWorkflows(ctx context.Context, arg RunningWorkflowsPara
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}
@@ -2379,7 +2388,7 @@ func (q *Queries) ViewJobs(ctx context.Context, arg ViewJobsParams) ([]ViewJobsR
 }
 
 const workflowsBetween = `-- name: WorkflowsBetween :many
-SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers FROM workflows
+SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows
  WHERE id < $1 AND id >= $2 AND ($3::text = '' OR starts_with(lower(name COLLATE "C"), $3::text))
    AND (state = 1 AND $4::bool OR state = 2 AND outcome & $5::int4 <> 0)
  ORDER BY id DESC LIMIT $6
@@ -2431,6 +2440,7 @@ func (q *Queries) WorkflowsBetween(ctx context.Context, arg WorkflowsBetweenPara
 			&i.UniqueKey,
 			&i.Digest,
 			&i.Headers,
+			&i.Details,
 		); err != nil {
 			return nil, err
 		}

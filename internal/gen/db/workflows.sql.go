@@ -13,13 +13,14 @@ import (
 )
 
 const completeWorkflow = `-- name: CompleteWorkflow :exec
-UPDATE workflows SET next_node = $1, total = $2, digest = $3 WHERE id = $4
+UPDATE workflows SET next_node = $1, total = $2, digest = $3, details = $4 WHERE id = $5
 `
 
 type CompleteWorkflowParams struct {
 	NextNode int32
 	Total    int32
 	Digest   []byte
+	Details  []byte
 	ID       uid.Workflow
 }
 
@@ -29,17 +30,19 @@ func (q *Queries) CompleteWorkflow(ctx context.Context, arg CompleteWorkflowPara
 		arg.NextNode,
 		arg.Total,
 		arg.Digest,
+		arg.Details,
 		arg.ID,
 	)
 	return err
 }
 
 const insertNewWorkflows = `-- name: InsertNewWorkflows :many
-INSERT INTO workflows (id, created_at, next_node, flags, total, tolerance_count, tolerance_percent, state, priority, name, digest, headers)
-SELECT u.id, u.created_at, u.next_node, u.flags, u.total, u.tolerance_count, u.tolerance_percent, 1, u.priority, NULLIF(u.name, ''), u.digest, u.headers
+INSERT INTO workflows (id, created_at, next_node, flags, total, tolerance_count, tolerance_percent, state, priority, name, digest, headers, details)
+SELECT u.id, u.created_at, u.next_node, u.flags, u.total, u.tolerance_count, u.tolerance_percent, 1, u.priority, NULLIF(u.name, ''), u.digest, u.headers, u.details
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::timestamptz[]) AS created_at, unnest($3::int4[]) AS next_node, unnest($4::int4[]) AS flags,
                unnest($5::int4[]) AS total, unnest($6::int4[]) AS tolerance_count, unnest($7::float8[]) AS tolerance_percent,
-               unnest($8::int2[]) AS priority, unnest($9::text[]) AS name, unnest($10::bytea[]) AS digest, unnest($11::bytea[]) AS headers) u
+               unnest($8::int2[]) AS priority, unnest($9::text[]) AS name, unnest($10::bytea[]) AS digest, unnest($11::bytea[]) AS headers,
+               unnest($12::bytea[]) AS details) u
 ON CONFLICT DO NOTHING
 RETURNING id
 `
@@ -56,6 +59,7 @@ type InsertNewWorkflowsParams struct {
 	Names             []string
 	Digests           [][]byte
 	Headers           [][]byte
+	Details           [][]byte
 }
 
 // As InsertWorkflows, but leaves what is there alone and tells what was inserted.
@@ -72,6 +76,7 @@ func (q *Queries) InsertNewWorkflows(ctx context.Context, arg InsertNewWorkflows
 		arg.Names,
 		arg.Digests,
 		arg.Headers,
+		arg.Details,
 	)
 	if err != nil {
 		return nil, err
@@ -92,11 +97,12 @@ func (q *Queries) InsertNewWorkflows(ctx context.Context, arg InsertNewWorkflows
 }
 
 const insertWorkflows = `-- name: InsertWorkflows :exec
-INSERT INTO workflows (id, created_at, next_node, flags, total, tolerance_count, tolerance_percent, state, priority, name, digest, headers)
-SELECT u.id, u.created_at, u.next_node, u.flags, u.total, u.tolerance_count, u.tolerance_percent, 1, u.priority, NULLIF(u.name, ''), u.digest, u.headers
+INSERT INTO workflows (id, created_at, next_node, flags, total, tolerance_count, tolerance_percent, state, priority, name, digest, headers, details)
+SELECT u.id, u.created_at, u.next_node, u.flags, u.total, u.tolerance_count, u.tolerance_percent, 1, u.priority, NULLIF(u.name, ''), u.digest, u.headers, u.details
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::timestamptz[]) AS created_at, unnest($3::int4[]) AS next_node, unnest($4::int4[]) AS flags,
                unnest($5::int4[]) AS total, unnest($6::int4[]) AS tolerance_count, unnest($7::float8[]) AS tolerance_percent,
-               unnest($8::int2[]) AS priority, unnest($9::text[]) AS name, unnest($10::bytea[]) AS digest, unnest($11::bytea[]) AS headers) u
+               unnest($8::int2[]) AS priority, unnest($9::text[]) AS name, unnest($10::bytea[]) AS digest, unnest($11::bytea[]) AS headers,
+               unnest($12::bytea[]) AS details) u
 `
 
 type InsertWorkflowsParams struct {
@@ -111,6 +117,7 @@ type InsertWorkflowsParams struct {
 	Names             []string
 	Digests           [][]byte
 	Headers           [][]byte
+	Details           [][]byte
 }
 
 func (q *Queries) InsertWorkflows(ctx context.Context, arg InsertWorkflowsParams) error {
@@ -126,6 +133,7 @@ func (q *Queries) InsertWorkflows(ctx context.Context, arg InsertWorkflowsParams
 		arg.Names,
 		arg.Digests,
 		arg.Headers,
+		arg.Details,
 	)
 	return err
 }

@@ -48,9 +48,9 @@ func GraphOf(nodes []model.NewNode, edges ...dag.Edge) model.Submission {
 func ChunkOf(g *dag.Graph) *model.Chunk {
 	c := &model.Chunk{Edges: g.Edges}
 	for _, def := range g.Nodes {
-		n := model.NewNode{Name: def.Name, Container: def.Batch, Join: def.Join, Hold: def.Hold, Cleanup: def.Cleanup}
+		n := model.NewNode{Name: def.Name, Container: def.Batch, Join: def.Join, Hold: def.Hold, Cleanup: def.Cleanup, Producer: def.Producer}
 		if def.IsBatch {
-			n.Batch = &model.NewBatch{Tolerance: def.Tolerance, Open: def.Open}
+			n.Batch = &model.NewBatch{Tolerance: def.Tolerance, Open: def.Open, FailFast: def.FailFast, Concurrency: def.Concurrency}
 		} else {
 			n.Job = &model.Job{Kind: "k", Queue: "q", MaxAttempts: 3}
 		}

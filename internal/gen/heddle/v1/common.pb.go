@@ -774,7 +774,12 @@ type BatchSpec struct {
 	// An open batch does not end until sealed.
 	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
 	// Default priority of the members, 1 to 4. 0: inherit.
-	Priority      int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	// The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
+	// continue when a repair brings the failures back within the tolerance. Not for the root.
+	FailFast bool `protobuf:"varint,5,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
+	// How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root.
+	Concurrency   int32 `protobuf:"varint,6,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +838,20 @@ func (x *BatchSpec) GetOpen() bool {
 func (x *BatchSpec) GetPriority() int32 {
 	if x != nil {
 		return x.Priority
+	}
+	return 0
+}
+
+func (x *BatchSpec) GetFailFast() bool {
+	if x != nil {
+		return x.FailFast
+	}
+	return false
+}
+
+func (x *BatchSpec) GetConcurrency() int32 {
+	if x != nil {
+		return x.Concurrency
 	}
 	return 0
 }
@@ -1318,7 +1337,10 @@ type NodeSpec struct {
 	// node, cancels what waits for it, or gives it up.
 	Hold bool `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	// The node runs when its edges fire, even if its batch was cancelled.
-	Cleanup       bool `protobuf:"varint,10,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	Cleanup bool `protobuf:"varint,10,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
+	// The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
+	// no percentage or list of results. It must be a plain job without parents.
+	Producer      bool `protobuf:"varint,14,opt,name=producer,proto3" json:"producer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1459,6 +1481,13 @@ func (x *NodeSpec) GetCleanup() bool {
 	return false
 }
 
+func (x *NodeSpec) GetProducer() bool {
+	if x != nil {
+		return x.Producer
+	}
+	return false
+}
+
 type isNodeSpec_Node interface {
 	isNodeSpec_Node()
 }
@@ -1555,9 +1584,12 @@ func (x *Edge) GetOn() uint32 {
 
 // Graph is a set of nodes and the edges between them.
 type Graph struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Nodes         []*NodeSpec            `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Edges         []*Edge                `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Nodes []*NodeSpec            `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Edges []*Edge                `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
+	// Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
+	// and only beside at least one node. The nodes must then be in depth-first order.
+	Parts         *GraphParts `protobuf:"bytes,3,opt,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1606,6 +1638,69 @@ func (x *Graph) GetEdges() []*Edge {
 	return nil
 }
 
+func (x *Graph) GetParts() *GraphParts {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+// GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
+// their batches in the background, after the graph's nodes and in the order of the parts.
+type GraphParts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in AppendPartRequest.
+	UploadId string `protobuf:"bytes,1,opt,name=upload_id,json=uploadId,proto3" json:"upload_id,omitempty"`
+	// The number of parts, at least 1.
+	Count         int32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GraphParts) Reset() {
+	*x = GraphParts{}
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GraphParts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GraphParts) ProtoMessage() {}
+
+func (x *GraphParts) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GraphParts.ProtoReflect.Descriptor instead.
+func (*GraphParts) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *GraphParts) GetUploadId() string {
+	if x != nil {
+		return x.UploadId
+	}
+	return ""
+}
+
+func (x *GraphParts) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // Counts of the members of a batch, or of the jobs of a workflow, by state.
 type Counts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1625,7 +1720,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1732,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[13]
+	mi := &file_heddle_v1_common_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1745,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Counts) GetTotal() int64 {
@@ -1800,6 +1895,10 @@ type Job struct {
 	Handled bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
 	// WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
 	LeftOut bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// See NodeSpec.producer.
+	Producer bool `protobuf:"varint,52,opt,name=producer,proto3" json:"producer,omitempty"`
+	// Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair.
+	Stopped bool `protobuf:"varint,53,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
@@ -1812,7 +1911,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1923,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[14]
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1936,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Job) GetId() string {
@@ -2155,6 +2254,20 @@ func (x *Job) GetLeftOut() bool {
 	return false
 }
 
+func (x *Job) GetProducer() bool {
+	if x != nil {
+		return x.Producer
+	}
+	return false
+}
+
+func (x *Job) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
 func (x *Job) GetTarget() *Target {
 	if x != nil {
 		return x.Target
@@ -2198,7 +2311,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2210,7 +2323,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2223,7 +2336,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Standing) GetCall() string {
@@ -2288,7 +2401,7 @@ type RunName struct {
 
 func (x *RunName) Reset() {
 	*x = RunName{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2413,7 @@ func (x *RunName) String() string {
 func (*RunName) ProtoMessage() {}
 
 func (x *RunName) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2426,7 @@ func (x *RunName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunName.ProtoReflect.Descriptor instead.
 func (*RunName) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunName) GetId() string {
@@ -2351,7 +2464,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2476,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2489,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Stuck) GetSince() *timestamppb.Timestamp {
@@ -2449,7 +2562,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2574,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2587,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Step) GetName() string {
@@ -2549,7 +2662,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2674,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2687,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2652,7 +2765,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2777,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2790,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -2779,7 +2892,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[21]
+	mi := &file_heddle_v1_common_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2904,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[21]
+	mi := &file_heddle_v1_common_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2917,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -2884,12 +2997,14 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\aoptions\x18\b \x01(\v2\x15.heddle.v1.JobOptionsR\aoptions\x12\x16\n" +
 	"\x06tenant\x18\t \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04uses\x18\n" +
-	" \x03(\tR\x04uses\"\x91\x01\n" +
+	" \x03(\tR\x04uses\"\xd0\x01\n" +
 	"\tBatchSpec\x12'\n" +
 	"\x0ftolerance_count\x18\x01 \x01(\x05R\x0etoleranceCount\x12+\n" +
 	"\x11tolerance_percent\x18\x02 \x01(\x01R\x10tolerancePercent\x12\x12\n" +
 	"\x04open\x18\x03 \x01(\bR\x04open\x12\x1a\n" +
-	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\xdb\x01\n" +
+	"\bpriority\x18\x04 \x01(\x05R\bpriority\x12\x1b\n" +
+	"\tfail_fast\x18\x05 \x01(\bR\bfailFast\x12 \n" +
+	"\vconcurrency\x18\x06 \x01(\x05R\vconcurrency\"\xdb\x01\n" +
 	"\bWaitSpec\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x12+\n" +
 	"\x03for\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03for\x120\n" +
@@ -2921,7 +3036,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x05value\x18\x06 \x01(\tR\x05value\"C\n" +
 	"\tParentRef\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\"\n" +
-	"\x02on\x18\x02 \x03(\x0e2\x12.heddle.v1.OutcomeR\x02on\"\xa3\x03\n" +
+	"\x02on\x18\x02 \x03(\x0e2\x12.heddle.v1.OutcomeR\x02on\"\xbf\x03\n" +
 	"\bNodeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\x05R\tcontainer\x12\x0e\n" +
@@ -2936,15 +3051,21 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x05after\x18\b \x03(\v2\x14.heddle.v1.ParentRefR\x05after\x12\x12\n" +
 	"\x04hold\x18\t \x01(\bR\x04hold\x12\x18\n" +
 	"\acleanup\x18\n" +
-	" \x01(\bR\acleanupB\x06\n" +
+	" \x01(\bR\acleanup\x12\x1a\n" +
+	"\bproducer\x18\x0e \x01(\bR\bproducerB\x06\n" +
 	"\x04node\"D\n" +
 	"\x04Edge\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\x05R\x06parent\x12\x14\n" +
 	"\x05child\x18\x02 \x01(\x05R\x05child\x12\x0e\n" +
-	"\x02on\x18\x03 \x01(\rR\x02on\"Y\n" +
+	"\x02on\x18\x03 \x01(\rR\x02on\"\x86\x01\n" +
 	"\x05Graph\x12)\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x13.heddle.v1.NodeSpecR\x05nodes\x12%\n" +
-	"\x05edges\x18\x02 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\"\x9a\x02\n" +
+	"\x05edges\x18\x02 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\x12+\n" +
+	"\x05parts\x18\x03 \x01(\v2\x15.heddle.v1.GraphPartsR\x05parts\"?\n" +
+	"\n" +
+	"GraphParts\x12\x1b\n" +
+	"\tupload_id\x18\x01 \x01(\tR\buploadId\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x05R\x05count\"\x9a\x02\n" +
 	"\x06Counts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x03R\x05total\x12\x18\n" +
 	"\ablocked\x18\x02 \x01(\x03R\ablocked\x12\x1c\n" +
@@ -2956,7 +3077,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xc7\f\n" +
+	" \x01(\x03R\askipped\"\xfd\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3012,7 +3133,9 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bstanding\x180 \x01(\v2\x13.heddle.v1.StandingR\bstanding\x12\x19\n" +
 	"\blive_run\x181 \x01(\tR\aliveRun\x12\x18\n" +
 	"\ahandled\x182 \x01(\bR\ahandled\x12\x19\n" +
-	"\bleft_out\x183 \x01(\bR\aleftOut\x12)\n" +
+	"\bleft_out\x183 \x01(\bR\aleftOut\x12\x1a\n" +
+	"\bproducer\x184 \x01(\bR\bproducer\x12\x18\n" +
+	"\astopped\x185 \x01(\bR\astopped\x12)\n" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +
@@ -3141,7 +3264,7 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
@@ -3162,35 +3285,36 @@ var file_heddle_v1_common_proto_goTypes = []any{
 	(*NodeSpec)(nil),              // 16: heddle.v1.NodeSpec
 	(*Edge)(nil),                  // 17: heddle.v1.Edge
 	(*Graph)(nil),                 // 18: heddle.v1.Graph
-	(*Counts)(nil),                // 19: heddle.v1.Counts
-	(*Job)(nil),                   // 20: heddle.v1.Job
-	(*Standing)(nil),              // 21: heddle.v1.Standing
-	(*RunName)(nil),               // 22: heddle.v1.RunName
-	(*Stuck)(nil),                 // 23: heddle.v1.Stuck
-	(*Step)(nil),                  // 24: heddle.v1.Step
-	(*Attempt)(nil),               // 25: heddle.v1.Attempt
-	(*Event)(nil),                 // 26: heddle.v1.Event
-	(*FormerArgs)(nil),            // 27: heddle.v1.FormerArgs
-	nil,                           // 28: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 29: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*GraphParts)(nil),            // 19: heddle.v1.GraphParts
+	(*Counts)(nil),                // 20: heddle.v1.Counts
+	(*Job)(nil),                   // 21: heddle.v1.Job
+	(*Standing)(nil),              // 22: heddle.v1.Standing
+	(*RunName)(nil),               // 23: heddle.v1.RunName
+	(*Stuck)(nil),                 // 24: heddle.v1.Stuck
+	(*Step)(nil),                  // 25: heddle.v1.Step
+	(*Attempt)(nil),               // 26: heddle.v1.Attempt
+	(*Event)(nil),                 // 27: heddle.v1.Event
+	(*FormerArgs)(nil),            // 28: heddle.v1.FormerArgs
+	nil,                           // 29: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 30: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	29, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	29, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	29, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	30, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	30, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	30, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
 	6,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	29, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	29, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	29, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	29, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	28, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	29, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	30, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	30, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	30, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	30, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	30, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	29, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	30, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	31, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
 	7,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	29, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	30, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	30, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	31, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
 	13, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
 	11, // 16: heddle.v1.WaitSpec.ended:type_name -> heddle.v1.Target
 	12, // 17: heddle.v1.Target.reach:type_name -> heddle.v1.TargetReach
@@ -3204,36 +3328,37 @@ var file_heddle_v1_common_proto_depIdxs = []int32{
 	15, // 25: heddle.v1.NodeSpec.after:type_name -> heddle.v1.ParentRef
 	16, // 26: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
 	17, // 27: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
-	1,  // 28: heddle.v1.Job.state:type_name -> heddle.v1.State
-	30, // 29: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	30, // 30: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	30, // 31: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	30, // 32: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 33: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	25, // 34: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	26, // 35: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	24, // 36: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	27, // 37: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
-	5,  // 38: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
-	23, // 39: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
-	21, // 40: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
-	11, // 41: heddle.v1.Job.target:type_name -> heddle.v1.Target
-	4,  // 42: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
-	30, // 43: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
-	30, // 44: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
-	30, // 45: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	29, // 46: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	30, // 47: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	30, // 48: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	30, // 49: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	30, // 50: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 51: heddle.v1.Event.state:type_name -> heddle.v1.State
-	30, // 52: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	19, // 28: heddle.v1.Graph.parts:type_name -> heddle.v1.GraphParts
+	1,  // 29: heddle.v1.Job.state:type_name -> heddle.v1.State
+	31, // 30: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	31, // 31: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	31, // 32: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	31, // 33: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 34: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	26, // 35: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	27, // 36: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	25, // 37: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	28, // 38: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	5,  // 39: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
+	24, // 40: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	22, // 41: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
+	11, // 42: heddle.v1.Job.target:type_name -> heddle.v1.Target
+	4,  // 43: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
+	31, // 44: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
+	31, // 45: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	31, // 46: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	30, // 47: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	31, // 48: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	31, // 49: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	31, // 50: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	31, // 51: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 52: heddle.v1.Event.state:type_name -> heddle.v1.State
+	31, // 53: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -3248,14 +3373,14 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
-	file_heddle_v1_common_proto_msgTypes[17].OneofWrappers = []any{}
+	file_heddle_v1_common_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

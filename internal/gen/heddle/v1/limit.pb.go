@@ -726,7 +726,9 @@ type LimitServicePutResponse struct {
 	// overwritten that since.
 	Kept bool `protobuf:"varint,1,opt,name=kept,proto3" json:"kept,omitempty"`
 	// The rule that counts now.
-	Limit         *Limit `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit *Limit `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Why the rule may not do what its author expects, in sentences.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -771,6 +773,13 @@ func (x *LimitServicePutResponse) GetKept() bool {
 func (x *LimitServicePutResponse) GetLimit() *Limit {
 	if x != nil {
 		return x.Limit
+	}
+	return nil
+}
+
+func (x *LimitServicePutResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1002,10 +1011,11 @@ const file_heddle_v1_limit_proto_rawDesc = "" +
 	"\x18LimitServiceOpenResponse\"^\n" +
 	"\x16LimitServicePutRequest\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.heddle.v1.LimitR\x05limit\x12\x1c\n" +
-	"\toverwrite\x18\x02 \x01(\bR\toverwrite\"U\n" +
+	"\toverwrite\x18\x02 \x01(\bR\toverwrite\"q\n" +
 	"\x17LimitServicePutResponse\x12\x12\n" +
 	"\x04kept\x18\x01 \x01(\bR\x04kept\x12&\n" +
-	"\x05limit\x18\x02 \x01(\v2\x10.heddle.v1.LimitR\x05limit\"1\n" +
+	"\x05limit\x18\x02 \x01(\v2\x10.heddle.v1.LimitR\x05limit\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"1\n" +
 	"\x19LimitServiceDeleteRequest\x12\x14\n" +
 	"\x05match\x18\x01 \x01(\tR\x05match\"\x1c\n" +
 	"\x1aLimitServiceDeleteResponse\"L\n" +

@@ -93,6 +93,8 @@ const (
 	Ending_ENDING_TIMEOUT Ending = 7
 	// The round of a flow is over, and the flow waits. Not counted.
 	Ending_ENDING_PARKED Ending = 8
+	// The handler has skipped its job, and error has the reason. Not for a flow. Needs PollResponse.revision 2.
+	Ending_ENDING_SKIPPED Ending = 9
 )
 
 // Enum value maps for Ending.
@@ -107,6 +109,7 @@ var (
 		6: "ENDING_RELEASED",
 		7: "ENDING_TIMEOUT",
 		8: "ENDING_PARKED",
+		9: "ENDING_SKIPPED",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED":     0,
@@ -118,6 +121,7 @@ var (
 		"ENDING_RELEASED":        6,
 		"ENDING_TIMEOUT":         7,
 		"ENDING_PARKED":          8,
+		"ENDING_SKIPPED":         9,
 	}
 )
 
@@ -520,7 +524,7 @@ type PollResponse struct {
 	Together   bool  `protobuf:"varint,7,opt,name=together,proto3" json:"together,omitempty"`
 	// The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload.
 	HidesPayloads bool `protobuf:"varint,6,opt,name=hides_payloads,json=hidesPayloads,proto3" json:"hides_payloads,omitempty"`
-	// The revision of this protocol that all engines which may lead know. Some fields say that they need revision 1.
+	// The revision of this protocol that all engines which may lead know. Some fields say which revision they need.
 	// An older engine refuses such a field in JSON, and ignores it in binary protobuf.
 	Revision int32 `protobuf:"varint,75,opt,name=revision,proto3" json:"revision,omitempty"`
 	// For some of the flows whose last reports in this session had next_read, in the order of their leases.
@@ -3568,7 +3572,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\aPollFor\x12\x18\n" +
 	"\x14POLL_FOR_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPOLL_FOR_JOBS\x10\x01\x12\x13\n" +
-	"\x0fPOLL_FOR_ROUNDS\x10\x02*\xcb\x01\n" +
+	"\x0fPOLL_FOR_ROUNDS\x10\x02*\xdf\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10ENDING_SUCCEEDED\x10\x01\x12\x11\n" +
@@ -3578,7 +3582,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x10ENDING_CANCELLED\x10\x05\x12\x13\n" +
 	"\x0fENDING_RELEASED\x10\x06\x12\x12\n" +
 	"\x0eENDING_TIMEOUT\x10\a\x12\x11\n" +
-	"\rENDING_PARKED\x10\b*\x92\x01\n" +
+	"\rENDING_PARKED\x10\b\x12\x12\n" +
+	"\x0eENDING_SKIPPED\x10\t*\x92\x01\n" +
 	"\fReportStatus\x12\x1d\n" +
 	"\x19REPORT_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REPORT_STATUS_DONE\x10\x01\x12\x17\n" +

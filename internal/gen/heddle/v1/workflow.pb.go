@@ -806,6 +806,123 @@ func (x *AppendRequest) GetLease() *LeaseRef {
 	return nil
 }
 
+type AppendPartRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// A new UUID for each graph, which the caller chooses.
+	UploadId string `protobuf:"bytes,2,opt,name=upload_id,json=uploadId,proto3" json:"upload_id,omitempty"`
+	// The number of this part, from 0. A part that is sent again replaces the earlier one.
+	Part int32 `protobuf:"varint,3,opt,name=part,proto3" json:"part,omitempty"`
+	// 1 to 10,000 jobs or flows without edges. Each may set name and container, and nothing else of NodeSpec. container
+	// is 0 for the batch that grows, or the number (-1, -2, ...) of a batch in the graph that will name this upload.
+	Nodes []*NodeSpec `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// As in AppendRequest.
+	Lease         *LeaseRef `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendPartRequest) Reset() {
+	*x = AppendPartRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendPartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendPartRequest) ProtoMessage() {}
+
+func (x *AppendPartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendPartRequest.ProtoReflect.Descriptor instead.
+func (*AppendPartRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AppendPartRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *AppendPartRequest) GetUploadId() string {
+	if x != nil {
+		return x.UploadId
+	}
+	return ""
+}
+
+func (x *AppendPartRequest) GetPart() int32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *AppendPartRequest) GetNodes() []*NodeSpec {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *AppendPartRequest) GetLease() *LeaseRef {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+type AppendPartResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendPartResponse) Reset() {
+	*x = AppendPartResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendPartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendPartResponse) ProtoMessage() {}
+
+func (x *AppendPartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendPartResponse.ProtoReflect.Descriptor instead.
+func (*AppendPartResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{8}
+}
+
 // LeaseRef names a lease: a job, a session's grant of it.
 type LeaseRef struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -820,7 +937,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[7]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +949,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[7]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +962,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LeaseRef) GetWorkflowId() []byte {
@@ -878,7 +995,7 @@ func (x *LeaseRef) GetSession() uint64 {
 
 type AppendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of the first new node; the others follow in order.
+	// Number of the first new node; the others follow in order. Neither field covers the jobs of Graph.parts.
 	FirstNode     int32 `protobuf:"varint,1,opt,name=first_node,json=firstNode,proto3" json:"first_node,omitempty"`
 	Nodes         int32 `protobuf:"varint,2,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	Created       bool  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"`
@@ -888,7 +1005,7 @@ type AppendResponse struct {
 
 func (x *AppendResponse) Reset() {
 	*x = AppendResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[8]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1017,7 @@ func (x *AppendResponse) String() string {
 func (*AppendResponse) ProtoMessage() {}
 
 func (x *AppendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[8]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1030,7 @@ func (x *AppendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendResponse.ProtoReflect.Descriptor instead.
 func (*AppendResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AppendResponse) GetFirstNode() int32 {
@@ -981,15 +1098,17 @@ type Workflow struct {
 	Forced bool `protobuf:"varint,31,opt,name=forced,proto3" json:"forced,omitempty"`
 	// Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
 	// Lists leave these out, except for flows.
-	Error         string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
-	ErrorJob      string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
+	Error    string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
+	ErrorJob string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
+	// How many jobs of large additions have yet to join the root batch.
+	Incoming      int32 `protobuf:"varint,34,opt,name=incoming,proto3" json:"incoming,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
 	*x = Workflow{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[9]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1001,7 +1120,7 @@ func (x *Workflow) String() string {
 func (*Workflow) ProtoMessage() {}
 
 func (x *Workflow) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[9]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1014,7 +1133,7 @@ func (x *Workflow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workflow.ProtoReflect.Descriptor instead.
 func (*Workflow) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Workflow) GetId() string {
@@ -1213,6 +1332,13 @@ func (x *Workflow) GetErrorJob() string {
 	return ""
 }
 
+func (x *Workflow) GetIncoming() int32 {
+	if x != nil {
+		return x.Incoming
+	}
+	return 0
+}
+
 type Batch struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Node             int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1227,13 +1353,27 @@ type Batch struct {
 	ToleranceCount   int32                  `protobuf:"varint,10,opt,name=tolerance_count,json=toleranceCount,proto3" json:"tolerance_count,omitempty"`
 	StartedAt        *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt       *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// As in BatchSpec.
+	FailFast    bool  `protobuf:"varint,13,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
+	Concurrency int32 `protobuf:"varint,14,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	// The batch has failed fast. It fails when its running members have ended, unless a repair lets it continue.
+	FailedFast bool `protobuf:"varint,15,opt,name=failed_fast,json=failedFast,proto3" json:"failed_fast,omitempty"`
+	// How many direct members it has stopped for that reason.
+	Stopped int32 `protobuf:"varint,16,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// How many direct members are ready, and are waiting for a place under the concurrency.
+	WaitingForPlace int32 `protobuf:"varint,17,opt,name=waiting_for_place,json=waitingForPlace,proto3" json:"waiting_for_place,omitempty"`
+	// How many jobs of large additions have yet to join it.
+	Incoming int32 `protobuf:"varint,18,opt,name=incoming,proto3" json:"incoming,omitempty"`
+	// How many of the members are producers, and how many of those have failed or were cancelled.
+	Producers       int32 `protobuf:"varint,19,opt,name=producers,proto3" json:"producers,omitempty"`
+	FailedProducers int32 `protobuf:"varint,20,opt,name=failed_producers,json=failedProducers,proto3" json:"failed_producers,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[10]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1385,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[10]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1398,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Batch) GetNode() int32 {
@@ -1345,6 +1485,62 @@ func (x *Batch) GetFinishedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Batch) GetFailFast() bool {
+	if x != nil {
+		return x.FailFast
+	}
+	return false
+}
+
+func (x *Batch) GetConcurrency() int32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *Batch) GetFailedFast() bool {
+	if x != nil {
+		return x.FailedFast
+	}
+	return false
+}
+
+func (x *Batch) GetStopped() int32 {
+	if x != nil {
+		return x.Stopped
+	}
+	return 0
+}
+
+func (x *Batch) GetWaitingForPlace() int32 {
+	if x != nil {
+		return x.WaitingForPlace
+	}
+	return 0
+}
+
+func (x *Batch) GetIncoming() int32 {
+	if x != nil {
+		return x.Incoming
+	}
+	return 0
+}
+
+func (x *Batch) GetProducers() int32 {
+	if x != nil {
+		return x.Producers
+	}
+	return 0
+}
+
+func (x *Batch) GetFailedProducers() int32 {
+	if x != nil {
+		return x.FailedProducers
+	}
+	return 0
+}
+
 type GetRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -1356,7 +1552,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[11]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1564,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[11]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1577,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetRequest) GetWorkflowId() string {
@@ -1410,7 +1606,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +1618,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +1631,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetResponse) GetWorkflow() *Workflow {
@@ -1479,7 +1675,7 @@ type Waiter struct {
 
 func (x *Waiter) Reset() {
 	*x = Waiter{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1491,7 +1687,7 @@ func (x *Waiter) String() string {
 func (*Waiter) ProtoMessage() {}
 
 func (x *Waiter) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1504,7 +1700,7 @@ func (x *Waiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiter.ProtoReflect.Descriptor instead.
 func (*Waiter) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Waiter) GetWorkflowId() string {
@@ -1565,7 +1761,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1773,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1786,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FindRequest) GetUnique() string {
@@ -1611,7 +1807,7 @@ type FindResponse struct {
 
 func (x *FindResponse) Reset() {
 	*x = FindResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1819,7 @@ func (x *FindResponse) String() string {
 func (*FindResponse) ProtoMessage() {}
 
 func (x *FindResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1832,7 @@ func (x *FindResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindResponse.ProtoReflect.Descriptor instead.
 func (*FindResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindResponse) GetWorkflowId() string {
@@ -1667,7 +1863,7 @@ type FindRowsRequest struct {
 
 func (x *FindRowsRequest) Reset() {
 	*x = FindRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1875,7 @@ func (x *FindRowsRequest) String() string {
 func (*FindRowsRequest) ProtoMessage() {}
 
 func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1888,7 @@ func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsRequest.ProtoReflect.Descriptor instead.
 func (*FindRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FindRowsRequest) GetName() string {
@@ -1732,7 +1928,7 @@ type FindRowsResponse struct {
 
 func (x *FindRowsResponse) Reset() {
 	*x = FindRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1940,7 @@ func (x *FindRowsResponse) String() string {
 func (*FindRowsResponse) ProtoMessage() {}
 
 func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1953,7 @@ func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsResponse.ProtoReflect.Descriptor instead.
 func (*FindRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FindRowsResponse) GetNewRows() []string {
@@ -1801,7 +1997,7 @@ type HoldRowsRequest struct {
 
 func (x *HoldRowsRequest) Reset() {
 	*x = HoldRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +2009,7 @@ func (x *HoldRowsRequest) String() string {
 func (*HoldRowsRequest) ProtoMessage() {}
 
 func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +2022,7 @@ func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsRequest.ProtoReflect.Descriptor instead.
 func (*HoldRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HoldRowsRequest) GetName() string {
@@ -1860,7 +2056,7 @@ type HoldRowsResponse struct {
 
 func (x *HoldRowsResponse) Reset() {
 	*x = HoldRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +2068,7 @@ func (x *HoldRowsResponse) String() string {
 func (*HoldRowsResponse) ProtoMessage() {}
 
 func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +2081,7 @@ func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsResponse.ProtoReflect.Descriptor instead.
 func (*HoldRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HoldRowsResponse) GetChanged() int32 {
@@ -1910,7 +2106,7 @@ type FindIdsRequest struct {
 
 func (x *FindIdsRequest) Reset() {
 	*x = FindIdsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2118,7 @@ func (x *FindIdsRequest) String() string {
 func (*FindIdsRequest) ProtoMessage() {}
 
 func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2131,7 @@ func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsRequest.ProtoReflect.Descriptor instead.
 func (*FindIdsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FindIdsRequest) GetPrefix() string {
@@ -1963,7 +2159,7 @@ type FindIdsResponse struct {
 
 func (x *FindIdsResponse) Reset() {
 	*x = FindIdsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2171,7 @@ func (x *FindIdsResponse) String() string {
 func (*FindIdsResponse) ProtoMessage() {}
 
 func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2184,7 @@ func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsResponse.ProtoReflect.Descriptor instead.
 func (*FindIdsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FindIdsResponse) GetIds() []string {
@@ -2025,7 +2221,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2037,7 +2233,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2050,7 +2246,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListRequest) GetStates() []State {
@@ -2142,7 +2338,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2350,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2363,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListResponse) GetWorkflows() []*Workflow {
@@ -2205,7 +2401,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2217,7 +2413,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2230,7 +2426,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -2281,7 +2477,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2489,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2502,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -2346,7 +2542,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2554,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2567,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2390,7 +2586,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2598,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2611,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2441,7 +2637,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2649,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2662,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2522,7 +2718,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2534,7 +2730,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2547,7 +2743,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2625,7 +2821,7 @@ type WaitManyRequest struct {
 
 func (x *WaitManyRequest) Reset() {
 	*x = WaitManyRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2637,7 +2833,7 @@ func (x *WaitManyRequest) String() string {
 func (*WaitManyRequest) ProtoMessage() {}
 
 func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2650,7 +2846,7 @@ func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
 func (*WaitManyRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
@@ -2679,7 +2875,7 @@ type AwaitedRun struct {
 
 func (x *AwaitedRun) Reset() {
 	*x = AwaitedRun{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2887,7 @@ func (x *AwaitedRun) String() string {
 func (*AwaitedRun) ProtoMessage() {}
 
 func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2900,7 @@ func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
 func (*AwaitedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AwaitedRun) GetWorkflowId() []byte {
@@ -2731,7 +2927,7 @@ type WaitManyResponse struct {
 
 func (x *WaitManyResponse) Reset() {
 	*x = WaitManyResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2939,7 @@ func (x *WaitManyResponse) String() string {
 func (*WaitManyResponse) ProtoMessage() {}
 
 func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2952,7 @@ func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
 func (*WaitManyResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitManyResponse) GetEnds() []*RunEnd {
@@ -2781,7 +2977,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2989,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +3002,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RunEnd) GetPlace() int32 {
@@ -2844,14 +3040,18 @@ type ResultsRequest struct {
 	// 0: the root.
 	FromNode int32 `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	// "/" is the job of a run that was submitted as a single job, also after nodes were added.
-	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// If set, and the path names a batch, the results are those of all jobs of this kind in it, also in inner batches,
+	// but not in flows. The kind of a flow begins with "flow:". An older engine refuses this field in JSON. In binary
+	// protobuf it ignores the field, and its responses lack ResultsResponse.kind.
+	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +3063,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +3076,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -2900,6 +3100,13 @@ func (x *ResultsRequest) GetPath() string {
 	return ""
 }
 
+func (x *ResultsRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 type Result struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -2911,15 +3118,19 @@ type Result struct {
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	Args       []byte   `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
 	// The same as text, where they are JSON; only in answers of ListResults that are JSON themselves.
-	ResultJson    string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	ArgsJson      string `protobuf:"bytes,76,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	ResultJson string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
+	ArgsJson   string `protobuf:"bytes,76,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	// The kind of the job. Set only for the members of a batch.
+	Kind string `protobuf:"bytes,7,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The path of the job from the root. Set only if the request has a kind. A node without a name appears as its number.
+	Path          string `protobuf:"bytes,8,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2931,7 +3142,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2944,7 +3155,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Result) GetNode() int32 {
@@ -3010,18 +3221,36 @@ func (x *Result) GetArgsJson() string {
 	return ""
 }
 
+func (x *Result) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Result) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 type ResultsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	// The path names a batch.
-	Batch         bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Batch bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The kind of the request.
+	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The request has no kind, and the batch has inner batches, whose jobs are omitted.
+	HasInnerBatches bool `protobuf:"varint,4,opt,name=has_inner_batches,json=hasInnerBatches,proto3" json:"has_inner_batches,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3262,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3275,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -3063,6 +3292,20 @@ func (x *ResultsResponse) GetBatch() bool {
 	return false
 }
 
+func (x *ResultsResponse) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ResultsResponse) GetHasInnerBatches() bool {
+	if x != nil {
+		return x.HasInnerBatches
+	}
+	return false
+}
+
 type ListResultsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// These three are as in ResultsRequest.
@@ -3070,14 +3313,16 @@ type ListResultsRequest struct {
 	FromNode   int32  `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	Path       string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// To get the following page, pass the next of the previous answer.
-	After         int32 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	After int32 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	// As in ResultsRequest.
+	Kind          string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3334,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3347,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListResultsRequest) GetWorkflowId() string {
@@ -3133,6 +3378,13 @@ func (x *ListResultsRequest) GetAfter() int32 {
 	return 0
 }
 
+func (x *ListResultsRequest) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 type ListResultsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The jobs that have ended, in node order, and at most 1,000.
@@ -3140,14 +3392,17 @@ type ListResultsResponse struct {
 	// The path names a batch.
 	Batch bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	// If not 0, there are more results: ask again, with this as after.
-	Next          int32 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Next int32 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
+	// As in ResultsResponse.
+	Kind            string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	HasInnerBatches bool   `protobuf:"varint,5,opt,name=has_inner_batches,json=hasInnerBatches,proto3" json:"has_inner_batches,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3159,7 +3414,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3172,7 +3427,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListResultsResponse) GetResults() []*Result {
@@ -3196,6 +3451,20 @@ func (x *ListResultsResponse) GetNext() int32 {
 	return 0
 }
 
+func (x *ListResultsResponse) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ListResultsResponse) GetHasInnerBatches() bool {
+	if x != nil {
+		return x.HasInnerBatches
+	}
+	return false
+}
+
 type CancelRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -3214,7 +3483,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3495,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3508,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -3290,7 +3559,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3571,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3584,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -3359,7 +3628,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3640,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3653,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -3455,7 +3724,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3736,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3749,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -3516,7 +3785,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3797,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3810,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -3601,7 +3870,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +3882,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +3895,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 type DismissMarkRequest struct {
@@ -3644,7 +3913,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +3925,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +3938,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -3708,7 +3977,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3989,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +4002,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 type SignalRequest struct {
@@ -3756,7 +4025,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +4037,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +4050,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -3851,7 +4120,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +4132,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +4145,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -3930,7 +4199,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +4211,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4224,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -4062,7 +4331,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4343,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4356,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -4174,7 +4443,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4186,7 +4455,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4199,7 +4468,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -4238,7 +4507,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4519,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4532,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -4307,7 +4576,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4319,7 +4588,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +4601,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -4371,7 +4640,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4652,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4665,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 type LeaveOutRequest struct {
@@ -4419,7 +4688,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4431,7 +4700,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4444,7 +4713,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -4502,7 +4771,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4514,7 +4783,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4527,7 +4796,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -4562,7 +4831,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4843,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4856,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -4619,7 +4888,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4631,7 +4900,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4644,7 +4913,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 type PauseRequest struct {
@@ -4656,7 +4925,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4668,7 +4937,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4681,7 +4950,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -4699,7 +4968,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4980,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4993,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 type ResumeRequest struct {
@@ -4736,7 +5005,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4748,7 +5017,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4761,7 +5030,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -4779,7 +5048,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +5060,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +5073,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 type DeleteRequest struct {
@@ -4818,7 +5087,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +5099,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +5112,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -4870,7 +5139,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +5151,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +5164,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -4920,7 +5189,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5201,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5214,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -5002,7 +5271,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5014,7 +5283,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5027,7 +5296,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -5109,7 +5378,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x05batch\x18\x02 \x01(\tR\x05batch\x12&\n" +
 	"\x05graph\x18\x03 \x01(\v2\x10.heddle.v1.GraphR\x05graph\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12)\n" +
-	"\x05lease\x18\x05 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"o\n" +
+	"\x05lease\x18\x05 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xbb\x01\n" +
+	"\x11AppendPartRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x1b\n" +
+	"\tupload_id\x18\x02 \x01(\tR\buploadId\x12\x12\n" +
+	"\x04part\x18\x03 \x01(\x05R\x04part\x12)\n" +
+	"\x05nodes\x18\x04 \x03(\v2\x13.heddle.v1.NodeSpecR\x05nodes\x12)\n" +
+	"\x05lease\x18\x05 \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\x14\n" +
+	"\x12AppendPartResponse\"o\n" +
 	"\bLeaseRef\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -5120,7 +5397,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\x93\a\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xaf\a\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5156,7 +5433,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\blive_run\x18\x1e \x01(\tR\aliveRun\x12\x16\n" +
 	"\x06forced\x18\x1f \x01(\bR\x06forced\x12\x14\n" +
 	"\x05error\x18  \x01(\tR\x05error\x12\x1b\n" +
-	"\terror_job\x18! \x01(\tR\berrorJob\"\xa6\x03\n" +
+	"\terror_job\x18! \x01(\tR\berrorJob\x12\x1a\n" +
+	"\bincoming\x18\" \x01(\x05R\bincoming\"\xb1\x05\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -5172,7 +5450,16 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt\"P\n" +
+	"finishedAt\x12\x1b\n" +
+	"\tfail_fast\x18\r \x01(\bR\bfailFast\x12 \n" +
+	"\vconcurrency\x18\x0e \x01(\x05R\vconcurrency\x12\x1f\n" +
+	"\vfailed_fast\x18\x0f \x01(\bR\n" +
+	"failedFast\x12\x18\n" +
+	"\astopped\x18\x10 \x01(\x05R\astopped\x12*\n" +
+	"\x11waiting_for_place\x18\x11 \x01(\x05R\x0fwaitingForPlace\x12\x1a\n" +
+	"\bincoming\x18\x12 \x01(\x05R\bincoming\x12\x1c\n" +
+	"\tproducers\x18\x13 \x01(\x05R\tproducers\x12)\n" +
+	"\x10failed_producers\x18\x14 \x01(\x05R\x0ffailedProducers\"P\n" +
 	"\n" +
 	"GetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
@@ -5290,12 +5577,13 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1d\n" +
 	"\n" +
 	"has_result\x18\x03 \x01(\bR\thasResult\x12\x16\n" +
-	"\x06result\x18\x04 \x01(\fR\x06result\"b\n" +
+	"\x06result\x18\x04 \x01(\fR\x06result\"v\n" +
 	"\x0eResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
-	"\x04path\x18\x03 \x01(\tR\x04path\"\xff\x01\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x12\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\"\xa7\x02\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -5307,20 +5595,27 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04args\x18\x06 \x01(\fR\x04args\x12\x1f\n" +
 	"\vresult_json\x18K \x01(\tR\n" +
 	"resultJson\x12\x1b\n" +
-	"\targs_json\x18L \x01(\tR\bargsJson\"T\n" +
+	"\targs_json\x18L \x01(\tR\bargsJson\x12\x12\n" +
+	"\x04kind\x18\a \x01(\tR\x04kind\x12\x12\n" +
+	"\x04path\x18\b \x01(\tR\x04path\"\x94\x01\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
-	"\x05batch\x18\x02 \x01(\bR\x05batch\"|\n" +
+	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\x12*\n" +
+	"\x11has_inner_batches\x18\x04 \x01(\bR\x0fhasInnerBatches\"\x90\x01\n" +
 	"\x12ListResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\x05R\x05after\"l\n" +
+	"\x05after\x18\x04 \x01(\x05R\x05after\x12\x12\n" +
+	"\x04kind\x18\x05 \x01(\tR\x04kind\"\xac\x01\n" +
 	"\x13ListResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
-	"\x04next\x18\x03 \x01(\x05R\x04next\"\x82\x01\n" +
+	"\x04next\x18\x03 \x01(\x05R\x04next\x12\x12\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x12*\n" +
+	"\x11has_inner_batches\x18\x05 \x01(\bR\x0fhasInnerBatches\"\x82\x01\n" +
 	"\rCancelRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -5492,11 +5787,13 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\xc1\x12\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\x8c\x13\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
-	"\x06Append\x12\x18.heddle.v1.AppendRequest\x1a\x19.heddle.v1.AppendResponse\x129\n" +
+	"\x06Append\x12\x18.heddle.v1.AppendRequest\x1a\x19.heddle.v1.AppendResponse\x12I\n" +
+	"\n" +
+	"AppendPart\x12\x1c.heddle.v1.AppendPartRequest\x1a\x1d.heddle.v1.AppendPartResponse\x129\n" +
 	"\x03Get\x12\x15.heddle.v1.GetRequest\x1a\x16.heddle.v1.GetResponse\"\x03\x90\x02\x01\x12<\n" +
 	"\x04Find\x12\x16.heddle.v1.FindRequest\x1a\x17.heddle.v1.FindResponse\"\x03\x90\x02\x01\x12H\n" +
 	"\bFindRows\x12\x1a.heddle.v1.FindRowsRequest\x1a\x1b.heddle.v1.FindRowsResponse\"\x03\x90\x02\x01\x12C\n" +
@@ -5543,7 +5840,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -5554,228 +5851,235 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*SubmitStreamRequest)(nil),   // 6: heddle.v1.SubmitStreamRequest
 	(*SubmitStreamResponse)(nil),  // 7: heddle.v1.SubmitStreamResponse
 	(*AppendRequest)(nil),         // 8: heddle.v1.AppendRequest
-	(*LeaseRef)(nil),              // 9: heddle.v1.LeaseRef
-	(*AppendResponse)(nil),        // 10: heddle.v1.AppendResponse
-	(*Workflow)(nil),              // 11: heddle.v1.Workflow
-	(*Batch)(nil),                 // 12: heddle.v1.Batch
-	(*GetRequest)(nil),            // 13: heddle.v1.GetRequest
-	(*GetResponse)(nil),           // 14: heddle.v1.GetResponse
-	(*Waiter)(nil),                // 15: heddle.v1.Waiter
-	(*FindRequest)(nil),           // 16: heddle.v1.FindRequest
-	(*FindResponse)(nil),          // 17: heddle.v1.FindResponse
-	(*FindRowsRequest)(nil),       // 18: heddle.v1.FindRowsRequest
-	(*FindRowsResponse)(nil),      // 19: heddle.v1.FindRowsResponse
-	(*HoldRowsRequest)(nil),       // 20: heddle.v1.HoldRowsRequest
-	(*HoldRowsResponse)(nil),      // 21: heddle.v1.HoldRowsResponse
-	(*FindIdsRequest)(nil),        // 22: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 23: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 24: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 25: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 26: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 27: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 28: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 29: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 30: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 31: heddle.v1.WaitResponse
-	(*WaitManyRequest)(nil),       // 32: heddle.v1.WaitManyRequest
-	(*AwaitedRun)(nil),            // 33: heddle.v1.AwaitedRun
-	(*WaitManyResponse)(nil),      // 34: heddle.v1.WaitManyResponse
-	(*RunEnd)(nil),                // 35: heddle.v1.RunEnd
-	(*ResultsRequest)(nil),        // 36: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 37: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 38: heddle.v1.ResultsResponse
-	(*ListResultsRequest)(nil),    // 39: heddle.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),   // 40: heddle.v1.ListResultsResponse
-	(*CancelRequest)(nil),         // 41: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 42: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 43: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 44: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 45: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 46: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 47: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 48: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 49: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 50: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 51: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 52: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 53: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 54: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 55: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 56: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 57: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 58: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 59: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 60: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 61: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 62: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 63: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 64: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 65: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 66: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 67: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 68: heddle.v1.MembersResponse
-	nil,                           // 69: heddle.v1.Submission.HeadersEntry
-	nil,                           // 70: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 71: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 72: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 73: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 74: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 75: google.protobuf.Duration
-	(State)(0),                    // 76: heddle.v1.State
-	(*Counts)(nil),                // 77: heddle.v1.Counts
-	(Mark)(0),                     // 78: heddle.v1.Mark
-	(*Stuck)(nil),                 // 79: heddle.v1.Stuck
-	(*Standing)(nil),              // 80: heddle.v1.Standing
-	(*Target)(nil),                // 81: heddle.v1.Target
-	(*Job)(nil),                   // 82: heddle.v1.Job
-	(*Edge)(nil),                  // 83: heddle.v1.Edge
-	(Outcome)(0),                  // 84: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 85: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 86: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 87: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 88: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 89: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 90: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 91: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 92: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 93: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 94: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 95: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 96: heddle.v1.EventsResponse
+	(*AppendPartRequest)(nil),     // 9: heddle.v1.AppendPartRequest
+	(*AppendPartResponse)(nil),    // 10: heddle.v1.AppendPartResponse
+	(*LeaseRef)(nil),              // 11: heddle.v1.LeaseRef
+	(*AppendResponse)(nil),        // 12: heddle.v1.AppendResponse
+	(*Workflow)(nil),              // 13: heddle.v1.Workflow
+	(*Batch)(nil),                 // 14: heddle.v1.Batch
+	(*GetRequest)(nil),            // 15: heddle.v1.GetRequest
+	(*GetResponse)(nil),           // 16: heddle.v1.GetResponse
+	(*Waiter)(nil),                // 17: heddle.v1.Waiter
+	(*FindRequest)(nil),           // 18: heddle.v1.FindRequest
+	(*FindResponse)(nil),          // 19: heddle.v1.FindResponse
+	(*FindRowsRequest)(nil),       // 20: heddle.v1.FindRowsRequest
+	(*FindRowsResponse)(nil),      // 21: heddle.v1.FindRowsResponse
+	(*HoldRowsRequest)(nil),       // 22: heddle.v1.HoldRowsRequest
+	(*HoldRowsResponse)(nil),      // 23: heddle.v1.HoldRowsResponse
+	(*FindIdsRequest)(nil),        // 24: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 25: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 26: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 27: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 28: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 29: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 30: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 31: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 32: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 33: heddle.v1.WaitResponse
+	(*WaitManyRequest)(nil),       // 34: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 35: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 36: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 37: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 38: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 39: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 40: heddle.v1.ResultsResponse
+	(*ListResultsRequest)(nil),    // 41: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 42: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 43: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 44: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 45: heddle.v1.RetryRequest
+	(*RetryResponse)(nil),         // 46: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 47: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 48: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 49: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 50: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 51: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 52: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 53: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 54: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 55: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 56: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 57: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 58: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 59: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 60: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 61: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 62: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 63: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 64: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 65: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 66: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 67: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 68: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 69: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 70: heddle.v1.MembersResponse
+	nil,                           // 71: heddle.v1.Submission.HeadersEntry
+	nil,                           // 72: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 73: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 74: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 75: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 76: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 77: google.protobuf.Duration
+	(*NodeSpec)(nil),              // 78: heddle.v1.NodeSpec
+	(State)(0),                    // 79: heddle.v1.State
+	(*Counts)(nil),                // 80: heddle.v1.Counts
+	(Mark)(0),                     // 81: heddle.v1.Mark
+	(*Stuck)(nil),                 // 82: heddle.v1.Stuck
+	(*Standing)(nil),              // 83: heddle.v1.Standing
+	(*Target)(nil),                // 84: heddle.v1.Target
+	(*Job)(nil),                   // 85: heddle.v1.Job
+	(*Edge)(nil),                  // 86: heddle.v1.Edge
+	(Outcome)(0),                  // 87: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 88: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 89: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 90: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 91: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 92: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 93: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 94: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 95: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 96: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 97: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 98: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 99: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	71, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	72, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	71, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	73, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	69, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	74, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	75, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	73, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	74, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	73, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	75, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	71, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	76, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	77, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	72, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	72, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
-	9,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	76, // 14: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	74, // 15: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	74, // 16: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	77, // 17: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	77, // 18: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
-	12, // 19: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	78, // 20: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	79, // 21: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	80, // 22: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	76, // 23: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	77, // 24: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	74, // 25: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	74, // 26: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	11, // 27: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	15, // 28: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	81, // 29: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	76, // 30: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	74, // 31: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	74, // 32: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	11, // 33: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	74, // 34: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	76, // 35: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	82, // 36: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	12, // 37: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	83, // 38: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	11, // 39: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	75, // 40: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	9,  // 41: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	76, // 42: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	33, // 43: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	75, // 44: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	35, // 45: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	84, // 46: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	37, // 47: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	37, // 48: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	76, // 49: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 50: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	70, // 51: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	75, // 52: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 53: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	76, // 54: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	82, // 55: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	12, // 56: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 57: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 58: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 59: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	13, // 60: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	16, // 61: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	18, // 62: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	20, // 63: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	22, // 64: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	24, // 65: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	85, // 66: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	26, // 67: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	28, // 68: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	30, // 69: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	32, // 70: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	36, // 71: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	39, // 72: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	41, // 73: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	43, // 74: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	45, // 75: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	47, // 76: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	49, // 77: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	51, // 78: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	53, // 79: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	55, // 80: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	57, // 81: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	59, // 82: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	61, // 83: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	63, // 84: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	65, // 85: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	86, // 86: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	67, // 87: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	87, // 88: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	88, // 89: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	89, // 90: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	90, // 91: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 92: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 93: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	10, // 94: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	14, // 95: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	17, // 96: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	19, // 97: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	21, // 98: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	23, // 99: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	25, // 100: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	91, // 101: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	27, // 102: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	29, // 103: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	31, // 104: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	34, // 105: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	38, // 106: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	40, // 107: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	42, // 108: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	44, // 109: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	46, // 110: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	48, // 111: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	50, // 112: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	52, // 113: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	54, // 114: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	56, // 115: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	58, // 116: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	60, // 117: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	62, // 118: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	64, // 119: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	66, // 120: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	92, // 121: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	68, // 122: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	93, // 123: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	94, // 124: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	95, // 125: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	96, // 126: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	92, // [92:127] is the sub-list for method output_type
-	57, // [57:92] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	74, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	74, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	11, // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
+	78, // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
+	11, // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
+	79, // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	76, // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	76, // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	80, // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	80, // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	14, // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
+	81, // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	82, // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	83, // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	79, // 25: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	80, // 26: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	76, // 27: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	76, // 28: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 29: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	17, // 30: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	84, // 31: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	79, // 32: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	76, // 33: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	76, // 34: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13, // 35: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	76, // 36: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	79, // 37: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	85, // 38: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	14, // 39: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	86, // 40: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13, // 41: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	77, // 42: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11, // 43: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	79, // 44: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	35, // 45: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	77, // 46: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	37, // 47: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	87, // 48: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	39, // 49: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	39, // 50: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	79, // 51: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,  // 52: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	72, // 53: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	77, // 54: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,  // 55: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	79, // 56: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	85, // 57: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	14, // 58: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,  // 59: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,  // 60: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,  // 61: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,  // 62: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	15, // 63: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	18, // 64: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	20, // 65: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	22, // 66: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	24, // 67: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	26, // 68: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	88, // 69: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	28, // 70: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	30, // 71: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	32, // 72: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	34, // 73: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	38, // 74: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	41, // 75: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	43, // 76: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	45, // 77: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	47, // 78: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	49, // 79: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	51, // 80: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	53, // 81: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	55, // 82: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	57, // 83: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	59, // 84: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	61, // 85: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	63, // 86: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	65, // 87: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	67, // 88: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	89, // 89: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	69, // 90: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	90, // 91: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	91, // 92: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	92, // 93: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	93, // 94: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,  // 95: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,  // 96: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12, // 97: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10, // 98: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	16, // 99: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	19, // 100: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	21, // 101: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	23, // 102: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	25, // 103: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	27, // 104: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	94, // 105: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	29, // 106: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	31, // 107: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	33, // 108: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	36, // 109: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	40, // 110: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	42, // 111: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	44, // 112: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	46, // 113: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	48, // 114: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	50, // 115: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	52, // 116: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	54, // 117: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	56, // 118: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	58, // 119: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	60, // 120: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	62, // 121: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	64, // 122: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	66, // 123: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	68, // 124: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	95, // 125: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	70, // 126: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	96, // 127: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	97, // 128: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	98, // 129: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	99, // 130: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	95, // [95:131] is the sub-list for method output_type
+	59, // [59:95] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -5800,7 +6104,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -186,6 +186,13 @@ export interface BatchSpec {
   open?: boolean;
   /** Default priority of the members, 1 to 4. 0: inherit. */
   priority?: number;
+  /**
+   * The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
+   * continue when a repair brings the failures back within the tolerance. Not for the root.
+   */
+  failFast?: boolean;
+  /** How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root. */
+  concurrency?: number;
 }
 
 /** WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time. */
@@ -314,6 +321,11 @@ export interface NodeSpec {
   hold?: boolean;
   /** The node runs when its edges fire, even if its batch was cancelled. */
   cleanup?: boolean;
+  /**
+   * The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
+   * no percentage or list of results. It must be a plain job without parents.
+   */
+  producer?: boolean;
 }
 
 /**
@@ -331,6 +343,22 @@ export interface Edge {
 export interface Graph {
   nodes?: NodeSpec[];
   edges?: Edge[];
+  /**
+   * Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
+   * and only beside at least one node. The nodes must then be in depth-first order.
+   */
+  parts?: GraphParts;
+}
+
+/**
+ * GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
+ * their batches in the background, after the graph's nodes and in the order of the parts.
+ */
+export interface GraphParts {
+  /** As in AppendPartRequest. */
+  uploadId?: string;
+  /** The number of parts, at least 1. */
+  count?: number;
 }
 
 /** Counts of the members of a batch, or of the jobs of a workflow, by state. */
@@ -435,6 +463,10 @@ export interface Job {
   handled?: boolean;
   /** WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that. */
   leftOut?: boolean;
+  /** See NodeSpec.producer. */
+  producer?: boolean;
+  /** Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair. */
+  stopped?: boolean;
   /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
   target?: Target;
   /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
@@ -953,7 +985,8 @@ export interface Reason {
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
    * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-   * "run" (it waits for another run), "circle" (runs wait for each other).
+   * "run" (it waits for another run), "circle" (runs wait for each other),
+   * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it), "incoming" (jobs are still being added).
    */
   code?: string;
   /** The same in a sentence. */
@@ -1345,6 +1378,24 @@ export interface AppendRequest {
   lease?: LeaseRef;
 }
 
+export interface AppendPartRequest {
+  workflowId?: string;
+  /** A new UUID for each graph, which the caller chooses. */
+  uploadId?: string;
+  /** The number of this part, from 0. A part that is sent again replaces the earlier one. */
+  part?: number;
+  /**
+   * 1 to 10,000 jobs or flows without edges. Each may set name and container, and nothing else of NodeSpec. container
+   * is 0 for the batch that grows, or the number (-1, -2, ...) of a batch in the graph that will name this upload.
+   */
+  nodes?: NodeSpec[];
+  /** As in AppendRequest. */
+  lease?: LeaseRef;
+}
+
+export interface AppendPartResponse {
+}
+
 /** LeaseRef names a lease: a job, a session's grant of it. */
 export interface LeaseRef {
   workflowId?: Bytes;
@@ -1355,7 +1406,7 @@ export interface LeaseRef {
 }
 
 export interface AppendResponse {
-  /** Number of the first new node; the others follow in order. */
+  /** Number of the first new node; the others follow in order. Neither field covers the jobs of Graph.parts. */
   firstNode?: number;
   nodes?: number;
   created?: boolean;
@@ -1408,6 +1459,8 @@ export interface Workflow {
    */
   error?: string;
   errorJob?: string;
+  /** How many jobs of large additions have yet to join the root batch. */
+  incoming?: number;
 }
 
 export interface Batch {
@@ -1423,6 +1476,20 @@ export interface Batch {
   toleranceCount?: number;
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
+  /** As in BatchSpec. */
+  failFast?: boolean;
+  concurrency?: number;
+  /** The batch has failed fast. It fails when its running members have ended, unless a repair lets it continue. */
+  failedFast?: boolean;
+  /** How many direct members it has stopped for that reason. */
+  stopped?: number;
+  /** How many direct members are ready, and are waiting for a place under the concurrency. */
+  waitingForPlace?: number;
+  /** How many jobs of large additions have yet to join it. */
+  incoming?: number;
+  /** How many of the members are producers, and how many of those have failed or were cancelled. */
+  producers?: number;
+  failedProducers?: number;
 }
 
 export interface GetRequest {
@@ -1645,6 +1712,12 @@ export interface ResultsRequest {
   fromNode?: number;
   /** "/" is the job of a run that was submitted as a single job, also after nodes were added. */
   path?: string;
+  /**
+   * If set, and the path names a batch, the results are those of all jobs of this kind in it, also in inner batches,
+   * but not in flows. The kind of a flow begins with "flow:". An older engine refuses this field in JSON. In binary
+   * protobuf it ignores the field, and its responses lack ResultsResponse.kind.
+   */
+  kind?: string;
 }
 
 export interface Result {
@@ -1659,12 +1732,20 @@ export interface Result {
   /** The same as text, where they are JSON; only in answers of ListResults that are JSON themselves. */
   resultJson?: string;
   argsJson?: string;
+  /** The kind of the job. Set only for the members of a batch. */
+  kind?: string;
+  /** The path of the job from the root. Set only if the request has a kind. A node without a name appears as its number. */
+  path?: string;
 }
 
 export interface ResultsResponse {
   results?: Result[];
   /** The path names a batch. */
   batch?: boolean;
+  /** The kind of the request. */
+  kind?: string;
+  /** The request has no kind, and the batch has inner batches, whose jobs are omitted. */
+  hasInnerBatches?: boolean;
 }
 
 export interface ListResultsRequest {
@@ -1674,6 +1755,8 @@ export interface ListResultsRequest {
   path?: string;
   /** To get the following page, pass the next of the previous answer. */
   after?: number;
+  /** As in ResultsRequest. */
+  kind?: string;
 }
 
 export interface ListResultsResponse {
@@ -1683,6 +1766,9 @@ export interface ListResultsResponse {
   batch?: boolean;
   /** If not 0, there are more results: ask again, with this as after. */
   next?: number;
+  /** As in ResultsResponse. */
+  kind?: string;
+  hasInnerBatches?: boolean;
 }
 
 export interface CancelRequest {
@@ -2847,7 +2933,7 @@ export interface CardCounts {
 
 export type PollFor = "POLL_FOR_UNSPECIFIED" | "POLL_FOR_JOBS" | "POLL_FOR_ROUNDS";
 
-export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED";
+export type Ending = "ENDING_UNSPECIFIED" | "ENDING_SUCCEEDED" | "ENDING_FAILED" | "ENDING_FAILED_NO_RETRY" | "ENDING_SNOOZED" | "ENDING_CANCELLED" | "ENDING_RELEASED" | "ENDING_TIMEOUT" | "ENDING_PARKED" | "ENDING_SKIPPED";
 
 export type ReportStatus = "REPORT_STATUS_UNSPECIFIED" | "REPORT_STATUS_DONE" | "REPORT_STATUS_STALE" | "REPORT_STATUS_RETRY" | "REPORT_STATUS_INVALID";
 
@@ -2909,7 +2995,7 @@ export interface PollResponse {
   /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
   hidesPayloads?: boolean;
   /**
-   * The revision of this protocol that all engines which may lead know. Some fields say that they need revision 1.
+   * The revision of this protocol that all engines which may lead know. Some fields say which revision they need.
    * An older engine refuses such a field in JSON, and ignores it in binary protobuf.
    */
   revision?: number;
@@ -3789,6 +3875,8 @@ export interface LimitServicePutResponse {
   kept?: boolean;
   /** The rule that counts now. */
   limit?: Limit;
+  /** Why the rule may not do what its author expects, in sentences. */
+  warnings?: string[];
 }
 
 export interface LimitServiceDeleteRequest {
@@ -4622,6 +4710,7 @@ export interface Methods {
   "JobService/RetryWith": { request: JobServiceRetryWithRequest; response: JobServiceRetryWithResponse; stream: false };
   "WorkflowService/Submit": { request: SubmitRequest; response: SubmitResponse; stream: false };
   "WorkflowService/Append": { request: AppendRequest; response: AppendResponse; stream: false };
+  "WorkflowService/AppendPart": { request: AppendPartRequest; response: AppendPartResponse; stream: false };
   "WorkflowService/Get": { request: GetRequest; response: GetResponse; stream: false };
   "WorkflowService/Find": { request: FindRequest; response: FindResponse; stream: false };
   "WorkflowService/FindRows": { request: FindRowsRequest; response: FindRowsResponse; stream: false };

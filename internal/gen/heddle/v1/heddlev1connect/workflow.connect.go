@@ -40,6 +40,9 @@ const (
 	WorkflowServiceSubmitStreamProcedure = "/heddle.v1.WorkflowService/SubmitStream"
 	// WorkflowServiceAppendProcedure is the fully-qualified name of the WorkflowService's Append RPC.
 	WorkflowServiceAppendProcedure = "/heddle.v1.WorkflowService/Append"
+	// WorkflowServiceAppendPartProcedure is the fully-qualified name of the WorkflowService's
+	// AppendPart RPC.
+	WorkflowServiceAppendPartProcedure = "/heddle.v1.WorkflowService/AppendPart"
 	// WorkflowServiceGetProcedure is the fully-qualified name of the WorkflowService's Get RPC.
 	WorkflowServiceGetProcedure = "/heddle.v1.WorkflowService/Get"
 	// WorkflowServiceFindProcedure is the fully-qualified name of the WorkflowService's Find RPC.
@@ -125,6 +128,9 @@ type WorkflowServiceClient interface {
 	SubmitStream(context.Context) *connect.ClientStreamForClient[v1.SubmitStreamRequest, v1.SubmitStreamResponse]
 	// Append adds nodes to a workflow.
 	Append(context.Context, *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error)
+	// AppendPart stores some jobs of a graph that is too large for one request. They have no effect until an Append or
+	// a report names them in Graph.parts. An upload that nothing names is removed a day after its last part.
+	AppendPart(context.Context, *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error)
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
 	// Find returns the run that holds a unique key, else the newest one that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
@@ -151,7 +157,7 @@ type WorkflowServiceClient interface {
 	// know enough, the answer says so, and the caller continues with Wait.
 	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
 	// Results streams the results of a job or of the jobs directly in a batch,
-	// in node order, as of its start.
+	// in node order, as of its start. It omits the producers of the batch.
 	Results(context.Context, *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error)
 	// ListResults is Results as a plain call. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
@@ -226,6 +232,12 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+WorkflowServiceAppendProcedure,
 			connect.WithSchema(workflowServiceMethods.ByName("Append")),
+			connect.WithClientOptions(opts...),
+		),
+		appendPart: connect.NewClient[v1.AppendPartRequest, v1.AppendPartResponse](
+			httpClient,
+			baseURL+WorkflowServiceAppendPartProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("AppendPart")),
 			connect.WithClientOptions(opts...),
 		),
 		get: connect.NewClient[v1.GetRequest, v1.GetResponse](
@@ -443,6 +455,7 @@ type workflowServiceClient struct {
 	submit       *connect.Client[v1.SubmitRequest, v1.SubmitResponse]
 	submitStream *connect.Client[v1.SubmitStreamRequest, v1.SubmitStreamResponse]
 	append       *connect.Client[v1.AppendRequest, v1.AppendResponse]
+	appendPart   *connect.Client[v1.AppendPartRequest, v1.AppendPartResponse]
 	get          *connect.Client[v1.GetRequest, v1.GetResponse]
 	find         *connect.Client[v1.FindRequest, v1.FindResponse]
 	findRows     *connect.Client[v1.FindRowsRequest, v1.FindRowsResponse]
@@ -490,6 +503,11 @@ func (c *workflowServiceClient) SubmitStream(ctx context.Context) *connect.Clien
 // Append calls heddle.v1.WorkflowService.Append.
 func (c *workflowServiceClient) Append(ctx context.Context, req *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error) {
 	return c.append.CallUnary(ctx, req)
+}
+
+// AppendPart calls heddle.v1.WorkflowService.AppendPart.
+func (c *workflowServiceClient) AppendPart(ctx context.Context, req *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error) {
+	return c.appendPart.CallUnary(ctx, req)
 }
 
 // Get calls heddle.v1.WorkflowService.Get.
@@ -662,6 +680,9 @@ type WorkflowServiceHandler interface {
 	SubmitStream(context.Context, *connect.ClientStream[v1.SubmitStreamRequest]) (*connect.Response[v1.SubmitStreamResponse], error)
 	// Append adds nodes to a workflow.
 	Append(context.Context, *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error)
+	// AppendPart stores some jobs of a graph that is too large for one request. They have no effect until an Append or
+	// a report names them in Graph.parts. An upload that nothing names is removed a day after its last part.
+	AppendPart(context.Context, *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error)
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
 	// Find returns the run that holds a unique key, else the newest one that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
@@ -688,7 +709,7 @@ type WorkflowServiceHandler interface {
 	// know enough, the answer says so, and the caller continues with Wait.
 	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
 	// Results streams the results of a job or of the jobs directly in a batch,
-	// in node order, as of its start.
+	// in node order, as of its start. It omits the producers of the batch.
 	Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error
 	// ListResults is Results as a plain call. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
@@ -759,6 +780,12 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		WorkflowServiceAppendProcedure,
 		svc.Append,
 		connect.WithSchema(workflowServiceMethods.ByName("Append")),
+		connect.WithHandlerOptions(opts...),
+	)
+	workflowServiceAppendPartHandler := connect.NewUnaryHandler(
+		WorkflowServiceAppendPartProcedure,
+		svc.AppendPart,
+		connect.WithSchema(workflowServiceMethods.ByName("AppendPart")),
 		connect.WithHandlerOptions(opts...),
 	)
 	workflowServiceGetHandler := connect.NewUnaryHandler(
@@ -976,6 +1003,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceSubmitStreamHandler.ServeHTTP(w, r)
 		case WorkflowServiceAppendProcedure:
 			workflowServiceAppendHandler.ServeHTTP(w, r)
+		case WorkflowServiceAppendPartProcedure:
+			workflowServiceAppendPartHandler.ServeHTTP(w, r)
 		case WorkflowServiceGetProcedure:
 			workflowServiceGetHandler.ServeHTTP(w, r)
 		case WorkflowServiceFindProcedure:
@@ -1059,6 +1088,10 @@ func (UnimplementedWorkflowServiceHandler) SubmitStream(context.Context, *connec
 
 func (UnimplementedWorkflowServiceHandler) Append(context.Context, *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Append is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) AppendPart(context.Context, *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.AppendPart is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error) {

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/common.proto.
  */
 export const file_heddle_v1_common: GenFile = /*@__PURE__*/
-  fileDesc("ChZoZWRkbGUvdjEvY29tbW9uLnByb3RvEgloZWRkbGUudjEi8wEKC1JldHJ5UG9saWN5EhAKCGF0dGVtcHRzGAEgASgFEiMKB2JhY2tvZmYYAiABKA4yEi5oZWRkbGUudjEuQmFja29mZhIqCgdpbml0aWFsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmZhY3RvchgEIAEoARImCgNtYXgYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoGZGVsYXlzGAYgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBmppdHRlchgHIAEoAUgAiAEBQgkKB19qaXR0ZXIitwMKCkpvYk9wdGlvbnMSJQoFcmV0cnkYASABKAsyFi5oZWRkbGUudjEuUmV0cnlQb2xpY3kSKgoHdGltZW91dBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI0ChFoZWFydGJlYXRfdGltZW91dBgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIvCgx3YWl0X3RpbWVvdXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKwoIZGVhZGxpbmUYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMwoHaGVhZGVycxgGIAMoCzIiLmhlZGRsZS52MS5Kb2JPcHRpb25zLkhlYWRlcnNFbnRyeRIMCgR0YWdzGAcgAygJEigKBWRlbGF5GAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCWtleV9zdGFtcBgJIAEoDBISCgpzdGFydGVkX2J5GAogASgMGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItgBCgdKb2JTcGVjEgwKBGtpbmQYASABKAkSDQoFcXVldWUYAiABKAkSEAoIcHJpb3JpdHkYAyABKAUSKgoGcnVuX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRhcmdzGAUgASgMEhEKCWFyZ3NfanNvbhgGIAEoCRILCgNrZXkYByABKAkSJgoHb3B0aW9ucxgIIAEoCzIVLmhlZGRsZS52MS5Kb2JPcHRpb25zEg4KBnRlbmFudBgJIAEoCRIMCgR1c2VzGAogAygJIl8KCUJhdGNoU3BlYxIXCg90b2xlcmFuY2VfY291bnQYASABKAUSGQoRdG9sZXJhbmNlX3BlcmNlbnQYAiABKAESDAoEb3BlbhgDIAEoCBIQCghwcmlvcml0eRgEIAEoBSK2AQoIV2FpdFNwZWMSDgoGc2lnbmFsGAEgASgJEiYKA2ZvchgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoIcXVlc3Rpb24YBCABKAsyEy5oZWRkbGUudjEuUXVlc3Rpb24SIAoFZW5kZWQYKCABKAsyES5oZWRkbGUudjEuVGFyZ2V0IlkKBlRhcmdldBIKCgJpZBgBIAEoCRIOCgZ1bmlxdWUYAiABKAkSDAoEcGF0aBgDIAEoCRIlCgVyZWFjaBgEIAEoCzIWLmhlZGRsZS52MS5UYXJnZXRSZWFjaCJkCgtUYXJnZXRSZWFjaBIOCgZjYWxsZXIYASABKAkSDgoGcXVldWVzGAIgAygJEg4KBnRlbmFudBgDIAEoCRISCgpzZWVzX3Njb3BlGAQgASgIEhEKCXJ1bnNfam9icxgFIAEoCCJJCghRdWVzdGlvbhINCgV0aXRsZRgBIAEoCRIMCgR0ZXh0GAIgASgJEiAKBmZpZWxkcxgDIAMoCzIQLmhlZGRsZS52MS5GaWVsZCJ6CgVGaWVsZBIMCgRuYW1lGAEgASgJEg0KBWxhYmVsGAIgASgJEiIKBHR5cGUYAyABKA4yFC5oZWRkbGUudjEuRmllbGRUeXBlEg8KB2Nob2ljZXMYBCADKAkSEAoIcmVxdWlyZWQYBSABKAgSDQoFdmFsdWUYBiABKAkiOQoJUGFyZW50UmVmEgwKBHBhdGgYASABKAkSHgoCb24YAiADKA4yEi5oZWRkbGUudjEuT3V0Y29tZSLHAgoITm9kZVNwZWMSDAoEbmFtZRgBIAEoCRIRCgljb250YWluZXIYAiABKAUSCgoCaW4YAyABKAkSIQoDam9iGAQgASgLMhIuaGVkZGxlLnYxLkpvYlNwZWNIABIlCgViYXRjaBgFIAEoCzIULmhlZGRsZS52MS5CYXRjaFNwZWNIABIjCgR3YWl0GAwgASgLMhMuaGVkZGxlLnYxLldhaXRTcGVjSAASIgoEZmxvdxgNIAEoCzISLmhlZGRsZS52MS5Kb2JTcGVjSAASDAoEam9pbhgGIAEoBRIPCgdwYXJlbnRzGAcgASgFEhAKCGNoaWxkcmVuGAsgASgFEiMKBWFmdGVyGAggAygLMhQuaGVkZGxlLnYxLlBhcmVudFJlZhIMCgRob2xkGAkgASgIEg8KB2NsZWFudXAYCiABKAhCBgoEbm9kZSIxCgRFZGdlEg4KBnBhcmVudBgBIAEoBRINCgVjaGlsZBgCIAEoBRIKCgJvbhgDIAEoDSJLCgVHcmFwaBIiCgVub2RlcxgBIAMoCzITLmhlZGRsZS52MS5Ob2RlU3BlYxIeCgVlZGdlcxgCIAMoCzIPLmhlZGRsZS52MS5FZGdlIrkBCgZDb3VudHMSDQoFdG90YWwYASABKAMSDwoHYmxvY2tlZBgCIAEoAxIRCglzY2hlZHVsZWQYAyABKAMSEQoJYXZhaWxhYmxlGAQgASgDEg8KB3J1bm5pbmcYBSABKAMSEQoJcmV0cnlhYmxlGAYgASgDEhEKCXN1Y2NlZWRlZBgHIAEoAxIOCgZmYWlsZWQYCCABKAMSEQoJY2FuY2VsbGVkGAkgASgDEg8KB3NraXBwZWQYCiABKAMiiQkKA0pvYhIKCgJpZBgBIAEoCRITCgt3b3JrZmxvd19pZBgCIAEoCRIMCgRub2RlGAMgASgFEgwKBG5hbWUYBCABKAkSDAoEa2luZBgFIAEoCRINCgVxdWV1ZRgGIAEoCRIQCghwcmlvcml0eRgHIAEoBRILCgNrZXkYCCABKAkSHwoFc3RhdGUYCSABKA4yEC5oZWRkbGUudjEuU3RhdGUSDwoHYXR0ZW1wdBgKIAEoBRIUCgxtYXhfYXR0ZW1wdHMYCyABKAUSLgoKY3JlYXRlZF9hdBgMIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKgoGcnVuX2F0GA0gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIuCgpzdGFydGVkX2F0GA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgPIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGd29ya2VyGBAgASgJEg0KBWVycm9yGBEgASgJEgwKBGFyZ3MYEiABKAwSDgoGcmVzdWx0GBMgASgMEiYKB29wdGlvbnMYFCABKAsyFS5oZWRkbGUudjEuSm9iT3B0aW9ucxINCgViYXRjaBgVIAEoBRITCgtyZWxlYXNlZF9ieRgWIAEoBRIYChBjYW5jZWxfcmVxdWVzdGVkGBcgASgIEiQKCGF0dGVtcHRzGBggAygLMhIuaGVkZGxlLnYxLkF0dGVtcHQSEQoJYXJnc19qc29uGBkgASgJEhMKC3Jlc3VsdF9qc29uGBogASgJEhAKCHdvcmtmbG93GBsgASgJEiEKB2FjdGlvbnMYHCADKAsyEC5oZWRkbGUudjEuRXZlbnQSEQoJZGlzbWlzc2VkGB0gASgIEg4KBnVuaXF1ZRgeIAEoCRIOCgZ0ZW5hbnQYHyABKAkSDAoEdXNlcxggIAMoCRIeCgVzdGVwcxghIAMoCzIPLmhlZGRsZS52MS5TdGVwEhIKCmFyZ3Nfc3RhcnQYKCABKAkSFwoPd29ya2Zsb3dfdW5pcXVlGCkgASgJEioKC2Zvcm1lcl9hcmdzGCogAygLMhUuaGVkZGxlLnYxLkZvcm1lckFyZ3MSDgoGdW5kb25lGCsgASgIEh0KBG1hcmsYLCABKA4yDy5oZWRkbGUudjEuTWFyaxITCgttYXJrX3JlYXNvbhgtIAEoCRIRCgltYXJrX29wZW4YLiABKAgSHwoFc3R1Y2sYLyABKAsyEC5oZWRkbGUudjEuU3R1Y2sSJQoIc3RhbmRpbmcYMCABKAsyEy5oZWRkbGUudjEuU3RhbmRpbmcSEAoIbGl2ZV9ydW4YMSABKAkSDwoHaGFuZGxlZBgyIAEoCBIQCghsZWZ0X291dBgzIAEoCBIhCgZ0YXJnZXQYRiABKAsyES5oZWRkbGUudjEuVGFyZ2V0EhIKCnN0YXJ0ZWRfYnkYUCABKAkSGQoRc3RhcnRlZF9ieV91bmlxdWUYUSABKAkirwEKCFN0YW5kaW5nEgwKBGNhbGwYASABKAkSDwoHdW5kb2luZxgCIAEoCBIQCghzdG9wcGluZxgDIAEoCBIqCgt3YWl0aW5nX2ZvchgEIAEoDjIVLmhlZGRsZS52MS5XYWl0aW5nRm9yEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgGIAEoCRIMCgRsb2NrGAcgASgJIiMKB1J1bk5hbWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCSLDAQoFU3R1Y2sSKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVycm9yGAIgASgJEhIKCnVuZG9zX293ZWQYAyABKAUSHQoQdW5kb3NfcmVnaXN0ZXJlZBgEIAEoBUgAiAEBEhAKCHdhaXZhYmxlGAUgASgIEhQKDGNhbmNlbF93YWl0cxgGIAEoCRIQCgh3YXlzX291dBgHIAEoCUITChFfdW5kb3NfcmVnaXN0ZXJlZCKuAQoEU3RlcBIMCgRuYW1lGAEgASgJEi0KCXN0b3JlZF9hdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoDcmFuGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJlc3VsdBgEIAEoDBITCgtyZXN1bHRfanNvbhgFIAEoCRIMCgRzaXplGAYgASgFEg4KBmZhaWxlZBgHIAEoCCLWAQoHQXR0ZW1wdBIPCgdhdHRlbXB0GAEgASgFEgsKA2hvdxgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSDQoFZXJyb3IYBCABKAkSLgoKc3RhcnRlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi0KCXVuZG9uZV9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi4wEKBUV2ZW50EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR3aGF0GAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbmFtZRgEIAEoCRIMCgRraW5kGAUgASgJEh8KBXN0YXRlGAYgASgOMhAuaGVkZGxlLnYxLlN0YXRlEg8KB2F0dGVtcHQYByABKAUSCwoDaG93GAggASgJEg4KBndvcmtlchgJIAEoCRINCgVlcnJvchgKIAEoCRIMCgRub3RlGAsgASgJEg4KBmF1dGhvchgMIAEoCSJ/CgpGb3JtZXJBcmdzEi4KCmNoYW5nZWRfYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmNoYW5nZWRfYnkYAiABKAkSDAoEbm90ZRgDIAEoCRIMCgRhcmdzGAQgASgMEhEKCWFyZ3NfanNvbhgFIAEoCSp5CgdPdXRjb21lEhcKE09VVENPTUVfVU5TUEVDSUZJRUQQABIVChFPVVRDT01FX1NVQ0NFRURFRBABEhIKDk9VVENPTUVfRkFJTEVEEAISFQoRT1VUQ09NRV9DQU5DRUxMRUQQBBITCg9PVVRDT01FX1NLSVBQRUQQCCrSAQoFU3RhdGUSFQoRU1RBVEVfVU5TUEVDSUZJRUQQABIRCg1TVEFURV9CTE9DS0VEEAESEwoPU1RBVEVfU0NIRURVTEVEEAISEwoPU1RBVEVfQVZBSUxBQkxFEAMSEQoNU1RBVEVfUlVOTklORxAEEhMKD1NUQVRFX1JFVFJZQUJMRRAFEhMKD1NUQVRFX1NVQ0NFRURFRBAGEhAKDFNUQVRFX0ZBSUxFRBAHEhMKD1NUQVRFX0NBTkNFTExFRBAIEhEKDVNUQVRFX1NLSVBQRUQQCSp4CgdCYWNrb2ZmEhcKE0JBQ0tPRkZfVU5TUEVDSUZJRUQQABIXChNCQUNLT0ZGX0VYUE9ORU5USUFMEAESEQoNQkFDS09GRl9GSVhFRBACEhYKEkJBQ0tPRkZfUE9MWU5PTUlBTBADEhAKDEJBQ0tPRkZfTElTVBAEKmsKCUZpZWxkVHlwZRIaChZGSUVMRF9UWVBFX1VOU1BFQ0lGSUVEEAASFAoQRklFTERfVFlQRV9MSU5FUxABEhUKEUZJRUxEX1RZUEVfTlVNQkVSEAISFQoRRklFTERfVFlQRV9ZRVNfTk8QAyr9AQoKV2FpdGluZ0ZvchIbChdXQUlUSU5HX0ZPUl9VTlNQRUNJRklFRBAAEhcKE1dBSVRJTkdfRk9SX01FU1NBR0UQARIUChBXQUlUSU5HX0ZPUl9USU1FEAISEwoPV0FJVElOR19GT1JfSk9CEAMSGwoXV0FJVElOR19GT1JfRkFJTElOR19KT0IQBBIYChRXQUlUSU5HX0ZPUl9BUFBST1ZBTBAFEhUKEVdBSVRJTkdfRk9SX0ZJUlNUEAYSFgoSV0FJVElOR19GT1JfV09SS0VSEAcSEwoPV0FJVElOR19GT1JfRklYEAgSEwoPV0FJVElOR19GT1JfUlVOEAkqawoETWFyaxIUChBNQVJLX1VOU1BFQ0lGSUVEEAASDwoLTUFSS19VTkRPTkUQARIUChBNQVJLX1VORE9fRkFJTEVEEAISFQoRTUFSS19VTkRPX1NLSVBQRUQQAxIPCgtNQVJLX1VOU1VSRRAEQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
+  fileDesc("ChZoZWRkbGUvdjEvY29tbW9uLnByb3RvEgloZWRkbGUudjEi8wEKC1JldHJ5UG9saWN5EhAKCGF0dGVtcHRzGAEgASgFEiMKB2JhY2tvZmYYAiABKA4yEi5oZWRkbGUudjEuQmFja29mZhIqCgdpbml0aWFsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmZhY3RvchgEIAEoARImCgNtYXgYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoGZGVsYXlzGAYgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBmppdHRlchgHIAEoAUgAiAEBQgkKB19qaXR0ZXIitwMKCkpvYk9wdGlvbnMSJQoFcmV0cnkYASABKAsyFi5oZWRkbGUudjEuUmV0cnlQb2xpY3kSKgoHdGltZW91dBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI0ChFoZWFydGJlYXRfdGltZW91dBgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIvCgx3YWl0X3RpbWVvdXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKwoIZGVhZGxpbmUYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMwoHaGVhZGVycxgGIAMoCzIiLmhlZGRsZS52MS5Kb2JPcHRpb25zLkhlYWRlcnNFbnRyeRIMCgR0YWdzGAcgAygJEigKBWRlbGF5GAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCWtleV9zdGFtcBgJIAEoDBISCgpzdGFydGVkX2J5GAogASgMGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItgBCgdKb2JTcGVjEgwKBGtpbmQYASABKAkSDQoFcXVldWUYAiABKAkSEAoIcHJpb3JpdHkYAyABKAUSKgoGcnVuX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRhcmdzGAUgASgMEhEKCWFyZ3NfanNvbhgGIAEoCRILCgNrZXkYByABKAkSJgoHb3B0aW9ucxgIIAEoCzIVLmhlZGRsZS52MS5Kb2JPcHRpb25zEg4KBnRlbmFudBgJIAEoCRIMCgR1c2VzGAogAygJIocBCglCYXRjaFNwZWMSFwoPdG9sZXJhbmNlX2NvdW50GAEgASgFEhkKEXRvbGVyYW5jZV9wZXJjZW50GAIgASgBEgwKBG9wZW4YAyABKAgSEAoIcHJpb3JpdHkYBCABKAUSEQoJZmFpbF9mYXN0GAUgASgIEhMKC2NvbmN1cnJlbmN5GAYgASgFIrYBCghXYWl0U3BlYxIOCgZzaWduYWwYASABKAkSJgoDZm9yGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCghxdWVzdGlvbhgEIAEoCzITLmhlZGRsZS52MS5RdWVzdGlvbhIgCgVlbmRlZBgoIAEoCzIRLmhlZGRsZS52MS5UYXJnZXQiWQoGVGFyZ2V0EgoKAmlkGAEgASgJEg4KBnVuaXF1ZRgCIAEoCRIMCgRwYXRoGAMgASgJEiUKBXJlYWNoGAQgASgLMhYuaGVkZGxlLnYxLlRhcmdldFJlYWNoImQKC1RhcmdldFJlYWNoEg4KBmNhbGxlchgBIAEoCRIOCgZxdWV1ZXMYAiADKAkSDgoGdGVuYW50GAMgASgJEhIKCnNlZXNfc2NvcGUYBCABKAgSEQoJcnVuc19qb2JzGAUgASgIIkkKCFF1ZXN0aW9uEg0KBXRpdGxlGAEgASgJEgwKBHRleHQYAiABKAkSIAoGZmllbGRzGAMgAygLMhAuaGVkZGxlLnYxLkZpZWxkInoKBUZpZWxkEgwKBG5hbWUYASABKAkSDQoFbGFiZWwYAiABKAkSIgoEdHlwZRgDIAEoDjIULmhlZGRsZS52MS5GaWVsZFR5cGUSDwoHY2hvaWNlcxgEIAMoCRIQCghyZXF1aXJlZBgFIAEoCBINCgV2YWx1ZRgGIAEoCSI5CglQYXJlbnRSZWYSDAoEcGF0aBgBIAEoCRIeCgJvbhgCIAMoDjISLmhlZGRsZS52MS5PdXRjb21lItkCCghOb2RlU3BlYxIMCgRuYW1lGAEgASgJEhEKCWNvbnRhaW5lchgCIAEoBRIKCgJpbhgDIAEoCRIhCgNqb2IYBCABKAsyEi5oZWRkbGUudjEuSm9iU3BlY0gAEiUKBWJhdGNoGAUgASgLMhQuaGVkZGxlLnYxLkJhdGNoU3BlY0gAEiMKBHdhaXQYDCABKAsyEy5oZWRkbGUudjEuV2FpdFNwZWNIABIiCgRmbG93GA0gASgLMhIuaGVkZGxlLnYxLkpvYlNwZWNIABIMCgRqb2luGAYgASgFEg8KB3BhcmVudHMYByABKAUSEAoIY2hpbGRyZW4YCyABKAUSIwoFYWZ0ZXIYCCADKAsyFC5oZWRkbGUudjEuUGFyZW50UmVmEgwKBGhvbGQYCSABKAgSDwoHY2xlYW51cBgKIAEoCBIQCghwcm9kdWNlchgOIAEoCEIGCgRub2RlIjEKBEVkZ2USDgoGcGFyZW50GAEgASgFEg0KBWNoaWxkGAIgASgFEgoKAm9uGAMgASgNInEKBUdyYXBoEiIKBW5vZGVzGAEgAygLMhMuaGVkZGxlLnYxLk5vZGVTcGVjEh4KBWVkZ2VzGAIgAygLMg8uaGVkZGxlLnYxLkVkZ2USJAoFcGFydHMYAyABKAsyFS5oZWRkbGUudjEuR3JhcGhQYXJ0cyIuCgpHcmFwaFBhcnRzEhEKCXVwbG9hZF9pZBgBIAEoCRINCgVjb3VudBgCIAEoBSK5AQoGQ291bnRzEg0KBXRvdGFsGAEgASgDEg8KB2Jsb2NrZWQYAiABKAMSEQoJc2NoZWR1bGVkGAMgASgDEhEKCWF2YWlsYWJsZRgEIAEoAxIPCgdydW5uaW5nGAUgASgDEhEKCXJldHJ5YWJsZRgGIAEoAxIRCglzdWNjZWVkZWQYByABKAMSDgoGZmFpbGVkGAggASgDEhEKCWNhbmNlbGxlZBgJIAEoAxIPCgdza2lwcGVkGAogASgDIqwJCgNKb2ISCgoCaWQYASABKAkSEwoLd29ya2Zsb3dfaWQYAiABKAkSDAoEbm9kZRgDIAEoBRIMCgRuYW1lGAQgASgJEgwKBGtpbmQYBSABKAkSDQoFcXVldWUYBiABKAkSEAoIcHJpb3JpdHkYByABKAUSCwoDa2V5GAggASgJEh8KBXN0YXRlGAkgASgOMhAuaGVkZGxlLnYxLlN0YXRlEg8KB2F0dGVtcHQYCiABKAUSFAoMbWF4X2F0dGVtcHRzGAsgASgFEi4KCmNyZWF0ZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBnJ1bl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgQIAEoCRINCgVlcnJvchgRIAEoCRIMCgRhcmdzGBIgASgMEg4KBnJlc3VsdBgTIAEoDBImCgdvcHRpb25zGBQgASgLMhUuaGVkZGxlLnYxLkpvYk9wdGlvbnMSDQoFYmF0Y2gYFSABKAUSEwoLcmVsZWFzZWRfYnkYFiABKAUSGAoQY2FuY2VsX3JlcXVlc3RlZBgXIAEoCBIkCghhdHRlbXB0cxgYIAMoCzISLmhlZGRsZS52MS5BdHRlbXB0EhEKCWFyZ3NfanNvbhgZIAEoCRITCgtyZXN1bHRfanNvbhgaIAEoCRIQCgh3b3JrZmxvdxgbIAEoCRIhCgdhY3Rpb25zGBwgAygLMhAuaGVkZGxlLnYxLkV2ZW50EhEKCWRpc21pc3NlZBgdIAEoCBIOCgZ1bmlxdWUYHiABKAkSDgoGdGVuYW50GB8gASgJEgwKBHVzZXMYICADKAkSHgoFc3RlcHMYISADKAsyDy5oZWRkbGUudjEuU3RlcBISCgphcmdzX3N0YXJ0GCggASgJEhcKD3dvcmtmbG93X3VuaXF1ZRgpIAEoCRIqCgtmb3JtZXJfYXJncxgqIAMoCzIVLmhlZGRsZS52MS5Gb3JtZXJBcmdzEg4KBnVuZG9uZRgrIAEoCBIdCgRtYXJrGCwgASgOMg8uaGVkZGxlLnYxLk1hcmsSEwoLbWFya19yZWFzb24YLSABKAkSEQoJbWFya19vcGVuGC4gASgIEh8KBXN0dWNrGC8gASgLMhAuaGVkZGxlLnYxLlN0dWNrEiUKCHN0YW5kaW5nGDAgASgLMhMuaGVkZGxlLnYxLlN0YW5kaW5nEhAKCGxpdmVfcnVuGDEgASgJEg8KB2hhbmRsZWQYMiABKAgSEAoIbGVmdF9vdXQYMyABKAgSEAoIcHJvZHVjZXIYNCABKAgSDwoHc3RvcHBlZBg1IAEoCBIhCgZ0YXJnZXQYRiABKAsyES5oZWRkbGUudjEuVGFyZ2V0EhIKCnN0YXJ0ZWRfYnkYUCABKAkSGQoRc3RhcnRlZF9ieV91bmlxdWUYUSABKAkirwEKCFN0YW5kaW5nEgwKBGNhbGwYASABKAkSDwoHdW5kb2luZxgCIAEoCBIQCghzdG9wcGluZxgDIAEoCBIqCgt3YWl0aW5nX2ZvchgEIAEoDjIVLmhlZGRsZS52MS5XYWl0aW5nRm9yEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgGIAEoCRIMCgRsb2NrGAcgASgJIiMKB1J1bk5hbWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCSLDAQoFU3R1Y2sSKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVycm9yGAIgASgJEhIKCnVuZG9zX293ZWQYAyABKAUSHQoQdW5kb3NfcmVnaXN0ZXJlZBgEIAEoBUgAiAEBEhAKCHdhaXZhYmxlGAUgASgIEhQKDGNhbmNlbF93YWl0cxgGIAEoCRIQCgh3YXlzX291dBgHIAEoCUITChFfdW5kb3NfcmVnaXN0ZXJlZCKuAQoEU3RlcBIMCgRuYW1lGAEgASgJEi0KCXN0b3JlZF9hdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoDcmFuGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJlc3VsdBgEIAEoDBITCgtyZXN1bHRfanNvbhgFIAEoCRIMCgRzaXplGAYgASgFEg4KBmZhaWxlZBgHIAEoCCLWAQoHQXR0ZW1wdBIPCgdhdHRlbXB0GAEgASgFEgsKA2hvdxgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSDQoFZXJyb3IYBCABKAkSLgoKc3RhcnRlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi0KCXVuZG9uZV9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAi4wEKBUV2ZW50EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR3aGF0GAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbmFtZRgEIAEoCRIMCgRraW5kGAUgASgJEh8KBXN0YXRlGAYgASgOMhAuaGVkZGxlLnYxLlN0YXRlEg8KB2F0dGVtcHQYByABKAUSCwoDaG93GAggASgJEg4KBndvcmtlchgJIAEoCRINCgVlcnJvchgKIAEoCRIMCgRub3RlGAsgASgJEg4KBmF1dGhvchgMIAEoCSJ/CgpGb3JtZXJBcmdzEi4KCmNoYW5nZWRfYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmNoYW5nZWRfYnkYAiABKAkSDAoEbm90ZRgDIAEoCRIMCgRhcmdzGAQgASgMEhEKCWFyZ3NfanNvbhgFIAEoCSp5CgdPdXRjb21lEhcKE09VVENPTUVfVU5TUEVDSUZJRUQQABIVChFPVVRDT01FX1NVQ0NFRURFRBABEhIKDk9VVENPTUVfRkFJTEVEEAISFQoRT1VUQ09NRV9DQU5DRUxMRUQQBBITCg9PVVRDT01FX1NLSVBQRUQQCCrSAQoFU3RhdGUSFQoRU1RBVEVfVU5TUEVDSUZJRUQQABIRCg1TVEFURV9CTE9DS0VEEAESEwoPU1RBVEVfU0NIRURVTEVEEAISEwoPU1RBVEVfQVZBSUxBQkxFEAMSEQoNU1RBVEVfUlVOTklORxAEEhMKD1NUQVRFX1JFVFJZQUJMRRAFEhMKD1NUQVRFX1NVQ0NFRURFRBAGEhAKDFNUQVRFX0ZBSUxFRBAHEhMKD1NUQVRFX0NBTkNFTExFRBAIEhEKDVNUQVRFX1NLSVBQRUQQCSp4CgdCYWNrb2ZmEhcKE0JBQ0tPRkZfVU5TUEVDSUZJRUQQABIXChNCQUNLT0ZGX0VYUE9ORU5USUFMEAESEQoNQkFDS09GRl9GSVhFRBACEhYKEkJBQ0tPRkZfUE9MWU5PTUlBTBADEhAKDEJBQ0tPRkZfTElTVBAEKmsKCUZpZWxkVHlwZRIaChZGSUVMRF9UWVBFX1VOU1BFQ0lGSUVEEAASFAoQRklFTERfVFlQRV9MSU5FUxABEhUKEUZJRUxEX1RZUEVfTlVNQkVSEAISFQoRRklFTERfVFlQRV9ZRVNfTk8QAyr9AQoKV2FpdGluZ0ZvchIbChdXQUlUSU5HX0ZPUl9VTlNQRUNJRklFRBAAEhcKE1dBSVRJTkdfRk9SX01FU1NBR0UQARIUChBXQUlUSU5HX0ZPUl9USU1FEAISEwoPV0FJVElOR19GT1JfSk9CEAMSGwoXV0FJVElOR19GT1JfRkFJTElOR19KT0IQBBIYChRXQUlUSU5HX0ZPUl9BUFBST1ZBTBAFEhUKEVdBSVRJTkdfRk9SX0ZJUlNUEAYSFgoSV0FJVElOR19GT1JfV09SS0VSEAcSEwoPV0FJVElOR19GT1JfRklYEAgSEwoPV0FJVElOR19GT1JfUlVOEAkqawoETWFyaxIUChBNQVJLX1VOU1BFQ0lGSUVEEAASDwoLTUFSS19VTkRPTkUQARIUChBNQVJLX1VORE9fRkFJTEVEEAISFQoRTUFSS19VTkRPX1NLSVBQRUQQAxIPCgtNQVJLX1VOU1VSRRAEQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
  * RetryPolicy says how often and when a failed job runs again. Unset fields
@@ -280,6 +280,21 @@ export type BatchSpec = Message<"heddle.v1.BatchSpec"> & {
    * @generated from field: int32 priority = 4;
    */
   priority: number;
+
+  /**
+   * The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
+   * continue when a repair brings the failures back within the tolerance. Not for the root.
+   *
+   * @generated from field: bool fail_fast = 5;
+   */
+  failFast: boolean;
+
+  /**
+   * How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root.
+   *
+   * @generated from field: int32 concurrency = 6;
+   */
+  concurrency: number;
 };
 
 /**
@@ -651,6 +666,14 @@ export type NodeSpec = Message<"heddle.v1.NodeSpec"> & {
    * @generated from field: bool cleanup = 10;
    */
   cleanup: boolean;
+
+  /**
+   * The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
+   * no percentage or list of results. It must be a plain job without parents.
+   *
+   * @generated from field: bool producer = 14;
+   */
+  producer: boolean;
 };
 
 /**
@@ -707,6 +730,14 @@ export type Graph = Message<"heddle.v1.Graph"> & {
    * @generated from field: repeated heddle.v1.Edge edges = 2;
    */
   edges: Edge[];
+
+  /**
+   * Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
+   * and only beside at least one node. The nodes must then be in depth-first order.
+   *
+   * @generated from field: heddle.v1.GraphParts parts = 3;
+   */
+  parts?: GraphParts | undefined;
 };
 
 /**
@@ -715,6 +746,35 @@ export type Graph = Message<"heddle.v1.Graph"> & {
  */
 export const GraphSchema: GenMessage<Graph> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 12);
+
+/**
+ * GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
+ * their batches in the background, after the graph's nodes and in the order of the parts.
+ *
+ * @generated from message heddle.v1.GraphParts
+ */
+export type GraphParts = Message<"heddle.v1.GraphParts"> & {
+  /**
+   * As in AppendPartRequest.
+   *
+   * @generated from field: string upload_id = 1;
+   */
+  uploadId: string;
+
+  /**
+   * The number of parts, at least 1.
+   *
+   * @generated from field: int32 count = 2;
+   */
+  count: number;
+};
+
+/**
+ * Describes the message heddle.v1.GraphParts.
+ * Use `create(GraphPartsSchema)` to create a new message.
+ */
+export const GraphPartsSchema: GenMessage<GraphParts> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_common, 13);
 
 /**
  * Counts of the members of a batch, or of the jobs of a workflow, by state.
@@ -778,7 +838,7 @@ export type Counts = Message<"heddle.v1.Counts"> & {
  * Use `create(CountsSchema)` to create a new message.
  */
 export const CountsSchema: GenMessage<Counts> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 13);
+  messageDesc(file_heddle_v1_common, 14);
 
 /**
  * Job is a job as shown to people.
@@ -1063,6 +1123,20 @@ export type Job = Message<"heddle.v1.Job"> & {
   leftOut: boolean;
 
   /**
+   * See NodeSpec.producer.
+   *
+   * @generated from field: bool producer = 52;
+   */
+  producer: boolean;
+
+  /**
+   * Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair.
+   *
+   * @generated from field: bool stopped = 53;
+   */
+  stopped: boolean;
+
+  /**
    * Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
    *
    * @generated from field: heddle.v1.Target target = 70;
@@ -1089,7 +1163,7 @@ export type Job = Message<"heddle.v1.Job"> & {
  * Use `create(JobSchema)` to create a new message.
  */
 export const JobSchema: GenMessage<Job> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 14);
+  messageDesc(file_heddle_v1_common, 15);
 
 /**
  * Standing says where an open flow stands, and what it is waiting for.
@@ -1150,7 +1224,7 @@ export type Standing = Message<"heddle.v1.Standing"> & {
  * Use `create(StandingSchema)` to create a new message.
  */
 export const StandingSchema: GenMessage<Standing> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 15);
+  messageDesc(file_heddle_v1_common, 16);
 
 /**
  * RunName is what people call a run, or a job in it.
@@ -1178,7 +1252,7 @@ export type RunName = Message<"heddle.v1.RunName"> & {
  * Use `create(RunNameSchema)` to create a new message.
  */
 export const RunNameSchema: GenMessage<RunName> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 16);
+  messageDesc(file_heddle_v1_common, 17);
 
 /**
  * Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
@@ -1237,7 +1311,7 @@ export type Stuck = Message<"heddle.v1.Stuck"> & {
  * Use `create(StuckSchema)` to create a new message.
  */
 export const StuckSchema: GenMessage<Stuck> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 17);
+  messageDesc(file_heddle_v1_common, 18);
 
 /**
  * Step is a part of a handler's work that later attempts do not repeat.
@@ -1295,7 +1369,7 @@ export type Step = Message<"heddle.v1.Step"> & {
  * Use `create(StepSchema)` to create a new message.
  */
 export const StepSchema: GenMessage<Step> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 18);
+  messageDesc(file_heddle_v1_common, 19);
 
 /**
  * Attempt is one counted or uncounted try that did not finish its job, or an
@@ -1355,7 +1429,7 @@ export type Attempt = Message<"heddle.v1.Attempt"> & {
  * Use `create(AttemptSchema)` to create a new message.
  */
 export const AttemptSchema: GenMessage<Attempt> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 19);
+  messageDesc(file_heddle_v1_common, 20);
 
 /**
  * @generated from message heddle.v1.Event
@@ -1435,7 +1509,7 @@ export type Event = Message<"heddle.v1.Event"> & {
  * Use `create(EventSchema)` to create a new message.
  */
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 20);
+  messageDesc(file_heddle_v1_common, 21);
 
 /**
  * FormerArgs are the arguments that a job had until somebody retried it with others.
@@ -1476,7 +1550,7 @@ export type FormerArgs = Message<"heddle.v1.FormerArgs"> & {
  * Use `create(FormerArgsSchema)` to create a new message.
  */
 export const FormerArgsSchema: GenMessage<FormerArgs> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_common, 21);
+  messageDesc(file_heddle_v1_common, 22);
 
 /**
  * Outcome of a node that has ended. The values are bits, so that an edge's
