@@ -335,6 +335,7 @@ func (e *encoder) encodeNode(n *Node, container int32) error {
 		Children:  int32(n.children),
 		Hold:      n.hold,
 		Cleanup:   n.cleanup,
+		Producer:  n.producer,
 	}
 	if n.join == joinAny || n.join == joinAtLeast {
 		spec.Join = int32(n.joinCount)

@@ -142,3 +142,18 @@ func CancelSelf(reason string) error {
 	}
 	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_CANCELLED, Err: errors.New(reason)}
 }
+
+// Skip returns an error that ends the job as skipped, with this reason. Use it when there
+// is nothing to do, as for a recipient who has unsubscribed. Nodes that wait for the job's
+// success are skipped too, and what it has added with [Then] is dropped. Its batch does not
+// count it as a failure, and a retry of the batch does not run it again. [Kind.Call],
+// [Kind.Run] and [Kind.Map] return an [OutcomeError] whose Outcome is Skipped.
+//
+// A flow cannot be skipped: in its function or in one of its steps, Skip is a final error,
+// like one from [NoRetry]. If an engine of the cluster is too old to know Skip, the attempt fails.
+func Skip(reason string) error {
+	if reason == "" {
+		reason = "skipped by its handler"
+	}
+	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SKIPPED, Err: errors.New(reason)}
+}

@@ -288,7 +288,16 @@ func (k FlowKind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
 //go:noinline
 func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
 	var results []R
-	err := k.kind.asFlow().mapAll(f, args, opts, &results)
+	err := k.kind.asFlow().mapAll(f, 0, args, opts, &results)
+	return results, err
+}
+
+// MapN is [Kind.MapN] for flows: at most concurrency of them are under way at once, including those that are waiting.
+//
+//go:noinline
+func (k FlowKind[A, R]) MapN(f *Flow, concurrency int, args []A, opts ...JobOptions) ([]R, error) {
+	var results []R
+	err := k.kind.asFlow().mapAll(f, concurrency, args, opts, &results)
 	return results, err
 }
 

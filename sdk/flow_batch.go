@@ -150,12 +150,22 @@ func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph 
 //go:noinline
 func (k Kind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
 	var results []R
-	err := k.kind.mapAll(f, args, opts, &results)
+	err := k.kind.mapAll(f, 0, args, opts, &results)
 	return results, err
 }
 
-// mapAll implements Map. argsSlice is the slice of arguments, and into points to the slice of results.
-func (k untypedKind) mapAll(f *Flow, argsSlice any, opts []JobOptions, into any) error {
+// MapN is [Kind.Map] with at most concurrency jobs under way at once, as with [BatchOptions.Concurrency].
+// They begin in the order of the arguments. Zero means no limit. A call that has started keeps its concurrency.
+//
+//go:noinline
+func (k Kind[A, R]) MapN(f *Flow, concurrency int, args []A, opts ...JobOptions) ([]R, error) {
+	var results []R
+	err := k.kind.mapAll(f, concurrency, args, opts, &results)
+	return results, err
+}
+
+// mapAll implements Map and MapN. argsSlice is the slice of arguments, and into points to the slice of results.
+func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobOptions, into any) error {
 	args := reflect.ValueOf(argsSlice)
 	results := reflect.ValueOf(into).Elem()
 	if args.Len() == 0 {
@@ -180,7 +190,7 @@ func (k untypedKind) mapAll(f *Flow, argsSlice any, opts []JobOptions, into any)
 				}
 			}
 		})
-	}, nil))
+	}, []BatchOptions{{Concurrency: concurrency}}))
 	c.Await()
 	if c.Guessed() {
 		results.Set(reflect.MakeSlice(results.Type(), args.Len(), args.Len()))

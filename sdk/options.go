@@ -334,6 +334,24 @@ type BatchOptions struct {
 	Open bool
 	// Priority of members that do not set their own, 1 to 4.
 	Priority int
+	// FailFast stops the batch once its failures exceed the tolerance, or a producer
+	// fails (see [Group.AddFrom]). Waiting members are cancelled, including jobs that
+	// wait for their next attempt. A running job finishes its attempt and gets no other.
+	// Inner batches and flows that have begun run to their end, so set Concurrency too if
+	// the members are such. The batch fails when all of them have ended.
+	//
+	// A failure counts after its last attempt. A percentage counts once the batch is
+	// sealed and its producers have finished. When a retry or a dismissal brings the
+	// failures back within the tolerance, the stopped members continue.
+	FailFast bool
+	// Concurrency is how many direct members may be under way at once, whether they are
+	// jobs, batches or flows. Zero means no limit. Of the members that are ready, the one
+	// that was added first begins. Producers and waits are not counted.
+	//
+	// A member keeps its place until it ends, also between its attempts. To keep to the
+	// limit of a provider, use a [Limit] instead. A node inside an inner batch cannot wait
+	// for a node outside that batch; let the inner batch itself wait.
+	Concurrency int
 }
 
 // WorkflowOptions are the settings of a workflow.
@@ -405,7 +423,14 @@ func (t Tolerance) check() error {
 }
 
 func (o BatchOptions) check() error {
-	return errors.Join(o.Tolerance.check(), checkPriority(o.Priority))
+	return errors.Join(o.Tolerance.check(), checkPriority(o.Priority), checkConcurrency(o.Concurrency))
+}
+
+func checkConcurrency(n int) error {
+	if n < 0 || n > math.MaxInt32 {
+		return fmt.Errorf("concurrency %d: must be 1 to %d, or 0 for no limit", n, math.MaxInt32)
+	}
+	return nil
 }
 
 func (o BatchOptions) proto() *heddlev1.BatchSpec {
@@ -414,5 +439,7 @@ func (o BatchOptions) proto() *heddlev1.BatchSpec {
 		TolerancePercent: o.Tolerance.percent,
 		Open:             o.Open,
 		Priority:         int32(o.Priority),
+		FailFast:         o.FailFast,
+		Concurrency:      int32(o.Concurrency),
 	}
 }

@@ -15,7 +15,8 @@ const (
 	Succeeded Outcome = dag.Succeeded
 	Failed    Outcome = dag.Failed
 	Cancelled Outcome = dag.Cancelled
-	// Skipped nodes never ran, because what they waited for can no longer happen.
+	// Skipped nodes never ran, because what they waited for can no longer happen, or
+	// they are jobs whose handlers returned [Skip].
 	Skipped Outcome = dag.Skipped
 
 	// Finished is every outcome of a node that was not skipped.

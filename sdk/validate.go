@@ -30,9 +30,12 @@ func (b *builder) graph() *dag.Graph {
 			if n == nil {
 				continue
 			}
-			def := dag.Def{Batch: container, IsBatch: n.members != nil, Hold: n.hold, Cleanup: n.cleanup}
+			def := dag.Def{Batch: container, IsBatch: n.members != nil, Hold: n.hold, Cleanup: n.cleanup, Producer: n.producer}
 			if def.IsBatch {
 				def.Open = n.batch.Open
+				if checkConcurrency(n.batch.Concurrency) == nil { // otherwise it is among b.errs already
+					def.Concurrency = int32(n.batch.Concurrency)
+				}
 			} else {
 				def.Kind = n.job.kind
 			}

@@ -121,6 +121,7 @@ type Node struct {
 	parents       []Condition
 	children      int
 	hold, cleanup bool
+	producer      bool
 }
 
 // joinRule says how many of its parents a node waits for: all, any one, or Node.joinCount of them.
@@ -185,6 +186,25 @@ func (g *Group) Add(job Job) *Node {
 	g.claimName(n)
 	g.builder.addError(n.location(), errors.Join(job.opts.check(), job.opts.uniqueOptions().checkInGraph()))
 	return n
+}
+
+// AddFrom adds a producer: a job that fills the batch with [Then] or [AddNow], and is
+// not one of its items. The batch never tolerates the failure or cancellation of a
+// producer, because items would be missing. A producer counts in no percentage of a
+// [Tolerance] and in no list of results, and takes no place under BatchOptions.Concurrency.
+//
+// The producer must be a plain job, not a flow or a wait. It has no parents; to start
+// it later, let its batch wait. For a job that is also an item, as in a crawler, use [Group.Add].
+func (g *Group) AddFrom(producer Job) {
+	n := g.Add(producer)
+	switch {
+	case producer.isFlow:
+		g.builder.addError(n.location(), errors.New("AddFrom takes a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
+	case producer.wait != nil:
+		g.builder.addError(n.location(), errors.New("AddFrom takes a plain job, but this is a wait; add it with Add"))
+	default:
+		n.producer = true
+	}
 }
 
 // AddAll adds a sequence of jobs to the group, in order, without holding them
