@@ -44,6 +44,15 @@ func TestPropertiesOnSeeds(t *testing.T) {
 	}
 }
 
+// TestSeedsThatOnceFailed plays graphs that only a long run draws.
+func TestSeedsThatOnceFailed(t *testing.T) {
+	for seed, holds := range map[uint64]func(intn) error{23617: followsModel, 83888: repairsFinishTheWork} {
+		if err := holds(rand.New(rand.NewPCG(seed, 2)).IntN); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // withDefs returns a copy of a graph in which change has edited each node.
 func withDefs(g dag.Graph, change func(*dag.Def)) dag.Graph {
 	g.Nodes = slices.Clone(g.Nodes)

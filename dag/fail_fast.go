@@ -50,12 +50,19 @@ func (d *decider) stopMember(member nodeIndex) {
 	}
 }
 
-// inheritStop marks a node as stopped if it is cancelled because the batch around it was stopped.
+// inheritStop marks a node as stopped if it is cancelled because a batch around it was stopped.
+// The cancel of that batch may not have reached the batches in between yet.
 func (d *decider) inheritStop(node nodeIndex) {
-	if id := d.nodes[node].Batch; id != NoBatch {
-		if batch, loaded := d.require(id); loaded && d.nodes[batch].Stopped {
-			d.setStopped(node, true)
+	for id := d.nodes[node].Batch; id != NoBatch; {
+		batch, loaded := d.require(id)
+		if !loaded {
+			return
 		}
+		if d.nodes[batch].Stopped {
+			d.setStopped(node, true)
+			return
+		}
+		id = d.nodes[batch].Batch
 	}
 }
 

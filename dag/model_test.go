@@ -230,6 +230,7 @@ func (m *model) endBatch(id dag.ID) bool {
 		return false
 	case n.failedFast || m.isSpoiled(id, dag.Failed):
 		n.outcome = dag.Failed
+		n.failedFast = n.failedFast || n.def.FailFast && m.isCertainToFail(id)
 	case m.isSpoiled(id, dag.Failed|dag.Cancelled):
 		n.outcome = dag.Cancelled
 	case total > 0 && m.count(id, neverRan) == total && !n.leftOut && id != dag.Root:

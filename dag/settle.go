@@ -209,6 +209,9 @@ func (d *decider) endReleasedBatch(batch nodeIndex) {
 		}
 		cancelled = inherited == Cancelled
 	}
+	if !cancelled && n.mustFailFast() {
+		d.edit(batch).FailedFast = true // or it would fail fast when a retry reopens it, and stop the retried member
+	}
 	d.endByRule(batch, n.batchOutcome(cancelled))
 }
 

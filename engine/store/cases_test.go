@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -34,6 +35,7 @@ func TestCases(t *testing.T) {
 	reign := newReign(t, s)
 	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
+			var e *storeEngine
 			open := func(g *dag.Graph) (dagtest.Engine, error) {
 				sim, err := dagtest.New(g, 0)
 				if err != nil {
@@ -41,9 +43,10 @@ func TestCases(t *testing.T) {
 				}
 				id := newID()
 				out := s.Submit(context.Background(), []model.Submission{submissionOf(id, g)})
-				return &storeEngine{Sim: sim, s: s, reign: reign, id: id, leased: map[int32]bool{}}, out[0].Err
+				e = &storeEngine{Sim: sim, s: s, reign: reign, id: id, leased: map[int32]bool{}}
+				return e, errors.Join(out[0].Err, e.drain())
 			}
-			if err := c.Run(open, nil); err != nil {
+			if err := c.Run(open, func() error { return e.drain() }); err != nil {
 				t.Error(err)
 			}
 		})
@@ -88,8 +91,21 @@ func (e *storeEngine) Apply(events ...dag.Event) (dag.Decision, error) {
 	return decision, nil
 }
 
+// drain completes the pending cascades on both sides.
+func (e *storeEngine) drain() error {
+	for more := true; more; {
+		var err error
+		_, more, err = e.s.AdvanceCascades(context.Background(), e.reign, func(uid.Workflow) (Leases, error) { return e.held(), nil })
+		if err != nil {
+			return err
+		}
+	}
+	return e.Drain(defaultCascadeChunk)
+}
+
 func (e *storeEngine) report(v dag.Event) error {
-	ending := map[dag.Outcome]model.Ending{dag.Succeeded: model.EndSucceeded, dag.Failed: model.EndFailed, dag.Cancelled: model.EndCancelled}
+	ending := map[dag.Outcome]model.Ending{dag.Succeeded: model.EndSucceeded, dag.Failed: model.EndFailed, dag.Cancelled: model.EndCancelled,
+		dag.Skipped: model.EndSkipped}
 	f := model.Finish{Job: uid.Job{Workflow: e.id, Node: int32(v.Node)}, Ending: ending[v.Outcome], Worker: "w"}
 	row := e.s.mainPool.QueryRow(context.Background(), `SELECT turn, batch, coalesce(flags, 0) FROM jobs WHERE workflow_id = $1 AND node = $2 AND state = 1`, e.id, f.Job.Node)
 	if err := row.Scan(&f.Turn, &f.Batch, &f.Flags); err != nil {

@@ -50,7 +50,12 @@ func TestDifferential(t *testing.T) {
 
 func runTwin(rt *rapid.T, s *opened, reign model.Reign, nodes int) {
 	intn := func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "n") }
-	g := dagtest.Random(intn, dagtest.Shape{Nodes: nodes, Edges: nodes + 2, Waits: true, Races: true})
+	shape := dagtest.Shape{Nodes: nodes, Edges: nodes + 2, Waits: true, Races: true}
+	if intn(2) == 0 {
+		shape.Edges = nodes / 3 // with more, few members are ready at once
+		shape.Producers, shape.FailFast, shape.Concurrency = true, true, true
+	}
+	g := dagtest.Random(intn, shape)
 	sortEdges(&g)
 	sim, err := dagtest.New(&g, s.cascadeLimit)
 	if err != nil {
@@ -216,7 +221,10 @@ func (tw *twin) report(intn func(int) int) {
 		f := tw.held[id]
 		n := tw.sim.Node(id)
 		refused := false
-		switch what := intn(10); {
+		switch what := intn(11); {
+		case what == 10:
+			f.Ending = model.EndSkipped
+			reports = append(reports, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Skipped})
 		case what < 4:
 			f.Ending = model.EndSucceeded
 			reports = append(reports, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded})
@@ -251,7 +259,7 @@ func (tw *twin) report(intn func(int) int) {
 			if what == 9 {
 				f.Ending = model.EndSnoozed
 			}
-			if n.Cancelled {
+			if n.Cancelled || n.Stopped {
 				reports = append(reports, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Cancelled})
 			} else {
 				retried = append(retried, id)

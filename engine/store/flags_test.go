@@ -15,10 +15,10 @@ func TestSizeOfArgsInFlags(t *testing.T) {
 	if got := tables.ArgsBytesInPayloads(tables.FlagArgsInPayloads); got != 32<<10 {
 		t.Errorf("a row of an earlier version: %d", got)
 	}
-	if got := tables.ArgsBytesInPayloads(tables.FlagChildren | ruleFlags); got != 0 {
+	if got := tables.ArgsBytesInPayloads(tables.FlagChildren | jobRuleFlags); got != 0 {
 		t.Errorf("a row that has its args: %d", got)
 	}
-	if ruleFlags&(31<<20) != 0 {
+	if jobRuleFlags&(31<<20) != 0 {
 		t.Error("the rules would change the size")
 	}
 }

@@ -247,8 +247,9 @@ func (g *graph) batchesFailedByGiveUp() (batches []dag.ID) {
 	}
 	for node.Batch > dag.Root {
 		around, isLoaded := g.rows[node.Batch]
+		mayBeTolerated := !node.Producer
 		node = around.before
-		if !isLoaded || node.Flow || node.Tolerance != (dag.Tolerance{}) {
+		if !isLoaded || node.Flow || mayBeTolerated && node.Tolerance != (dag.Tolerance{}) {
 			break
 		}
 		batches = append(batches, node.ID)
