@@ -172,7 +172,9 @@ func (d *decider) admitMembers() bool {
 // admitQueued starts the first queued members of a batch, as far as there are places for them.
 func (d *decider) admitQueued(batch nodeIndex) {
 	b := &d.nodes[batch]
-	for b.NumQueued > 0 && (b.Concurrency == 0 || b.NumPlaced < b.Concurrency) {
+	// A member that was left out ends at once. Its place is given away only after its children have become ready.
+	free := b.Concurrency - b.NumPlaced
+	for b.NumQueued > 0 && (b.Concurrency == 0 || free > 0) {
 		if d.admitted >= inlineBudgetFactor*int64(d.cascadeLimit) {
 			if b.Cascade == NoCascade {
 				d.startCascade(batch, CascadeStart) // each of its steps admits more
@@ -187,6 +189,7 @@ func (d *decider) admitQueued(batch nodeIndex) {
 		d.edit(batch).QueuedFrom = d.nodes[member].ID + 1
 		if b.limits(&d.nodes[member]) {
 			b.NumPlaced++
+			free--
 		}
 		d.start(member)
 	}
