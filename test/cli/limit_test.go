@@ -66,13 +66,13 @@ tenant/acme  unlimited                   3
 			t.Errorf("%s: exit code %d\n%s%s\nwant %d\n%s%s", s.args, got.code, got.out, got.err, s.code, s.out, s.err)
 		}
 	}
-	// By design, completion offers nothing if the engine takes more than a second, as it can on a busy machine.
+	// By design, completion omits what the engine does not send within a second, as can happen on a busy machine.
 	var names []string
 	await.Until(t, "completion offers names", func() bool {
 		names = strings.Split(call(t, env, "__complete", "limit", "set", "smtp/").out, "\n")
-		return strings.HasPrefix(names[0], "smtp/")
+		return slices.Contains(names, "smtp/gmail.com") // from the second of its two calls
 	})
-	if !slices.Contains(names, "smtp/*\t5 at once, 90/1h30m smooth") || !slices.Contains(names, "smtp/gmail.com") {
+	if !slices.Contains(names, "smtp/*\t5 at once, 90/1h30m smooth") {
 		t.Errorf("completed: %q", names)
 	}
 	if got := call(t, env, "show", job.GetId()); !strings.Contains(got.out, "queue      default, priority 2, key shop 7, tenant acme\nuses       smtp/gmail.com\n") {
