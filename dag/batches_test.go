@@ -46,7 +46,7 @@ func TestPropertiesOnSeeds(t *testing.T) {
 
 // TestSeedsThatOnceFailed plays graphs that only a long run draws.
 func TestSeedsThatOnceFailed(t *testing.T) {
-	for seed, holds := range map[uint64]func(intn) error{23617: followsModel, 33380: followsModel, 83888: repairsFinishTheWork} {
+	for seed, holds := range map[uint64]func(intn) error{23617: followsModel, 33380: followsModel, 46152: followsModel, 83888: repairsFinishTheWork} {
 		if err := holds(rand.New(rand.NewPCG(seed, 2)).IntN); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}

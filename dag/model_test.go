@@ -132,7 +132,7 @@ func (m *model) leaveOut(id dag.ID) {
 	n := &m.nodes[id]
 	n.leftOut = true
 	if n.running {
-		n.cancelled = true
+		n.cancelled, n.stopped = true, false
 	}
 	held := func(f *fact) bool { return f.def.Hold && f.outcome == dag.Failed }
 	around := &m.nodes[n.def.Batch]

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -54,6 +56,36 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 	}
 }
 
+// An engine of 0.6.0 could lead, and would ignore these options.
+func TestBatchOptionsWithAnOldMember(t *testing.T) {
+	t.Parallel()
+	r := ringWithMemberBelow(t, ability.Batches)
+	r.uses("a", fsm.FeatureSchedules, 1)
+
+	run := enginetest.NewID()
+	enginetest.MustCallJSON(t, r.url("a"), "WorkflowService/Submit", `{"submissions": [{"id": "`+run+`", "root": {"open": true}, "graph": {"nodes": [{"job": {"kind": "grow"}}]}}]}`)
+	calls := [][2]string{{"WorkflowService/AppendPart", `{"workflowId": "` + run + `", "uploadId": "` + run + `", "nodes": [{"job": {"kind": "k"}}]}`}}
+	for _, node := range []string{`{"batch": {"failFast": true}}`, `{"batch": {"concurrency": 4}}`, `{"job": {"kind": "k"}, "producer": true}`} {
+		graph := `"graph": {"nodes": [` + node + `]}`
+		calls = append(calls,
+			[2]string{"WorkflowService/Submit", `{"submissions": [{` + graph + `}]}`},
+			[2]string{"WorkflowService/Append", `{"workflowId": "` + run + `", ` + graph + `}`},
+			[2]string{"ScheduleService/Put", `{"schedule": {"name": "s", "cron": "@daily", "work": {` + graph + `}}}`})
+	}
+	for _, call := range calls {
+		if answer := fmt.Sprint(enginetest.CallJSON(t, r.url("a"), call[0], call[1])); !strings.Contains(answer, "engine b (version 0.9) does not support") {
+			t.Errorf("%s: %s", call, answer)
+		}
+	}
+
+	r.upgrade("b")
+	for _, call := range calls {
+		if answer := fmt.Sprint(enginetest.CallJSON(t, r.url("a"), call[0], call[1])); strings.Contains(answer, "code:") {
+			t.Errorf("%s after the upgrade: %s", call, answer)
+		}
+	}
+}
+
 // ringWithMemberBelow starts the engines a, b and c. Engine b has version 0.9, and lacks this level of abilities.
 func ringWithMemberBelow(t *testing.T, level uint64) *ring {
 	t.Helper()
@@ -70,6 +102,11 @@ func startWithMemberBelow(r *ring, level uint64) *ring {
 	r.start("a", "b", "c")
 	r.voters("a", "b", "c")
 	r.known("a", "b", "c")
+	for id, e := range r.engines { // a follower learns the members' levels a moment after the leader
+		await.Until(r.t, id+" knows the level of b", func() bool {
+			return slices.ContainsFunc(e.node.Status().Members, func(m raftsched.MemberStatus) bool { return m.ID == "b" && m.Below(level) })
+		})
+	}
 	return r
 }
 

@@ -93,8 +93,9 @@ func (r viewReader) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) 
 }
 
 // Results implements api.Reader.
-func (r viewReader) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, after dag.ID, send func([]*heddlev1.Result) error) (bool, error) {
-	return lead.Find(ctx, r.leader, id, func() (bool, error) { return r.Views.Results(ctx, id, from, path, after, send) })
+func (r viewReader) Results(ctx context.Context, q model.ResultsQuery, send func(*heddlev1.ResultsResponse) error) error {
+	_, err := lead.Find(ctx, r.leader, q.Workflow, func() (struct{}, error) { return struct{}{}, r.Views.Results(ctx, q, send) })
+	return err
 }
 
 // Resolve implements api.Reader.

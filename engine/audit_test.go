@@ -250,6 +250,7 @@ var linesOfChanges = map[string]string{
 	"WorkflowService/Submit":       `runs=[RUN] note`,
 	"WorkflowService/SubmitStream": `runs=[RUN] note`,
 	"WorkflowService/Append":       `runs=[RUN] note`,
+	"WorkflowService/AppendPart":   `runs=[RUN]`,
 	"WorkflowService/Seal":         `nodes=[RUN/2]`,
 	"WorkflowService/Pause":        `runs=[RUN] note`,
 	"WorkflowService/Resume":       `runs=[RUN] note`,
@@ -344,6 +345,7 @@ func (r *auditedRing) changeRuns(t *testing.T, call func(method, body string, ar
 		{"name": "ask", "wait": {"question": {"title": "Send?"}}}, {"name": "link", "wait": {"question": {"title": "Send?"}}}]}`)
 	onGraph := func(method, fields string) map[string]any { return call(method, `{"workflowId": %q`+fields+`}`, graph) }
 	onGraph("WorkflowService/Append", `, "batch": "open", "key": "k", "graph": {"nodes": [{"job": {"kind": "idle"}}]}`)
+	onGraph("WorkflowService/AppendPart", `, "uploadId": "`+NewID()+`", "nodes": [{"job": {"kind": "idle"}}]`)
 	onGraph("WorkflowService/Seal", `, "path": "open"`)
 	onGraph("WorkflowService/Pause", "")
 	onGraph("WorkflowService/Resume", "")

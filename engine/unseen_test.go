@@ -42,6 +42,7 @@ var waitsOfWork = map[string]string{
 	"time": "failure", "signal": intended, "approval": intended, "workflow paused": intended, "queue paused": intended,
 	"no worker for this queue": "no worker", "no worker for this kind": "no worker",
 	"no free slot": "hung slots", "limit": "hung places", "overdue": "hung places", "deadlock": "hung places",
+	"concurrency": passes + ", with the members that have the places", "failed fast": "failure", "incoming": passes,
 	"runs alone": passes, "worker held back": passes,
 	"no leader": passes + ", or the engine's health says why not; without a leader, nobody could be told",
 	"stuck":     "stuck", "cancel waits": "stuck", "mark": "mark", "mailbox": "mailbox", "circle": "circle",

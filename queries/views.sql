@@ -288,16 +288,33 @@ SELECT workflow_id, outcome FROM finished_jobs WHERE workflow_id = ANY(@ids::uui
    AND workflow_id BETWEEN @first::uuid AND @last::uuid;
 
 -- name: Results :many
--- Ended jobs directly in a batch, by number.
+-- Ended jobs in a range of numbers, without producers. With by_route they are those of the routes, in whichever batch;
+-- otherwise those directly in the batch.
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes
-  FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @hi::int4 AND f.batch = @batch::int4 AND f.finished_at <= @as_of
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+  FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @hi::int4 AND f.finished_at <= @as_of
+   -- The planner cannot estimate a CASE, and assumes that half of the rows pass. So it follows the primary key, and does not sort the range.
+   AND CASE WHEN COALESCE(f.flags, 0) & 65536 <> 0 THEN false WHEN @by_route::bool THEN f.route = ANY(@routes::int4[]) ELSE f.batch = @batch::int4 END
  ORDER BY f.node LIMIT @max_rows;
 
 -- name: OneResult :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node;
+
+-- name: HasInnerBatches :one
+SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.parent = @batch::int4);
+
+-- name: BatchesUpTo :many
+-- Batches and those around them, by number. The walk stops at a flow, and at a number that is not above outermost.
+WITH RECURSIVE up AS (
+    SELECT 0::int4 AS node, unnest(@nodes::int4[]) AS parent, ''::text AS name
+    UNION
+    SELECT up.parent, n.parent, COALESCE(n.name, '') FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = up.parent LIMIT 1) n
+     WHERE up.parent > @outermost::int4
+)
+SELECT up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name FROM up WHERE up.node <> 0 ORDER BY up.node;
 
 -- name: ResultPayloads :many
 SELECT node, slot, body FROM payloads WHERE workflow_id = @workflow_id AND node = ANY(@nodes::int4[]);

@@ -93,6 +93,29 @@ func (c *Client) requireLevel(ctx context.Context, op string, level ability.Leve
 	return err
 }
 
+// batchesCheckLasts is how long requireBatches trusts a check, so that many submissions in a row share one.
+const batchesCheckLasts = time.Second
+
+// requireBatches is requireLevel for ability.Batches.
+func (c *Client) requireBatches(ctx context.Context, op, what string) error {
+	if at := c.batchesCheckedAt.Load(); at != nil && time.Since(*at) < batchesCheckLasts {
+		return nil
+	}
+	if err := c.requireLevel(ctx, op, ability.Batches, what); err != nil {
+		return err
+	}
+	c.batchesCheckedAt.Store(new(time.Now()))
+	return nil
+}
+
+// requireLevelOfWork returns an error if an engine would ignore options of a work that newSubmission has accepted.
+func (c *Client) requireLevelOfWork(ctx context.Context, op string, w Work) error {
+	if wf, isWorkflow := w.(*Workflow); isWorkflow && wf.builder.needsBatches() {
+		return c.requireBatches(ctx, op, ability.BatchOptions)
+	}
+	return nil
+}
+
 // switchEngine sends further calls to another engine, because a call to e has failed with err.
 func (c *Client) switchEngine(e *rpc.Engine, err error) {
 	c.engines.AvoidUnreached(e, err)

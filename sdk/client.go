@@ -79,6 +79,9 @@ type Client struct {
 	outage           rpc.OutageLog
 	noWorkerWarnings logthrottle.Log // limits the warnings about jobs that no worker takes
 	setWarnings      logthrottle.Log // limits the warnings about sets that unique keys ignore
+
+	// batchesCheckedAt is when all engines were last seen to have ability.Batches. It is nil if they never were.
+	batchesCheckedAt atomic.Pointer[time.Time]
 }
 
 // NewClient returns a client. It does not connect yet, so the engines may start

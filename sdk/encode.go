@@ -145,6 +145,16 @@ func isFaultOfWork(err error) bool {
 	return errors.Is(err, ErrInvalid) || errors.As(err, &s)
 }
 
+// noRetryIfInvalid makes the error of a graph final if it is a mistake that the next attempt would make again.
+// It leaves the error of a sequence as it is, whatever that wraps.
+func noRetryIfInvalid(err error) error {
+	var fromSequence *sequenceError
+	if errors.Is(err, ErrInvalid) && !errors.As(err, &fromSequence) {
+		return NoRetry(err)
+	}
+	return err
+}
+
 // checkLone returns an error if the job only makes sense in a graph.
 func (j *Job) checkLone() error {
 	if j.wait != nil {

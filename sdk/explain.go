@@ -23,7 +23,8 @@ type Reason struct {
 	// one of them for this job), "runs alone" (the job has lost its worker twice or more), "worker held back"
 	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
 	// of those calls follow, each after its name), "stuck" (the rounds of a flow fail through its code; the ways out follow),
-	// "run" (it waits for another run), "circle" (runs wait for each other),
+	// "run" (it waits for another run), "circle" (runs wait for each other), "concurrency" (it waits for a place in its batch),
+	// "failed fast" (its batch has stopped it), "incoming" (jobs are still being added),
 	// "cancel waits" (for a stuck flow), "mark" (what became of the work of a flow) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.
@@ -82,9 +83,24 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 		}
 	}
 	if len(all) == 0 {
-		return explainWithoutJobs(w, path), nil
+		return append(explainWithoutJobs(w, path), explainFailedFast(w, path)...), nil
 	}
-	return c.withLimitReasons(ctx, w, path, all)
+	return c.withLimitReasons(ctx, w, path, append(all, explainFailedFast(w, path)...))
+}
+
+// explainFailedFast names the batches at or within a path that have stopped members because of failures.
+func explainFailedFast(w *heddlev1.Workflow, path string) (reasons []Reason) {
+	batches := w.GetBatches()
+	if path != "" {
+		batches = batchesWithin(batches, path)
+	}
+	for _, b := range batches {
+		if b.GetFailedFast() && b.GetStopped() > 0 && len(reasons) < maxExplainedJobs {
+			text := fmt.Sprintf("the batch %q has failed fast, and has stopped %d of its members; to let them continue, retry or dismiss its failed jobs", b.GetPath(), b.GetStopped())
+			reasons = append(reasons, Reason{Code: "failed fast", Text: text, Nodes: []int{int(b.GetNode())}})
+		}
+	}
+	return reasons
 }
 
 // withLimitReasons replaces the reasons about limits. Those only cover the few jobs that were explained, so it
@@ -139,7 +155,13 @@ func explainWithoutJobs(w *heddlev1.Workflow, path string) []Reason {
 		return []Reason{{Code: "ended", Text: fmt.Sprintf("%s has ended: %s", what, state)}}
 	}
 	var all []Reason
+	if path == "" && w.GetIncoming() > 0 {
+		all = append(all, Reason{Code: "incoming", Text: "jobs are still being added to the workflow"})
+	}
 	for _, b := range inside {
+		if b.GetIncoming() > 0 {
+			all = append(all, Reason{Code: "incoming", Text: fmt.Sprintf("jobs are still being added to the batch %q", b.GetPath()), Nodes: []int{int(b.GetNode())}})
+		}
 		if b.GetOpen() && stateOf(b.GetState()).Outcome() == 0 {
 			all = append(all, Reason{Code: "open", Text: fmt.Sprintf("the batch %q is open; to let it end, call Run.Seal", b.GetPath()), Nodes: []int{int(b.GetNode())}})
 		}

@@ -213,7 +213,7 @@ func (k FlowKind[A, R]) Result(ctx context.Context, path string) (R, error) {
 //
 //go:noinline
 func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, handlerSource(ctx), path)
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind.asFlow()})
 }
 
 // ResultOf is [Kind.ResultOf] for a flow. After Again, it returns the result of the last run.
@@ -255,7 +255,7 @@ func readFlowResult(ctx context.Context, run *Run, path string, into any) error 
 //
 //go:noinline
 func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, run, path)
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind.asFlow()})
 }
 
 // ArgsOf is [Kind.ArgsOf] for a flow.

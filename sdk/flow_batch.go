@@ -2,7 +2,6 @@ package heddle
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 
@@ -17,7 +16,25 @@ const jobsPerBatchPart = 2000
 
 // Batch starts a graph of up to 10,000 nodes, and sequences ([Group.AddSeq]) of any length. Nothing in it
 // starts before all of it is stored. Until then, fill may be called again, and need not add the same
-// jobs. If a sequence yields an error, the flow's retry policy applies as for a step.
+// jobs.
+//
+// Do anything that can fail, such as a query, inside a sequence, and yield its error. The flow's retry policy then
+// applies as for a step. If fill just returned after an error, the batch would start with the jobs that it has so far.
+//
+//	f.Batch("emails", func(ctx context.Context, g *heddle.Group) {
+//		g.AddSeq(func(yield func(heddle.Job, error) bool) {
+//			users, err := loadUsers(ctx)
+//			if err != nil {
+//				yield(heddle.Job{}, err)
+//				return
+//			}
+//			for _, user := range users {
+//				if !yield(SendEmail.Job(user), nil) {
+//					return
+//				}
+//			}
+//		})
+//	})
 //
 // Get returns the counts of the direct members, also with an error. To sum up their results, read
 // [Kind.Results] at the future's Path inside a step.
@@ -61,11 +78,7 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 			}
 			return add(graph, into)
 		}
-		err := encodeBatch(top, codecsFor(ctx, nil), checked)
-		if own := (*sequenceError)(nil); errors.Is(err, ErrInvalid) && !errors.As(err, &own) {
-			return NoRetry(err) // the next attempt would make the same mistake
-		}
-		return err
+		return noRetryIfInvalid(encodeBatch(top, codecsFor(ctx, nil), checked))
 	}
 }
 

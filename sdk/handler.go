@@ -116,9 +116,17 @@ func Progress(ctx context.Context, done, total int64, note string) {
 // What a Cleanup job adds cleans up too. If the workflow or batch was cancelled
 // while the job ran, other nodes are added as cancelled, and a retry runs them.
 //
-// A mistake in the graph fails the job for good, because another attempt would
-// make the same one. So does Then inside a [Step], which a later attempt would
-// skip. Only the handler's own goroutine may fill the group. Outside a handler
+// Then takes as many jobs without edges as [Client.Submit], and adds all of them or
+// none. Sequences ([Group.AddSeq]) are read after the handler has returned, and need
+// little memory. If the nodes have more than about 3 MiB, the jobs without edges join
+// their batches in the background, after the other nodes. No batch ends before it has
+// all of them. The other nodes and the edges must fit into one request, 4 MiB by default.
+//
+// An error from a sequence fails only the attempt. A mistake in the graph fails the job
+// permanently, because another attempt would make the same one. So does Then inside
+// a [Step], which a later attempt would skip.
+//
+// Only the handler's own goroutine may fill the group. Outside a handler
 // Then panics.
 func Then(ctx context.Context) *Group {
 	a := attempt.From(ctx)
@@ -132,29 +140,36 @@ func Then(ctx context.Context) *Group {
 		panic("heddle.Then: the handler has finished the job with Done; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
 	}
 	if a.ThenGroup == nil {
-		g := &Group{builder: &builder{allowsExisting: true, headers: headersForAddedJobs(ctx)}}
+		g := newAddedGroup(headersForAddedJobs(ctx))
 		a.ThenGroup = g
-		a.ThenGraph = func() (*heddlev1.Graph, error) {
-			graph, err := g.encodeWhole(a.Codecs)
-			if err != nil {
-				return nil, fmt.Errorf("nodes added with Then: %w", err)
-			}
-			if len(graph.Nodes) == 0 {
-				return nil, nil
-			}
-			return graph, nil
-		}
+		a.ThenGraph = func(ctx context.Context) (*heddlev1.Graph, error) { return encodeThen(ctx, a, g) }
 	}
 	g := a.ThenGroup.(*Group)
 	g.builder.checkMayAdd = func() error { return a.CheckThenOutsideStep(ctx) }
 	return g
 }
 
+// encodeThen returns the graph that a handler has added with Then, or nil if that is empty.
+func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Graph, error) {
+	graph, err := g.encodeAddition(additionTarget{
+		codecs: a.Codecs, requireBatches: a.RequireBatches,
+		upload: func(part *heddlev1.AppendPartRequest) error { return a.Backend.AppendPart(ctx, part) },
+	})
+	if err != nil {
+		return nil, noRetryIfInvalid(fmt.Errorf("nodes added with Then: %w", err))
+	}
+	if len(graph.Nodes) == 0 {
+		return nil, nil
+	}
+	return graph, nil
+}
+
 // AddNow adds nodes to the batch of the running job at once, whether or not the
 // job succeeds. The key makes sure that this happens only once: if a later
 // attempt adds nodes under the same key, nothing changes. The key has 1 to
 // 200 bytes. It belongs to the job, until that runs again because of a retry with
-// Downstream. The nodes inherit as those of [Then] do.
+// Downstream. The nodes inherit as those of [Then] do, and there may be as many.
+// If a sequence yields an error, AddNow returns it and adds nothing.
 //
 // AddNow returns ErrLeaseLost if the engine has taken the job away from this
 // worker, and ErrRefused after a cancel, unless the nodes clean up.
@@ -172,7 +187,14 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))
 	}
-	graph, err := buildGraph(a.Codecs, withHeaders(headersForAddedJobs(ctx), fn))
+	upload := func(part *heddlev1.AppendPartRequest) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return a.Backend.AppendPart(ctx, part)
+	}
+	target := additionTarget{codecs: a.Codecs, requireBatches: a.RequireBatches, upload: upload}
+	graph, err := buildAddition(target, withHeaders(headersForAddedJobs(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}

@@ -267,9 +267,13 @@ func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 // their outcome; jobs that have not ended are left out. The path is looked up
 // as in [Kind.Result]. An error ends the iteration.
 //
+// Prefer [Kind.AllResults]. Results yields the jobs of every kind except
+// producers, and omits those of inner batches. If it meets another kind or an
+// inner batch, it logs a warning once, unless R is [encoding/json.RawMessage].
+//
 //go:noinline
 func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, handlerSource(ctx), path)
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind})
 }
 
 // ResultOf returns the result of a job of a run, by its path. Unlike
@@ -290,11 +294,11 @@ func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, err
 //
 //go:noinline
 func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, run, path)
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind})
 }
 
-// ArgsOf returns the arguments of a member of a batch, as [Kind.Results] or
-// [Kind.ResultsOf] yielded it. So a report can name the jobs that failed.
+// ArgsOf returns the arguments of a member of a batch, as [Kind.AllResults] or
+// a similar method yielded it. So a report can name the jobs that failed.
 //
 //go:noinline
 func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {

@@ -51,6 +51,9 @@ type Limit struct {
 // once. A program may call it at every start: as long as the limit is what the program put
 // last, a change that an operator has made since stays, and the client logs that. To undo
 // such a change, set Overwrite.
+//
+// The client also logs the engine's warnings. For example, a limit on the kind of a flow does
+// not bound how many flows are under way; use BatchOptions.Concurrency or [FlowKind.MapN].
 func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	rule := resource.Limit{Match: l.Match, Running: int64(l.Running), Rate: int64(l.Rate), Per: l.Per, Smooth: l.Smooth, Weight: l.Weight}
 	if err := rule.Check(); err != nil {
@@ -67,6 +70,9 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 		stored := limitOf(res.GetLimit())
 		c.cfg.Logger.Warn("somebody has changed a limit by hand, and their change stays; set Overwrite to undo it",
 			"match", l.Match, "running", stored.Running, "rate", stored.Rate, "per", stored.Per, "weight", stored.Weight)
+	}
+	for _, warning := range res.GetWarnings() {
+		c.cfg.Logger.Warn("the limit may not do what you expect", "match", l.Match, "warning", warning)
 	}
 	return err
 }

@@ -21,13 +21,17 @@ import (
 // Member is a member of a batch that has ended, with its outcome.
 type Member[R any] struct {
 	// Node is its number in the workflow, Name its name if it has one.
-	Node    int
-	Name    string
+	Node int
+	Name string
+	// Path is its path from the root of the workflow, such as "files/a.csv/count". A node
+	// without a name appears as its number. Only AllResults and AllResultsOf set it.
+	Path    string
 	Outcome Outcome
 	// Value is the result if the member succeeded, otherwise the zero value.
 	Value R
-	// Error is the last error of a member that failed. Of one that succeeded it
-	// says why its result was lost; normally it is empty.
+	// Error is the last error of a member that failed, or the reason of one that
+	// skipped itself. If Results yields a member that succeeded but whose result
+	// was lost, Error says why.
 	Error string
 
 	args  string      // see Kind.ArgsOf
@@ -36,19 +40,20 @@ type Member[R any] struct {
 
 // resultSource is where results are read: a Run, or the job of a running handler.
 type resultSource interface {
-	results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error
+	// results streams the results at a path. kind is as in ResultsRequest.
+	results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error
 }
 
 // errStopReading is returned by a reader that needs no more results, to end the stream.
 var errStopReading = errors.New("no more wanted")
 
 // results streams the results at a path of a run.
-func (r *Run) results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
+func (r *Run) results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error {
 	c, err := r.client()
 	if err != nil {
 		return err
 	}
-	return c.results(ctx, &heddlev1.ResultsRequest{WorkflowId: r.id, Path: path}, each)
+	return c.results(ctx, &heddlev1.ResultsRequest{WorkflowId: r.id, Path: path, Kind: kind}, each)
 }
 
 // results streams results to each. A broken stream is only repeated if each has not been called yet,
@@ -100,13 +105,13 @@ func handlerSource(ctx context.Context) resultSource {
 
 type attemptSource struct{ a *attempt.Attempt }
 
-func (h attemptSource) results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
-	return h.a.Backend.Results(ctx, path, each)
+func (h attemptSource) results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error {
+	return h.a.Backend.Results(ctx, path, kind, each)
 }
 
 type noSource struct{}
 
-func (noSource) results(context.Context, string, func(*heddlev1.ResultsResponse) error) error {
+func (noSource) results(context.Context, string, string, func(*heddlev1.ResultsResponse) error) error {
 	return ErrNotInHandler
 }
 
@@ -127,9 +132,9 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 		}
 		return nil
 	}
-	err := from.results(ctx, path, first)
+	err := from.results(ctx, path, "", first)
 	if batch && path == "" { // a job that was submitted alone becomes a workflow when nodes are added to it
-		err = from.results(ctx, attempt.LoneJobPath, first)
+		err = from.results(ctx, attempt.LoneJobPath, "", first)
 		if errors.Is(err, ErrNotFound) {
 			err = nil // an engine of an earlier release does not know that path
 		}
@@ -145,7 +150,7 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 		outcome := Outcome(found.GetOutcome())
 		if path == "" && outcome == Skipped {
 			// The job is from SubmitAfter, and its wait says why. If that cannot be read, the outcome has to do.
-			_ = from.results(ctx, target.ShortFormName, first)
+			_ = from.results(ctx, target.ShortFormName, "", first)
 		}
 		why := found.GetError()
 		if why != "" {
@@ -164,10 +169,10 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 // readMembers streams the members of a batch.
 //
 //go:noinline
-func readMembers[R any](ctx context.Context, from resultSource, path string) iter.Seq2[Member[R], error] {
+func readMembers[R any](ctx context.Context, q memberQuery) iter.Seq2[Member[R], error] {
 	return func(yield func(Member[R], error) bool) {
-		streamMembers(ctx, from, path, pointeeType((*R)(nil)), func(m untypedMember, err error) bool {
-			return yield(Member[R]{Node: m.node, Name: m.name, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes}, err)
+		streamMembers(ctx, q, pointeeType((*R)(nil)), func(m untypedMember, err error) bool {
+			return yield(Member[R]{Node: m.node, Name: m.name, Path: m.path, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes}, err)
 		})
 	}
 }
@@ -176,6 +181,7 @@ func readMembers[R any](ctx context.Context, from resultSource, path string) ite
 type untypedMember struct {
 	node      int
 	name      string
+	path      string
 	outcome   Outcome
 	value     any // a pointer to the result, never nil
 	errorText string
@@ -184,13 +190,10 @@ type untypedMember struct {
 }
 
 // streamMembers yields the members of a batch, with their results decoded as resultType. An error is yielded last, with an empty member.
-func streamMembers(ctx context.Context, from resultSource, path string, resultType reflect.Type, yield func(untypedMember, error) bool) {
-	err := from.results(ctx, path, func(res *heddlev1.ResultsResponse) error {
-		if !res.GetBatch() {
-			return fmt.Errorf("%w: it is a job, use Result", ErrInvalid)
-		}
-		for _, r := range res.GetResults() {
-			m, err := decodeMember(r, resultType)
+func streamMembers(ctx context.Context, q memberQuery, resultType reflect.Type, yield func(untypedMember, error) bool) {
+	err := q.readPages(ctx, resultType, func(results []*heddlev1.Result) error {
+		for _, r := range results {
+			m, err := q.decodeMember(r, resultType)
 			if err != nil {
 				return err
 			}
@@ -201,22 +204,26 @@ func streamMembers(ctx context.Context, from resultSource, path string, resultTy
 		return nil
 	})
 	if err != nil && !errors.Is(err, errStopReading) {
-		yield(untypedMember{value: reflect.New(resultType).Interface()}, fmt.Errorf("results of %q: %w", path, err))
+		yield(untypedMember{value: reflect.New(resultType).Interface()}, fmt.Errorf("results of %q: %w", q.path, err))
 	}
 }
 
-func decodeMember(r *heddlev1.Result, resultType reflect.Type) (untypedMember, error) {
+func (q memberQuery) decodeMember(r *heddlev1.Result, resultType reflect.Type) (untypedMember, error) {
 	m := untypedMember{
-		node: int(r.GetNode()), name: r.GetName(), outcome: Outcome(r.GetOutcome()), value: reflect.New(resultType).Interface(),
+		node: int(r.GetNode()), name: r.GetName(), path: r.GetPath(), outcome: Outcome(r.GetOutcome()), value: reflect.New(resultType).Interface(),
 		errorText: r.GetError(), args: string(r.GetArgs()), codes: errcode.SetOf(r.GetErrorCodes()),
 	}
 	if m.outcome != Succeeded {
 		return m, nil
 	}
 	err := decodeResult(r.GetResult(), m.value)
-	if errors.Is(err, ErrNoResult) {
+	switch {
+	case err == nil:
+	case q.allOfKind:
+		return untypedMember{}, fmt.Errorf("result of %q: %w", m.path, err)
+	case errors.Is(err, ErrNoResult):
 		m.errorText = err.Error() // one lost result must not hide those of the other members
-	} else if err != nil {
+	default:
 		return untypedMember{}, fmt.Errorf("result of node %d: %w", r.GetNode(), err)
 	}
 	return m, nil

@@ -13,9 +13,9 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -118,6 +118,8 @@ type BatchStatus struct {
 	Open       bool
 	StartedAt  time.Time
 	FinishedAt time.Time
+	// FailedFast is true if the batch has stopped its members (see BatchOptions.FailFast), and no repair has let them continue.
+	FailedFast bool
 }
 
 // Counts is the number of nodes in each state.
@@ -157,7 +159,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 	for _, b := range w.GetBatches() {
 		s.Batches = append(s.Batches, BatchStatus{
 			Node: int(b.GetNode()), Name: b.GetName(), Path: b.GetPath(), State: stateOf(b.GetState()),
-			Members: countsOf(b.GetMembers()), Open: b.GetOpen(),
+			Members: countsOf(b.GetMembers()), Open: b.GetOpen(), FailedFast: b.GetFailedFast(),
 			StartedAt: timeOf(b.GetStartedAt()), FinishedAt: timeOf(b.GetFinishedAt()),
 		})
 	}
@@ -492,35 +494,49 @@ func (r *Run) Delete(ctx context.Context) error {
 // with [Existing], for nodes that are already in that batch. Nothing is added
 // twice, even if the call is retried after a lost answer. Append returns
 // ErrRefused if the batch has ended.
+//
+// Append takes as many jobs as [Then], and adds all of them or none. If they have more than
+// about 3 MiB, it returns when they are stored, and they join their batches in the background.
 func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error {
 	c, err := r.client()
 	if err != nil {
 		return err
 	}
-	graph, err := buildGraph(c.codecs, withHeaders(c.propagatedHeaders(ctx), fn))
+	target := additionTarget{
+		codecs:         c.codecs,
+		requireBatches: func(what string) error { return c.requireBatches(ctx, "check the engines", what) },
+		upload: func(part *heddlev1.AppendPartRequest) error {
+			part.WorkflowId = r.id
+			return c.appendPart(ctx, part)
+		},
+	}
+	graph, err := buildAddition(target, withHeaders(c.propagatedHeaders(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}
 	return c.appendGraph(ctx, &heddlev1.AppendRequest{WorkflowId: r.id, Batch: batch, Graph: graph, Key: "append/" + uid.New().String()})
 }
 
-// buildGraph returns the graph of the nodes that fn adds to an empty group.
-func buildGraph(codecs payload.Chain, fn func(g *Group)) (*heddlev1.Graph, error) {
-	if fn == nil {
-		return nil, invalid(errors.New("the function that adds the nodes is nil"))
-	}
-	g := &Group{builder: &builder{allowsExisting: true}}
-	fn(g)
-	return g.encodeWhole(codecs)
+// appendPart stores some jobs of a graph that is too large for one request.
+func (c *Client) appendPart(ctx context.Context, part *heddlev1.AppendPartRequest) error {
+	_, err := call(ctx, c, "upload", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.AppendPartResponse, error) {
+		return messageOf(rpc.API(e).Workflows.AppendPart(ctx, connect.NewRequest(part)))
+	})
+	return err
 }
 
 func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) error {
 	if len(req.GetGraph().GetNodes()) == 0 {
 		return nil
 	}
+	var isTooLarge bool
 	_, err := call(ctx, c, "append", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		_, err := rpc.API(e).Workflows.Append(ctx, connect.NewRequest(req))
+		isTooLarge = callerr.IsTooLarge(err)
 		return struct{}{}, err
 	})
+	if isTooLarge && errors.Is(c.requireBatches(ctx, "append", attempt.LargeAdditions), ErrRefused) {
+		return fmt.Errorf("%w%s", err, attempt.LargeAdditionAdvice)
+	}
 	return err
 }

@@ -25,6 +25,9 @@ func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 	if err != nil {
 		return err
 	}
+	if err := c.requireLevelOfWork(ctx, "put schedule "+s.Name, s.Work); err != nil {
+		return err
+	}
 	res, err := callScheduleService(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
 		return rpc.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
@@ -50,6 +53,9 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 	for i := range schedules {
 		msg, err := schedules[i].encode(ctx, c.codecs)
 		if err != nil {
+			return err
+		}
+		if err := c.requireLevelOfWork(ctx, "apply schedules of "+owner, schedules[i].Work); err != nil {
 			return err
 		}
 		req.Schedules = append(req.Schedules, msg)

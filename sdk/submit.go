@@ -193,6 +193,9 @@ func (c *Client) buildOrStream(ctx context.Context, w Work) (*submission, error)
 		}
 		return s, nil
 	}
+	if err := c.requireLevelOfWork(ctx, "submit", wf); err != nil {
+		return nil, err
+	}
 	// The engine cannot keep a stream until another run has ended, so such a workflow has to be one message.
 	if mayBeDeferred(msg) {
 		return c.wholeSubmission(wf, msg)

@@ -106,6 +106,8 @@ type Worker struct {
 	mu       sync.Mutex
 	started  bool
 	handlers map[string]HandlerFunc
+	// handlerErrs has the mistakes that were found when handlers were registered.
+	handlerErrs []error
 }
 
 // NewWorker returns a worker. Run reports the mistakes in cfg.
@@ -143,7 +145,7 @@ func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 
 // check returns all mistakes in the configuration and the handlers, joined.
 func (w *Worker) check() error {
-	var errs []error
+	errs := slices.Clone(w.handlerErrs)
 	if len(w.cfg.Queues) > 0 && len(w.cfg.Weighted) > 0 {
 		errs = append(errs, errors.New("set Queues or Weighted, not both"))
 	}
@@ -231,7 +233,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	cfg := worker.Config{
 		Name: w.cfg.Name, Queues: w.queues, Slots: w.cfg.Slots, Handlers: make(map[string]worker.Handler, len(w.handlers)),
 		Logger: cmp.Or(w.cfg.Logger, w.c.cfg.Logger), NoJobLogs: w.cfg.NoJobLogs, ReplaceLogAttr: w.cfg.ReplaceLogAttr,
-		Engines: w.c.engines, Codecs: w.c.codecs, Results: w.c.results, Append: w.c.appendGraph, Series: seriesCalls{w.c},
+		Engines: w.c.engines, Codecs: w.c.codecs, Results: w.c.results, Append: w.c.appendGraph, AppendPart: w.c.appendPart, Series: seriesCalls{w.c},
 		Stop: stoptime.Limits{Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop},
 	}
 	if l, hasOuterLimits := stoptime.From(ctx); hasOuterLimits {
@@ -247,7 +249,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		}
 		cfg.Handlers[kind] = h
 	}
-	return worker.Run(ctx, cfg)
+	return worker.Run(context.WithValue(ctx, runContextKey{}, ctx), cfg)
 }
 
 // start checks the worker, and marks it as started, so that it accepts no more handlers.

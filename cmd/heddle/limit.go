@@ -270,6 +270,9 @@ func (p *program) setLimit(cmd *cobra.Command, flags *limitFlags, match string) 
 	if err != nil {
 		return err
 	}
+	for _, warning := range res.Msg.GetWarnings() {
+		p.warnAbout(match, warning)
+	}
 	newText := limittext.Whole(limit)
 	if oldText != "" && oldText != newText {
 		newText += fmt.Sprintf(" (was %s)", oldText)

@@ -102,6 +102,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"created", p.timeText(w.GetCreatedAt())},
 		{"ended", p.timeText(w.GetFinishedAt())},
 		{"jobs", countsText(w.GetJobs())},
+		{"being added", countUnlessZero(w.GetIncoming(), "more")},
 		{"left", timeLeftText(forecast)},
 		{"progress", p.reportedProgress(cmd.Context(), e, id, 0)},
 	}); err != nil {
@@ -172,6 +173,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"job", j.GetId()},
 		{"name", j.GetName()},
 		{"kind", builtin.ShownKind(j.GetKind())},
+		{"producer", yesOrEmpty(j.GetProducer())},
 		{"waits for", targetText(j.GetTarget())},
 		{"queue", queue},
 		{"uses", strings.Join(j.GetUses(), ", ")},
@@ -257,12 +259,16 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 		{"batch", n.String()},
 		{"path", cmp.Or(b.GetPath(), b.GetName())},
 		{"workflow", res.Msg.GetBatch().GetWorkflow()},
-		{"state", shownState(b.GetState())},
+		{"state", batchStateText(b)},
 		{"advice", p.adviceText(cmd.Context(), e, n, "", advice.FactsOfGroup(b.GetState(), b.GetMembers(), false))},
 		{"open", yesOrEmpty(b.GetOpen())},
 		{"started", p.timeText(b.GetStartedAt())},
 		{"ended", p.timeText(b.GetFinishedAt())},
 		{"members", countsText(b.GetMembers())},
+		{"being added", countUnlessZero(b.GetIncoming(), "more")},
+		{"producers", producersText(b)},
+		{"concurrency", concurrencyText(b)},
+		{"fail fast", failFastText(b)},
 		{"left", left},
 		{"progress", p.reportedProgress(cmd.Context(), e, n.workflow, n.number)},
 	}); err != nil {
@@ -279,7 +285,7 @@ func (p *program) printBatches(all []*heddlev1.Batch) error {
 	const maxRows = 20
 	g := output.Grid{Columns: []output.Column{{Title: "batch", Cut: true}, {Title: "state"}, {Title: "members", Cut: true}}}
 	for _, b := range all[:min(len(all), maxRows)] {
-		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), shownState(b.GetState()), countsText(b.GetMembers())})
+		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), batchStateText(b), countsText(b.GetMembers())})
 	}
 	if len(all) > maxRows {
 		defer fmt.Fprintf(p.stderr, "%d more batches; -o json has up to 1,000\n", len(all)-maxRows)

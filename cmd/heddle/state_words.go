@@ -72,6 +72,9 @@ func stateText(s jobOrRun) string {
 		}
 		words = append(words, account.LeftOut)
 	}
+	if j, isJob := s.(*heddlev1.Job); isJob && j.GetStopped() {
+		words = append(words, "stopped by its batch")
+	}
 	if s.GetMark() != 0 {
 		words = append(words, flow.ShownMark(s.GetMark()))
 	}

@@ -19,6 +19,7 @@ var listsOfOneThing = map[protoreflect.FullName]string{
 	"heddle.v1.PollRequest.queues":                    "a worker must not silently serve fewer queues",
 	"heddle.v1.ScheduleServiceApplyRequest.schedules": "a schedule that is left out would be deleted",
 	"heddle.v1.OperationServicePlanRequest.commands":  "the plan is that of all commands",
+	"heddle.v1.AppendPartRequest.nodes":               "the jobs of an addition are added together or not at all",
 	"heddle.v1.PeerServiceHintRequest.lanes":          "only engines send it",
 }
 

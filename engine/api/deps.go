@@ -89,9 +89,8 @@ type Reader interface {
 	Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error)
 	// Find returns the run that holds a unique key. If none does, it returns the newest run that had it.
 	Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error)
-	// Results calls send with each page of the results at a path, in a batch those behind the node after. send may keep the results, but
-	// not the slice.
-	Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, after dag.ID, send func([]*heddlev1.Result) error) (isBatch bool, err error)
+	// Results calls send with each page of the results that q selects, and at least once. send may keep the page.
+	Results(ctx context.Context, q model.ResultsQuery, send func(*heddlev1.ResultsResponse) error) error
 	// Resolve finds a node by its path. It searches the batch of the node from, and then the
 	// batches around that. With dag.Root as from, paths begin at the workflow.
 	Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error)

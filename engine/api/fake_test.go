@@ -141,16 +141,16 @@ func (f *fake) Jobs(_ context.Context, req *heddlev1.JobServiceListRequest) (*he
 		{WorkflowId: textID, Node: 4, State: heddlev1.State_STATE_AVAILABLE}}}, f.ask(req)
 }
 
-func (f *fake) Results(_ context.Context, _ uid.Workflow, _ dag.ID, path string, _ dag.ID, send func([]*heddlev1.Result) error) (bool, error) {
-	if err := f.ask(path); err != nil {
-		return false, err
+func (f *fake) Results(_ context.Context, q model.ResultsQuery, send func(*heddlev1.ResultsResponse) error) error {
+	if err := f.ask(q.Path); err != nil {
+		return err
 	}
 	for _, page := range f.results {
-		if err := send(page); err != nil {
-			return false, err
+		if err := send(&heddlev1.ResultsResponse{Results: page, Batch: f.isBatch}); err != nil {
+			return err
 		}
 	}
-	return f.isBatch, nil
+	return nil
 }
 
 func (f *fake) Resolve(_ context.Context, _ uid.Workflow, _ dag.ID, path string) (dag.ID, bool, error) {
@@ -285,6 +285,8 @@ type command struct {
 func (f *fake) Append(_ context.Context, req Append) (dag.ID, int32, bool, error) {
 	return 40, int32(len(req.Chunk.Nodes)), true, f.ask(req)
 }
+
+func (f *fake) AppendPart(_ context.Context, part *model.Part, _ *LeaseRef) error { return f.ask(part) }
 
 func (f *fake) Cancel(ctx context.Context, _ uid.Workflow, node dag.ID, force bool) error {
 	return f.ask(command{"cancel", node, force, access.Note(ctx)})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/resource"
@@ -107,7 +109,17 @@ func (s *limitService) Put(ctx context.Context, req *connect.Request[heddlev1.Li
 		return nil, err
 	}
 	inForce, err := s.limits.Put(ctx, requested, req.Msg.GetOverwrite())
-	return respond(&heddlev1.LimitServicePutResponse{Kept: inForce != requested, Limit: limitMessage(inForce)}, err)
+	return respond(&heddlev1.LimitServicePutResponse{Kept: inForce != requested, Limit: limitMessage(inForce), Warnings: limitWarnings(requested)}, err)
+}
+
+// limitWarnings says why a valid limit may not do what its author expects.
+func limitWarnings(l dispatch.Limit) []string {
+	isOnFlows := strings.HasPrefix(l.Match, resource.Kind+flow.Prefix)
+	if !isOnFlows || (l.Running <= 0 && l.Rate <= 0) {
+		return nil
+	}
+	return []string{"a limit on a flow's kind does not bound how many flows are under way, because a flow that waits for a job, " +
+		"a message or a timer does not count; to run a few flows at a time, set Concurrency on their batch, or use MapN"}
 }
 
 // Delete removes a limit.

@@ -115,7 +115,7 @@ func allowed(code string) bool {
 // changes are the methods that change something, written down by hand: a new
 // method that is in no list fails the test.
 var (
-	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/Cancel
+	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/AppendPart WorkflowService/Cancel
 		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/DismissMark WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
 		WorkflowService/LeaveOut WorkflowService/HoldRows FlowService/DropMessages FlowService/RedirectMessages
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow JobService/RetryWith
@@ -139,7 +139,8 @@ var (
 	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,
 	// which the handler checks.
-	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/ListResults WorkflowService/Append LimitService/List`)
+	forHandlers = words(`ApprovalService/Link WorkflowService/Results WorkflowService/ListResults WorkflowService/Append
+		WorkflowService/AppendPart LimitService/List`)
 	// submitters may also call ClusterService/Status and JobService/List, but not with an empty request.
 	submitters = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Post WorkflowService/Signal WorkflowService/Get
 		WorkflowService/Find WorkflowService/Watch WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Results WorkflowService/ListResults WorkflowService/Published
@@ -197,7 +198,7 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 			access.Viewer:   anybody[name] || viewers[name],
 			access.Operator: anybody[name] || viewers[name] || operators[name] || workers[name],
 			access.Admin:    anybody[name] || viewers[name] || operators[name] || workers[name] || admins[name],
-			access.Worker:   anybody[name] || workers[name] || forHandlers[name] && name != "WorkflowService/Append",
+			access.Worker:   anybody[name] || workers[name] || forHandlers[name] && !strings.HasPrefix(name, "WorkflowService/Append"),
 		}
 		may[access.Submitter] = anybody[name] || submitters[name]
 		may[access.SubmittingWorker] = may[access.Submitter] || may[access.Worker]
@@ -210,7 +211,7 @@ func TestEveryRoleTriesEveryMethod(t *testing.T) {
 			if name == "AccessService/Login" {
 				code = "" // it refuses the empty token
 			}
-			if name == "WorkflowService/Append" && (role == access.Worker || role == access.SubmittingWorker) {
+			if strings.HasPrefix(name, "WorkflowService/Append") && (role == access.Worker || role == access.SubmittingWorker) {
 				continue // it goes by the lease: TestAppendOfWorkers
 			}
 			if allowed(code) != want {

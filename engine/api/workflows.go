@@ -116,35 +116,3 @@ func (s *workflowService) Nodes(ctx context.Context, req *connect.Request[heddle
 	}
 	return connect.NewResponse(res), nil
 }
-
-// Results streams the result of a job, or the results of the jobs in a batch. Each message says
-// which of the two it is, but that is only known once a second page comes or the read ends. So each
-// page is sent one step late.
-func (s *workflowService) Results(ctx context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
-	m := req.Msg
-	id, err := wire.WorkflowID("workflow_id", m.GetWorkflowId())
-	if err != nil {
-		return err
-	}
-	from, err := wire.Node("from_node", m.GetFromNode())
-	if err != nil {
-		return err
-	}
-	if err := wire.Path("path", m.GetPath()); err != nil {
-		return err
-	}
-	var previousPage []*heddlev1.Result
-	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), 0, func(page []*heddlev1.Result) error {
-		if len(previousPage) > 0 {
-			if err := stream.Send(&heddlev1.ResultsResponse{Results: previousPage, Batch: true}); err != nil {
-				return err
-			}
-		}
-		previousPage = append([]*heddlev1.Result(nil), page...)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return stream.Send(&heddlev1.ResultsResponse{Results: previousPage, Batch: isBatch})
-}

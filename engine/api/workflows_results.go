@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -21,19 +22,46 @@ const (
 // errPageIsFull stops the read of results.
 var errPageIsFull = errors.New("the page of results is full")
 
-// ListResults returns one page of what Results would stream, for clients that cannot read a stream.
-func (s *workflowService) ListResults(ctx context.Context, req *connect.Request[heddlev1.ListResultsRequest]) (*connect.Response[heddlev1.ListResultsResponse], error) {
-	m := req.Msg
+// resultsRequest has the fields that the requests of Results and ListResults share.
+type resultsRequest interface {
+	GetWorkflowId() string
+	GetFromNode() int32
+	GetPath() string
+	GetKind() string
+}
+
+// convertResultsRequest checks a request, and returns its query.
+func convertResultsRequest(m resultsRequest) (model.ResultsQuery, error) {
 	id, idErr := wire.WorkflowID("workflow_id", m.GetWorkflowId())
 	from, fromErr := wire.Node("from_node", m.GetFromNode())
-	after, afterErr := wire.Node("after", m.GetAfter())
-	if err := cmp.Or(idErr, fromErr, afterErr, wire.Path("path", m.GetPath())); err != nil {
+	err := cmp.Or(idErr, fromErr, wire.Path("path", m.GetPath()), wire.OptionalText("kind", m.GetKind()))
+	return model.ResultsQuery{Workflow: id, From: from, Path: m.GetPath(), Kind: m.GetKind()}, err
+}
+
+// Results streams the result of a job, or the results of the jobs in a batch.
+func (s *workflowService) Results(ctx context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
+	query, err := convertResultsRequest(req.Msg)
+	if err != nil {
+		return err
+	}
+	return s.reader.Results(ctx, query, stream.Send)
+}
+
+// ListResults returns one page of what Results would stream, for clients that cannot read a stream.
+func (s *workflowService) ListResults(ctx context.Context, req *connect.Request[heddlev1.ListResultsRequest]) (*connect.Response[heddlev1.ListResultsResponse], error) {
+	query, err := convertResultsRequest(req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	query.After, err = wire.Node("after", req.Msg.GetAfter())
+	if err != nil {
 		return nil, err
 	}
 	res := &heddlev1.ListResultsResponse{}
 	size := 0
-	isBatch, err := s.reader.Results(ctx, id, from, m.GetPath(), after, func(results []*heddlev1.Result) error {
-		for _, result := range results {
+	err = s.reader.Results(ctx, query, func(page *heddlev1.ResultsResponse) error {
+		res.Batch, res.Kind, res.HasInnerBatches = page.GetBatch(), page.GetKind(), page.GetHasInnerBatches()
+		for _, result := range page.GetResults() {
 			size += proto.Size(result)
 			if n := len(res.Results); n == maxListedResults || (n > 0 && size > maxListedResultBytes) {
 				res.Next = res.Results[n-1].GetNode()
@@ -46,6 +74,5 @@ func (s *workflowService) ListResults(ctx context.Context, req *connect.Request[
 	if err != nil && !errors.Is(err, errPageIsFull) {
 		return nil, err
 	}
-	res.Batch = isBatch || res.Next != 0
 	return connect.NewResponse(res), nil
 }

@@ -134,6 +134,7 @@ func rootBatch(w *db.Workflow) *db.Batch {
 		Skipped:          w.Skipped,
 		ToleranceCount:   w.ToleranceCount,
 		TolerancePercent: w.TolerancePercent,
+		Details:          w.Details,
 		Name:             w.Name,
 		StartedAt:        w.CreatedAt,
 		FinishedAt:       w.FinishedAt,

@@ -22,6 +22,7 @@ var attemptWords = map[int16]string{
 	int16(model.EndFailed): "failed", int16(model.EndLost): "lost", int16(model.EndSnoozed): "snoozed",
 	int16(model.EndReleased): "released", int16(model.EndTimeout): "timeout", int16(model.EndThrottled): "snoozed",
 	takenBackEndOffset + int16(dag.Succeeded): "succeeded", takenBackEndOffset + int16(dag.Failed): "failed", takenBackEndOffset + int16(dag.Cancelled): "cancelled",
+	takenBackEndOffset + int16(dag.Skipped): "skipped",
 }
 
 // Job returns one job with its arguments, its result, its earlier attempts, and what people did

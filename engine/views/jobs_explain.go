@@ -56,6 +56,9 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 			text += ": " + row.Error
 		}
 		resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "ended", Text: text})
+		if row.Flags&tables.FlagStopped != 0 {
+			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "failed fast", Text: stoppedText})
+		}
 		continued, err := v.explainContinued(ctx, row)
 		resp.Reasons = slices.Concat(resp.Reasons, continued, troubles)
 		return resp, err
@@ -168,6 +171,9 @@ func (v *Views) explainBlocked(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 		if err != nil {
 			return nil, err
 		}
+		if place, err := v.explainPlace(ctx, row, around); err != nil || place != nil {
+			return place, err
+		}
 		var notStarted []int32
 		name := ""
 		for _, b := range around {
@@ -265,6 +271,8 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 	name := nodeName(textOrEmpty(batches[0].Name), nodes[0])
 	if b := batches[0]; b.State != tables.StateEnded && b.Flags&tables.FlagOpen != 0 {
 		name += ", an open batch, which does not end before it is sealed"
+	} else if incoming := decodeDetails(b.Details).Incoming; incoming > 0 {
+		name += fmt.Sprintf(", to which jobs are still being added (%d to go)", incoming)
 	}
 	return name, nil
 }

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -25,87 +25,59 @@ const (
 // pathOfSingleJob names the job of a run that was submitted as a single job.
 const pathOfSingleJob = "/"
 
-// Results sends the result of the job at a path. If the path names a batch, it sends the results of
-// the batch's direct members that had ended when the call began, in the order of their numbers. It skips the numbers up to after.
-// The empty path names the workflow, or a lone job. The path "/" names the job of a run that was
-// submitted as a single job, whatever was added since.
+// Results sends the result of the job at a path. If the path names a batch, it sends the results of its jobs that
+// had ended when the call began, in the order of their numbers. The empty path names the workflow, or a lone job.
+// The path "/" names the job of a run that was submitted as a single job, whatever was added since.
 //
-// Jobs that have not ended are left out, and so are jobs that an earlier life of another job has
-// added. send gets at most 1,000 results at a time. If it returns an error, Results stops.
-func (v *Views) Results(ctx context.Context, id uid.Workflow, from dag.ID, path string, after dag.ID, send func([]*heddlev1.Result) error) (isBatch bool, err error) {
-	node, isBatch := dag.Root, true
-	if path != pathOfSingleJob {
-		node, isBatch, err = v.Resolve(ctx, id, from, path)
-		if err != nil {
-			return false, err
-		}
-	}
-	if node == dag.Root {
-		node, isBatch, err = v.nodeOfRun(ctx, id, path == pathOfSingleJob)
-		if err != nil {
-			return false, err
-		}
-	}
-	if !isBatch {
-		rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: id, Node: int32(node)})
-		if err != nil {
-			return false, fmt.Errorf("result of job %d of workflow %s: %w", node, id, err)
-		}
-		page := make([]db.ResultsRow, len(rows))
-		for i, r := range rows {
-			page[i] = db.ResultsRow(r)
-		}
-		return false, v.sendResults(ctx, id, page, send)
-	}
-	return true, v.sendBatchResults(ctx, id, node, int32(after), send)
-}
-
-// sendBatchResults sends the results of the jobs directly in a batch or flow that have ended by now.
-func (v *Views) sendBatchResults(ctx context.Context, id uid.Workflow, node dag.ID, after int32, send func([]*heddlev1.Result) error) error {
-	asOf, err := v.clock.Read(ctx)
+// The results of a batch omit producers, and jobs that an earlier life of another job has added. send gets at most
+// 1,000 results at a time, and is called at least once. If it returns an error, Results stops.
+func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*heddlev1.ResultsResponse) error) error {
+	node, isBatch, err := v.resolveResults(ctx, q)
 	if err != nil {
 		return err
 	}
-	hi := int32(maxNode)
-	after = max(after, int32(node))
-	if node != dag.Root {
-		batches, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: int32(node)})
-		if err != nil {
-			return fmt.Errorf("batch %d of workflow %s: %w", node, id, err)
-		}
-		if len(batches) > 0 {
-			after = max(after, batches[0].Lo-1)
-			hi = batches[0].Hi
-		}
+	if !isBatch {
+		return v.sendJobResult(ctx, q, node, send)
 	}
-	replaced, err := v.mainDB.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
+	batch, err := v.openBatchResults(ctx, q.Workflow, node, q.Kind, q.After)
 	if err != nil {
-		return fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)
+		return fmt.Errorf("results of batch %d of workflow %s: %w", node, q.Workflow, err)
 	}
-	isReplaced := func(r db.ResultsRow) bool {
-		a, found := db.AdditionOf(replaced, r.Node)
-		return found && int32(node) < a.FirstNode // if the batch itself was added with them, its members count
+	hasSent := false
+	sendPage := func(results []*heddlev1.Result) error {
+		hasSent = true
+		return send(&heddlev1.ResultsResponse{Results: results, Batch: true, Kind: q.Kind, HasInnerBatches: batch.hasInnerBatches})
 	}
-	for {
-		rows, err := v.mainDB.Results(ctx, db.ResultsParams{
-			WorkflowID: id,
-			Batch:      int32(node),
-			After:      after,
-			Hi:         hi,
-			AsOf:       tables.TimeParam(asOf),
-			MaxRows:    maxResultsPerPage,
-		})
-		if err != nil {
-			return fmt.Errorf("results of batch %d of workflow %s: %w", node, id, err)
-		}
-		if err := v.sendResults(ctx, id, slices.DeleteFunc(slices.Clone(rows), isReplaced), send); err != nil {
-			return err
-		}
-		if len(rows) < maxResultsPerPage {
-			return nil
-		}
-		after = rows[len(rows)-1].Node
+	if err := batch.sendAll(ctx, sendPage); err != nil || hasSent {
+		return err
 	}
+	return sendPage(nil)
+}
+
+// resolveResults returns the node whose results a query asks for.
+func (v *Views) resolveResults(ctx context.Context, q model.ResultsQuery) (node dag.ID, isBatch bool, err error) {
+	if q.Path != pathOfSingleJob {
+		node, isBatch, err = v.Resolve(ctx, q.Workflow, q.From, q.Path)
+		if err != nil || node != dag.Root {
+			return node, isBatch, err
+		}
+	}
+	return v.nodeOfRun(ctx, q.Workflow, q.Path == pathOfSingleJob)
+}
+
+// sendJobResult sends one response, which has no result if the job has not ended.
+func (v *Views) sendJobResult(ctx context.Context, q model.ResultsQuery, node dag.ID, send func(*heddlev1.ResultsResponse) error) error {
+	rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: q.Workflow, Node: int32(node)})
+	if err != nil {
+		return fmt.Errorf("result of job %d of workflow %s: %w", node, q.Workflow, err)
+	}
+	sendPage := func(results []*heddlev1.Result) error {
+		return send(&heddlev1.ResultsResponse{Results: results, Kind: q.Kind})
+	}
+	if len(rows) == 0 {
+		return sendPage(nil)
+	}
+	return v.sendResults(ctx, q.Workflow, []storedResult{{ResultsRow: db.ResultsRow(rows[0])}}, sendPage)
 }
 
 // nodeOfRun returns the node that the id of a run stands for: the root of a workflow, or a lone job.
@@ -137,14 +109,20 @@ func (v *Views) nodeOfRun(ctx context.Context, id uid.Workflow, asSubmitted bool
 // wasLone reports whether a workflow was submitted as a single job. Only a workflow that was submitted as a graph has a digest.
 func wasLone(w *db.Workflow) bool { return w.Digest == nil }
 
+// storedResult is the row of an ended job. kind and path are as in heddlev1.Result.
+type storedResult struct {
+	db.ResultsRow
+	kind, path string
+}
+
 // sendResults sends rows in pages of a bounded size. It adds the arguments and results that are stored in the table payloads.
-func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.ResultsRow, send func([]*heddlev1.Result) error) error {
+func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []storedResult, send func([]*heddlev1.Result) error) error {
 	for len(rows) > 0 {
 		n := 0
 		size := 0
 		var inPayloads []int32
 		for n < len(rows) && size < maxResultPageBytes {
-			size += len(rows[n].Args) + len(rows[n].Result) + len(rows[n].Error)
+			size += len(rows[n].Args) + len(rows[n].Result) + len(rows[n].Error) + len(rows[n].path)
 			if rows[n].Flags&(tables.FlagArgsInPayloads|tables.FlagResultInPayloads) != 0 {
 				size += maxResultPageBytes / 16 // an estimate, since the size is known only after the read
 				inPayloads = append(inPayloads, rows[n].Node)
@@ -163,6 +141,8 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []db.Resu
 				Error:      r.Error,
 				ErrorCodes: errcode.Set(r.ErrorCodes).List(),
 				Args:       r.Args,
+				Kind:       r.kind,
+				Path:       r.path,
 			}
 			indexByNode[r.Node] = i
 		}

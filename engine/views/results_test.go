@@ -14,6 +14,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+// readResults passes the pages of a read without a kind to each.
+func readResults(ctx context.Context, s *opened, id uid.Workflow, from dag.ID, path string, each func([]*heddlev1.Result) error) (isBatch bool, err error) {
+	err = s.Results(ctx, model.ResultsQuery{Workflow: id, From: from, Path: path}, func(page *heddlev1.ResultsResponse) error {
+		isBatch = page.GetBatch()
+		return each(page.GetResults())
+	})
+	return isBatch, err
+}
+
 func TestResults(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
@@ -31,7 +40,7 @@ SELECT workflow_id, run_at, now(), node, route, 1, batch, 256, 1, priority, 1, m
 	exec(t, s, `UPDATE finished_jobs SET flags = flags | 128, result = NULL WHERE workflow_id = $1 AND node = 10`, sub.ID)
 	exec(t, s, `INSERT INTO payloads (workflow_id, node, slot, body) VALUES ($1, 10, 1, $2)`, sub.ID, []byte(large))
 	var got []*heddlev1.Result
-	isBatch, err := s.Results(ctx, sub.ID, 0, "all", 0, func(page []*heddlev1.Result) error {
+	isBatch, err := readResults(ctx, s, sub.ID, 0, "all", func(page []*heddlev1.Result) error {
 		if len(page) > maxResultsPerPage {
 			t.Errorf("page of %d", len(page))
 		}
@@ -53,13 +62,13 @@ SELECT workflow_id, run_at, now(), node, route, 1, batch, 256, 1, priority, 1, m
 		last = r.Node
 	}
 	stop := errors.New("enough")
-	if _, err := s.Results(ctx, sub.ID, 0, "all", 0, func([]*heddlev1.Result) error { return stop }); !errors.Is(err, stop) {
+	if _, err := readResults(ctx, s, sub.ID, 0, "all", func([]*heddlev1.Result) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("stopped: %v", err)
 	}
 	id := campaign(t, s)
 	end(t, s, id, 1, dag.Succeeded, `"hi"`)
 	got = nil
-	isBatch, err = s.Results(ctx, id, 5, "letter", 0, func(page []*heddlev1.Result) error { got = append(got, page...); return nil })
+	isBatch, err = readResults(ctx, s, id, 5, "letter", func(page []*heddlev1.Result) error { got = append(got, page...); return nil })
 	if err != nil || isBatch || len(got) != 1 || string(got[0].Result) != `"hi"` || got[0].Name != "letter" {
 		t.Errorf("one job: %v, %v, %v", got, isBatch, err)
 	}
@@ -71,7 +80,7 @@ func TestResultsOfTheWhole(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
 	read := func(id uid.Workflow) (got []string, isBatch bool, err error) {
-		isBatch, err = s.Results(ctx, id, 0, "", 0, func(page []*heddlev1.Result) error {
+		isBatch, err = readResults(ctx, s, id, 0, "", func(page []*heddlev1.Result) error {
 			for _, r := range page {
 				got = append(got, fmt.Sprintf("%d %s", r.GetNode(), r.GetResult()))
 			}

@@ -68,6 +68,8 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 
 		CancelRequested: r.State != tables.StateEnded && r.Flags&(tables.FlagCancelled|tables.FlagStopping) != 0,
 		LeftOut:         r.Flags&tables.FlagLeftOut != 0,
+		Producer:        r.Flags&tables.FlagProducer != 0,
+		Stopped:         r.Flags&tables.FlagStopped != 0,
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
 	}
 	if r.State != tables.StateBlocked {
@@ -104,6 +106,7 @@ func textOrEmpty(s *string) string {
 
 // batchFromRow converts a row to a batch of the API. The counts of members are those that the row stores.
 func batchFromRow(b *db.Batch) *heddlev1.Batch {
+	details := decodeDetails(b.Details)
 	return &heddlev1.Batch{
 		Node:             b.Node,
 		Parent:           b.Parent,
@@ -116,7 +119,21 @@ func batchFromRow(b *db.Batch) *heddlev1.Batch {
 		ToleranceCount:   b.ToleranceCount,
 		StartedAt:        tables.ProtoTimeOfColumn(b.StartedAt),
 		FinishedAt:       tables.ProtoTimeOfColumn(b.FinishedAt),
+		FailFast:         details.FailFast,
+		Concurrency:      details.Concurrency,
+		FailedFast:       details.FailedFast,
+		Stopped:          details.NumStopped,
+		WaitingForPlace:  details.NumQueued,
+		Incoming:         details.Incoming,
+		Producers:        details.Producers.Total,
+		FailedProducers:  details.Producers.Failed + details.Producers.Cancelled,
 	}
+}
+
+// decodeDetails returns a node with the fields that the column details of a batch or workflow has.
+func decodeDetails(column []byte) (details dag.Node) {
+	tables.DecodeDetails(&details, column)
+	return details
 }
 
 func outcomeCounts(total, succeeded, failed, cancelled, skipped int32) *heddlev1.Counts {

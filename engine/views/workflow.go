@@ -136,6 +136,7 @@ func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 		State:      tables.BatchState(r.State, r.Outcome),
 		Paused:     r.Flags&tables.FlagPaused != 0,
 		Open:       r.Flags&tables.FlagOpen != 0,
+		Incoming:   decodeDetails(r.Details).Incoming,
 		CreatedAt:  tables.ProtoTimeOfColumn(r.CreatedAt),
 		FinishedAt: tables.ProtoTimeOfColumn(r.FinishedAt),
 		Nodes:      r.NextNode - 1,

@@ -152,7 +152,7 @@ func (o *office) finish(ctx context.Context, c campaign) error {
 // complain lists the addresses that were refused.
 func (o *office) complain(ctx context.Context, c campaign) ([]string, error) {
 	var refused []string
-	for m, err := range sendKind.Results(ctx, "emails") {
+	for m, err := range sendKind.AllResults(ctx, "emails") {
 		if err != nil {
 			return nil, err
 		}
@@ -166,7 +166,7 @@ func (o *office) complain(ctx context.Context, c campaign) ([]string, error) {
 // summarise streams the results of the batch, of whatever size it is.
 func (o *office) summarise(ctx context.Context, c campaign) (counts, error) {
 	var sum counts
-	for m, err := range sendKind.Results(ctx, "emails") {
+	for m, err := range sendKind.AllResults(ctx, "emails") {
 		switch {
 		case err != nil:
 			return sum, err

@@ -215,7 +215,7 @@ func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *mail.Inb
 		return err
 	}
 	var said counts
-	for m, err := range sendKind.ResultsOf(ctx, run, "emails") {
+	for m, err := range sendKind.AllResultsOf(ctx, run, "emails") {
 		switch {
 		case err != nil:
 			return err

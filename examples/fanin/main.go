@@ -1,5 +1,5 @@
-// Command fanin gathers results: a batch of jobs counts the words of some texts,
-// and a continuation of the batch adds the counts up.
+// Command fanin lists, processes and adds up: a producer fills a batch with a job for each
+// text, those jobs count the words, and a continuation of the batch adds up the counts.
 package main
 
 import (
@@ -15,6 +15,7 @@ import (
 )
 
 var (
+	list  = heddle.NewKind[heddle.None, heddle.None]("fanin.list")
 	count = heddle.NewKind[string, int]("fanin.count")
 	total = heddle.NewKind[heddle.None, int]("fanin.total")
 )
@@ -47,26 +48,40 @@ func run(ctx context.Context) (err error) {
 	}
 	defer c.Close()
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 8})
-	count.Handle(w, func(_ context.Context, text string) (int, error) { return len(strings.Fields(text)), nil })
-	total.Handle(w, func(ctx context.Context, _ heddle.None) (sum int, err error) {
-		for m, err := range count.Results(ctx, "counts") {
-			if err != nil {
-				return 0, err
-			}
-			sum += m.Value
-		}
-		return sum, nil
-	})
+	list.Do(w, listTexts)
+	count.Handle(w, countWords)
+	total.Handle(w, addUpCounts)
 	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c) })
 }
 
-// follow submits the texts and prints how many words they have.
+// listTexts adds a job for each text to its own batch.
+func listTexts(ctx context.Context, _ heddle.None) error {
+	for _, text := range texts {
+		heddle.Then(ctx).Add(count.Job(text))
+	}
+	return nil
+}
+
+func countWords(_ context.Context, text string) (int, error) {
+	return len(strings.Fields(text)), nil
+}
+
+func addUpCounts(ctx context.Context, _ heddle.None) (int, error) {
+	sum := 0
+	for m, err := range count.AllResults(ctx, "counts") {
+		if err != nil {
+			return 0, err
+		}
+		sum += m.Value
+	}
+	return sum, nil
+}
+
+// follow submits the workflow and prints how many words the texts have.
 func follow(ctx context.Context, c *heddle.Client) error {
 	wf := heddle.NewWorkflow("fanin")
 	counts := wf.Batch("counts")
-	for _, text := range texts {
-		counts.Add(count.Job(text))
-	}
+	counts.AddFrom(list.Job(heddle.None{}, heddle.JobOptions{Name: "list"}))
 	wf.Add(total.Job(heddle.None{}, heddle.JobOptions{Name: "total"})).After(counts)
 	r, err := c.Submit(ctx, wf)
 	if err != nil {

@@ -121,7 +121,7 @@ func send(ctx context.Context, mail int) (string, error) {
 // count counts the mails that were sent.
 func count(ctx context.Context, _ heddle.None) (int, error) {
 	sent := 0
-	for m, err := range sendKind.Results(ctx, "mails") {
+	for m, err := range sendKind.AllResults(ctx, "mails") {
 		if err != nil {
 			return 0, err
 		}

@@ -116,7 +116,11 @@ func (c *consumer) wrapStep(name string, do attempt.StepFunc) attempt.StepFunc {
 		}
 		return observe(func() ([]byte, error) { return do(ctx) }, func(err error) {
 			cause := context.Cause(ctx)
-			finish(span, attempt.Classify(err, cause), err, cause)
+			end := attempt.Classify(err, cause)
+			if a := attempt.From(ctx); a != nil && a.Lease.GetFlow() {
+				end = end.InFlow()
+			}
+			finish(span, end, err, cause)
 		})
 	}
 }
@@ -143,7 +147,7 @@ func observe(do func() ([]byte, error), ended func(error)) (result []byte, err e
 var endings = map[heddlev1.Ending]string{
 	heddlev1.Ending_ENDING_SUCCEEDED: "succeeded", heddlev1.Ending_ENDING_FAILED: "failed", heddlev1.Ending_ENDING_FAILED_NO_RETRY: "failed",
 	heddlev1.Ending_ENDING_TIMEOUT: "failed", heddlev1.Ending_ENDING_SNOOZED: "snoozed", heddlev1.Ending_ENDING_PARKED: "parked",
-	heddlev1.Ending_ENDING_CANCELLED: "cancelled", heddlev1.Ending_ENDING_RELEASED: "given_back",
+	heddlev1.Ending_ENDING_CANCELLED: "cancelled", heddlev1.Ending_ENDING_RELEASED: "given_back", heddlev1.Ending_ENDING_SKIPPED: "skipped",
 }
 
 // finish ends the span of an attempt or a step, and returns the attributes that say how it went. Only

@@ -19,6 +19,12 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 		r.end(id, dag.Cancelled)
 		return
 	}
+	if end.Ending == heddlev1.Ending_ENDING_SKIPPED {
+		j.attempt++
+		j.codes = end.Codes
+		r.end(id, dag.Skipped)
+		return
+	}
 	policy := j.spec.GetOptions().GetRetry()
 	u := retry.Unfinished{
 		Counts: end.Ending != heddlev1.Ending_ENDING_SNOOZED, Error: end.Error, Before: j.tries, Most: retry.Attempts(policy), Retry: policy,
@@ -49,6 +55,10 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 			j.codes = j.codes.With(errcode.Timeout)
 		}
 		r.end(id, dag.Failed)
+		return
+	}
+	if r.sim.Node(id).Stopped { // its batch has failed fast, so it gets no other attempt
+		r.end(id, dag.Cancelled)
 		return
 	}
 	r.sim.Stop(id)

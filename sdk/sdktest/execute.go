@@ -186,6 +186,10 @@ func (r *Run) succeeded(id dag.ID, then *heddlev1.Graph) error {
 func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end ...dag.Event) error {
 	job := r.sim.Node(by)
 	batch := job.Batch
+	uploaded, err := r.takeParts(wire)
+	if err != nil {
+		return err
+	}
 	graph, err := r.graph(wire, batch)
 	if err != nil {
 		return err
@@ -196,22 +200,33 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end
 	if err != nil {
 		return err
 	}
-	events := append([]dag.Event{dag.AddedBy(job, len(end) > 0, nodes, edges)}, end...)
+	addition := dag.AddedBy(job, len(end) > 0, nodes, edges)
+	if err := r.announce(&addition, wire, uploaded); err != nil {
+		return err
+	}
+	events := append([]dag.Event{addition}, end...)
 	if r.alone() && job.Cancelled { // that was meant for the whole run
 		events = slices.Insert(events, 0, dag.Event{Kind: dag.Cancel, Node: dag.Root})
 	}
-	before := len(r.jobs)
-	r.e.kinds.FillGraph(wire)
-	r.record(wire, graph, first) // apply queues the new jobs
-	r.stampKeys(first, scope.Nodes(keyNodes(wire)))
-	for _, j := range r.jobs[before:] {
-		j.addedBy = job.ID
-	}
-	_, err = r.apply(events...)
-	if err != nil {
+	whole := &heddlev1.Graph{Nodes: slices.Concat(wire.GetNodes(), uploaded)}
+	r.e.kinds.FillGraph(whole)
+	keys := scope.Nodes(keyNodes(whole))
+	r.recordAdded(wire, graph, keys, job.ID) // apply queues the new jobs
+	if _, err := r.apply(events...); err != nil {
 		r.unrecord(graph, batch, first)
+		return err
 	}
-	return err
+	return r.joinUploaded(&addition, uploaded, keys[len(nodes):], job)
+}
+
+// recordAdded is record for the nodes that a job adds, with their idempotency keys.
+func (r *Run) recordAdded(wire *heddlev1.Graph, graph *dag.Graph, keys []idempotency.Key, adder dag.ID) {
+	first := dag.ID(len(r.jobs))
+	r.record(wire, graph, first)
+	r.stampKeys(first, keys)
+	for _, j := range r.jobs[first:] {
+		j.addedBy = adder
+	}
 }
 
 // unrecord forgets new nodes that the rules have not taken.
@@ -243,51 +258,6 @@ type backend struct {
 	id dag.ID
 }
 
-// Results reads the results at a path, from the job's own batch outwards.
-func (b backend) Results(_ context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
-	unlock := b.r.e.lock()
-	res, err := b.results(path)
-	unlock()
-	if err != nil {
-		return err
-	}
-	return each(res)
-}
-
-func (b backend) results(path string) (*heddlev1.ResultsResponse, error) {
-	r := b.r
-	scope := b.id // a flow sees its own calls first
-	if b.id != dag.Root && r.jobs[b.id].flow == nil {
-		scope = r.sim.Node(b.id).Batch
-	}
-	id, err := r.resolve(scope, path)
-	if err != nil {
-		return nil, err
-	}
-	res := &heddlev1.ResultsResponse{}
-	if !r.sim.Node(id).IsBatch {
-		res.Results = []*heddlev1.Result{r.result(id)}
-		return res, nil
-	}
-	res.Batch = true
-	for _, m := range slices.Sorted(slices.Values(r.sim.Members(id))) {
-		if n := r.sim.Node(m); !n.IsBatch && n.State == dag.Ended && !r.jobs[m].outdated {
-			res.Results = append(res.Results, r.result(m))
-		}
-	}
-	return res, nil
-}
-
-func (r *Run) result(id dag.ID) *heddlev1.Result {
-	j, n := r.jobs[id], r.sim.Node(id)
-	res := &heddlev1.Result{Node: int32(id), Name: j.name, Args: j.spec.GetArgs()}
-	if n.State == dag.Ended {
-		res.Outcome = heddlev1.Outcome(n.Outcome)
-		res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
-	}
-	return res
-}
-
 // Append adds nodes to the job's batch, once per key.
 func (b backend) Append(_ context.Context, key string, wire *heddlev1.Graph) error {
 	defer b.r.e.lock()()
@@ -297,6 +267,7 @@ func (b backend) Append(_ context.Context, key string, wire *heddlev1.Graph) err
 func (b backend) appendOnce(key string, wire *heddlev1.Graph) error {
 	own := fmt.Sprintf("%d/%s", b.id, key)
 	if b.r.keys[own] {
+		_, _ = b.r.takeParts(wire) // a repeat only discards its parts, which may be gone already
 		return nil
 	}
 	scope := b.r.keyOf(b.id).AddNow(b.r.jobs[b.id].earlier, key)

@@ -107,6 +107,10 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		return []heddle.Reason{{Code: code, Text: fmt.Sprintf(format, args...)}}
 	}
 	switch {
+	case n.State == dag.Ended && n.Stopped:
+		return one("failed fast", "%s was stopped, because a batch around it has failed fast; it continues once the failures there are retried or dismissed", r.called(id))
+	case n.Queued:
+		return []heddle.Reason{r.explainQueued(id)}
 	case n.State == dag.Ended && j.err != "":
 		return one("ended", "%s has ended: %s: %s", r.called(id), n.Outcome, j.err)
 	case n.State == dag.Ended:
@@ -136,7 +140,9 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 	}
 	var all []heddle.Reason
 	for at := id; at != dag.Root; at = r.sim.Node(at).Batch {
-		if at != id && r.sim.Node(at).State == dag.Blocked {
+		if r.sim.Node(at).Queued {
+			all = append(all, r.explainQueued(at))
+		} else if at != id && r.sim.Node(at).State == dag.Blocked {
 			all = append(all, heddle.Reason{Code: "batch", Text: r.called(at) + " around it has not started yet", Nodes: []int{int(at)}})
 		}
 		var names []string
@@ -151,6 +157,16 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		}
 	}
 	return all
+}
+
+// explainQueued names the batch in which a queued node, or a node around it, is waiting for a place.
+func (r *Run) explainQueued(id dag.ID) heddle.Reason {
+	batch := r.sim.Node(r.sim.Node(id).Batch)
+	for batch.Queued {
+		batch = r.sim.Node(batch.Batch)
+	}
+	text := fmt.Sprintf("%s is waiting for a place in %s, whose concurrency is %d", r.called(id), r.called(batch.ID), batch.Concurrency)
+	return heddle.Reason{Code: "concurrency", Text: text, Nodes: []int{int(batch.ID)}}
 }
 
 // called names a node in a sentence.

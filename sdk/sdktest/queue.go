@@ -52,7 +52,7 @@ func (q *queue) prune() {
 	for len(*q) > 0 {
 		en := (*q)[0]
 		if en.job.turn == en.turn {
-			if n := en.run.sim.Node(en.node); n.State == dag.Released && !n.Running {
+			if n := en.run.sim.Node(en.node); n.State == dag.Released && !n.Running && !n.Queued {
 				return
 			}
 		}

@@ -47,7 +47,8 @@ type state struct {
 	sim     *dagtest.Sim
 	jobs    []*job // by number; batches have a name and a priority only
 	names   map[dag.ID]map[string]dag.ID
-	keys    map[string]bool // of AddNow, each behind the number of its job
+	keys    map[string]bool                 // of AddNow, each behind the number of its job
+	parts   map[partID][]*heddlev1.NodeSpec // the uploaded jobs that no graph has named yet
 	created time.Time
 	unique  *heddlev1.Submission // its key, and for how long
 	until   time.Time            // with FreeOnFailure: until when it holds its key unless it fails
@@ -115,7 +116,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	}
 	graph.Tolerance = dag.Tolerance{Count: s.GetRoot().GetToleranceCount(), Percent: s.GetRoot().GetTolerancePercent()}
 	graph.Open = s.GetRoot().GetOpen()
-	// No cascades: in memory every event is carried out at once.
+	// The size of a batch starts no cascade. Only FailFast does, and apply finishes those at once.
 	r.sim, err = dagtest.New(graph, math.MaxInt32)
 	if err != nil {
 		return nil, err
@@ -146,6 +147,7 @@ func (r *Run) graph(wire *heddlev1.Graph, batch dag.ID) (*dag.Graph, error) {
 			Name: spec.GetName(), Kind: flow.Spec(spec).GetKind(), Flow: spec.GetFlow() != nil, Batch: dag.ID(spec.GetContainer()), IsBatch: spec.GetBatch() != nil,
 			Join: spec.GetJoin(), Hold: spec.GetHold(), Cleanup: spec.GetCleanup(), Wait: spec.GetWait() != nil, Open: spec.GetBatch().GetOpen(),
 			Tolerance: dag.Tolerance{Count: spec.GetBatch().GetToleranceCount(), Percent: spec.GetBatch().GetTolerancePercent()},
+			Producer:  spec.GetProducer(), FailFast: spec.GetBatch().GetFailFast(), Concurrency: spec.GetBatch().GetConcurrency(),
 		}
 		if def.Batch == dag.Root {
 			def.Batch = batch
@@ -283,13 +285,29 @@ func (r *Run) priority(id dag.ID) int32 {
 	return 2
 }
 
-// apply carries events out and queues what they set free.
+// apply carries events out, with the cascades that they start, and queues what they set free.
+// The decision is that of the events alone.
 func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 	d, err := r.sim.Apply(events...)
 	if err != nil {
 		return d, err
 	}
-	for _, c := range d.Changes {
+	r.follow(d.Changes)
+	for len(r.sim.Cascades()) > 0 {
+		step, err := r.sim.Apply(r.sim.NextStep(0, math.MaxInt32))
+		if err != nil {
+			return d, err
+		}
+		r.follow(step.Changes)
+	}
+	r.free()
+	r.e.notifyWaiters(r.state)
+	return d, nil
+}
+
+// follow brings the jobs and the queues up to date with what the rules have changed.
+func (r *Run) follow(changes []dag.Change) {
+	for _, c := range changes {
 		if j := r.jobs[c.Node.ID]; c.Node.State != dag.Ended {
 			j.endedAt = time.Time{}
 		} else if c.Reset || j.endedAt.IsZero() {
@@ -313,16 +331,13 @@ func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
 			j.tries, j.result, j.err, j.codes = 0, nil, "", ""
 			j.beginAnew()
 		}
-		if c.Node.State == dag.Released && (c.Released || c.Reset) {
+		if c.Node.State == dag.Released && !c.Node.Queued && (c.Released || c.Reset || c.Placed && !c.Node.Parked) {
 			r.release(c.Node.ID)
 		}
 		if c.Node.Flow {
 			r.flowChanged(&c)
 		}
 	}
-	r.free()
-	r.e.notifyWaiters(r.state)
-	return d, nil
 }
 
 // ID is the id of the workflow.
@@ -484,7 +499,7 @@ func (r *Run) command(event dag.Event) error {
 	}
 	for _, c := range d.Changes {
 		n, j := c.Node, r.jobs[c.Node.ID]
-		if !c.Reset || was[n.ID].Outcome == dag.Skipped {
+		if !c.Reset || was[n.ID].SkippedWithoutRunning() {
 			continue
 		}
 		if event.Fresh {

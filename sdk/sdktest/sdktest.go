@@ -14,6 +14,9 @@
 // other goroutines may use the engine and its runs, for example to call
 // Run.Cancel.
 //
+// Kind.HandleMany gets the jobs of its kind that are due one directly after another, up to
+// MaxCount, and never waits for more. Their middleware runs nested, so it must not hold a lock.
+//
 // The results of [heddle.Step] are kept over the attempts of a job and after Run.Retry, as an
 // engine keeps them.
 //
@@ -61,6 +64,7 @@
 //     Drain. Jobs start all at once when a closed resource opens.
 //   - Jitter of retries: each delay is the one in the middle.
 //   - Settings of an engine: arguments and results may have 1 MiB, as by default.
+//   - The size of a request. The jobs of a large addition join their batches at once.
 //   - Restarts, outages and retention.
 package sdktest
 

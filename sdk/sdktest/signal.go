@@ -127,7 +127,7 @@ func (r *Run) offer(id dag.ID, s approval.Signal) (counts bool, err error) {
 		j.sent = &sent{Answer: answer, life: n.Life}
 	}
 	counts = wait.IsRepeat(j.sent.Answer, answer)
-	if n.State == dag.Released {
+	if n.State == dag.Released && !n.Queued {
 		r.wake(id)
 	}
 	return counts, nil

@@ -22,6 +22,7 @@ func (s *simServer) routeCommands() {
 	s.mux.Handle(heddlev1connect.WorkflowServiceSubmitProcedure, connect.NewUnaryHandler(heddlev1connect.WorkflowServiceSubmitProcedure, s.e.serveSubmit))
 	route(s, heddlev1connect.WorkflowServicePostProcedure, s.post)
 	routePlain(s, heddlev1connect.WorkflowServiceAppendProcedure, s.appendNodes)
+	routePlain(s, heddlev1connect.WorkflowServiceAppendPartProcedure, s.appendPart)
 	routePlain(s, heddlev1connect.WorkflowServiceSignalProcedure, s.signal)
 	routePlain(s, heddlev1connect.ApprovalServiceDecideProcedure, s.decide)
 	routePlain(s, heddlev1connect.WorkflowServiceRetryProcedure, s.retry)
@@ -113,7 +114,7 @@ func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, 
 	r.commandAt(dag.Event{Kind: dag.Retry, Downstream: req.GetDownstream(), Fresh: req.GetFresh()}, req.GetPath())
 	res := &heddlev1.RetryResponse{}
 	for _, n := range before {
-		if !n.IsBatch && n.State == dag.Ended && n.Outcome != dag.Skipped && r.sim.Node(n.ID).State != dag.Ended {
+		if !n.IsBatch && n.State == dag.Ended && !n.SkippedWithoutRunning() && r.sim.Node(n.ID).State != dag.Ended {
 			res.Jobs++
 		}
 	}
@@ -182,6 +183,17 @@ func (s *simServer) appendNodes(req *heddlev1.AppendRequest) (*heddlev1.AppendRe
 	}
 	first := len(a.r.jobs)
 	err = a.appendOnce(req.GetKey(), req.GetGraph())
-	added := len(a.r.jobs) - first
+	added := min(len(a.r.jobs)-first, len(req.GetGraph().GetNodes())) // the jobs of parts do not count
 	return &heddlev1.AppendResponse{FirstNode: int32(first), Nodes: int32(added), Created: added > 0}, err
+}
+
+func (s *simServer) appendPart(req *heddlev1.AppendPartRequest) (*heddlev1.AppendPartResponse, error) {
+	if req.GetLease() == nil {
+		return nil, notSimulated("appending to a run from outside its handlers")
+	}
+	a, err := s.leased(req.GetLease().GetLease())
+	if err != nil {
+		return nil, err
+	}
+	return &heddlev1.AppendPartResponse{}, a.r.storePart(req)
 }

@@ -102,21 +102,21 @@ func (s *simServer) listResults(req *heddlev1.ListResultsRequest) (*heddlev1.Lis
 	if from := int(req.GetFromNode()); from < 0 || from >= len(r.jobs) {
 		return nil, fmt.Errorf("%w: from_node: the run has no node %d", heddle.ErrNotFound, from)
 	}
-	all, err := backend{r, dag.ID(req.GetFromNode())}.results(req.GetPath())
+	all, err := backend{r, dag.ID(req.GetFromNode())}.results(req.GetPath(), req.GetKind())
 	results := slices.DeleteFunc(all.GetResults(), func(result *heddlev1.Result) bool { return result.GetNode() <= req.GetAfter() })
-	return &heddlev1.ListResultsResponse{Results: results, Batch: all.GetBatch()}, err
+	return &heddlev1.ListResultsResponse{Results: results, Batch: all.GetBatch(), Kind: all.GetKind(), HasInnerBatches: all.GetHasInnerBatches()}, err
 }
 
 func (s *simServer) streamResults(_ context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {
 	var page *heddlev1.ListResultsResponse
 	err := s.locked(func() (err error) {
-		page, err = s.listResults(&heddlev1.ListResultsRequest{WorkflowId: req.Msg.GetWorkflowId(), FromNode: req.Msg.GetFromNode(), Path: req.Msg.GetPath()})
+		page, err = s.listResults(&heddlev1.ListResultsRequest{WorkflowId: req.Msg.GetWorkflowId(), FromNode: req.Msg.GetFromNode(), Path: req.Msg.GetPath(), Kind: req.Msg.GetKind()})
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return stream.Send(&heddlev1.ResultsResponse{Results: page.GetResults(), Batch: page.GetBatch()})
+	return stream.Send(&heddlev1.ResultsResponse{Results: page.GetResults(), Batch: page.GetBatch(), Kind: page.GetKind(), HasInnerBatches: page.GetHasInnerBatches()})
 }
 
 func (s *simServer) exportFlows(_ context.Context, req *connect.Request[heddlev1.FlowServiceExportRequest]) (*connect.Response[heddlev1.FlowServiceExportResponse], error) {

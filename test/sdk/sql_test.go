@@ -344,6 +344,9 @@ func TestSQLKnowsTheFieldsOfTheAPI(t *testing.T) {
 			if f.Name() == "key_stamp" || f.Name() == "started_by" || f.Name() == "reach" { // only the engine sets these
 				continue
 			}
+			if f.FullName() == "heddle.v1.Graph.parts" { // only an addition has parts
+				continue
+			}
 			shape, list := strings.CutPrefix(known[f.JSONName()], "[]")
 			delete(known, f.JSONName())
 			want := f.Kind().String()

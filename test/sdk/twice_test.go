@@ -115,6 +115,11 @@ func (a *actor) do(ctx context.Context, s script) (string, error) {
 		return "", heddle.Throttled(a.resource(), time.Second)
 	case "quit":
 		return "", heddle.CancelSelf("not needed")
+	case "skip":
+		heddle.Then(ctx).Add(a.job("dropped", heddle.JobOptions{}))
+		return "", heddle.Skip("unsubscribed")
+	case "skip alone":
+		return "", heddle.Skip("unsubscribed")
 	case "panic":
 		panic("boom")
 	case "hang":
@@ -274,7 +279,7 @@ func (r memoryRun) decide(path string, yes bool) {
 // The same cases give the same outcomes, errors and calls of handlers on an engine and in sdktest.
 func TestSdktestAgreesWithTheEngine(t *testing.T) {
 	shared := open(t)
-	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases) {
+	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases, twiceBatchCases) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			play := func(where string, s stage, a *actor) {

@@ -36,6 +36,11 @@ func prepare(message proto.Message, stored *kinds.Table) (err error) {
 		return p.post(m)
 	case *heddlev1.AppendRequest:
 		return cmp.Or(wire.RequiredText("key", m.GetKey()), wire.Within("graph", p.addedGraph(m.GetGraph())))
+	case *heddlev1.AppendPartRequest:
+		_, err = p.limits.Part(proto.CloneOf(m))
+		for _, node := range m.GetNodes() {
+			moveArgs(flow.Spec(node))
+		}
 	case *heddlev1.KindServicePutRequest:
 		return wire.Within("defaults", p.limits.KindDefaults(m.GetDefaults()))
 	case *heddlev1.StepResult:

@@ -182,6 +182,50 @@ func (q *Queries) BatchesByNode(ctx context.Context, arg BatchesByNodeParams) ([
 	return items, nil
 }
 
+const batchesUpTo = `-- name: BatchesUpTo :many
+WITH RECURSIVE up AS (
+    SELECT 0::int4 AS node, unnest($1::int4[]) AS parent, ''::text AS name
+    UNION
+    SELECT up.parent, n.parent, COALESCE(n.name, '') FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name FROM batches b WHERE b.workflow_id = $2 AND b.node = up.parent LIMIT 1) n
+     WHERE up.parent > $3::int4
+)
+SELECT up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name FROM up WHERE up.node <> 0 ORDER BY up.node
+`
+
+type BatchesUpToParams struct {
+	Nodes      []int32
+	WorkflowID uid.Workflow
+	Outermost  int32
+}
+
+type BatchesUpToRow struct {
+	Node   int32
+	Parent int32
+	Name   string
+}
+
+// Batches and those around them, by number. The walk stops at a flow, and at a number that is not above outermost.
+func (q *Queries) BatchesUpTo(ctx context.Context, arg BatchesUpToParams) ([]BatchesUpToRow, error) {
+	rows, err := q.db.Query(ctx, batchesUpTo, arg.Nodes, arg.WorkflowID, arg.Outermost)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []BatchesUpToRow
+	for rows.Next() {
+		var i BatchesUpToRow
+		if err := rows.Scan(&i.Node, &i.Parent, &i.Name); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const endedOtherBetween = `-- name: EndedOtherBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
@@ -734,6 +778,29 @@ func (q *Queries) GetWorkflow(ctx context.Context, id uid.Workflow) (Workflow, e
 		&i.Details,
 	)
 	return i, err
+}
+
+const hasInnerBatches = `-- name: HasInnerBatches :one
+SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = $1 AND b.node BETWEEN $2::int4 AND $3::int4 AND b.parent = $4::int4)
+`
+
+type HasInnerBatchesParams struct {
+	WorkflowID uid.Workflow
+	Lo         int32
+	Hi         int32
+	Batch      int32
+}
+
+func (q *Queries) HasInnerBatches(ctx context.Context, arg HasInnerBatchesParams) (bool, error) {
+	row := q.db.QueryRow(ctx, hasInnerBatches,
+		arg.WorkflowID,
+		arg.Lo,
+		arg.Hi,
+		arg.Batch,
+	)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
 }
 
 const heldParents = `-- name: HeldParents :many
@@ -1526,7 +1593,7 @@ func (q *Queries) NodeJobs(ctx context.Context, arg NodeJobsParams) ([]NodeJobsR
 
 const oneResult = `-- name: OneResult :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
 `
 
@@ -1544,6 +1611,8 @@ type OneResultRow struct {
 	Result     []byte
 	Error      string
 	ErrorCodes string
+	Route      int32
+	Batch      int32
 }
 
 func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResultRow, error) {
@@ -1564,6 +1633,8 @@ func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResu
 			&i.Result,
 			&i.Error,
 			&i.ErrorCodes,
+			&i.Route,
+			&i.Batch,
 		); err != nil {
 			return nil, err
 		}
@@ -2035,17 +2106,21 @@ func (q *Queries) ResultPayloads(ctx context.Context, arg ResultPayloadsParams) 
 
 const results = `-- name: Results :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes
-  FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node > $2::int4 AND f.node <= $3::int4 AND f.batch = $4::int4 AND f.finished_at <= $5
- ORDER BY f.node LIMIT $6
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+  FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node > $2::int4 AND f.node <= $3::int4 AND f.finished_at <= $4
+   -- The planner cannot estimate a CASE, and assumes that half of the rows pass. So it follows the primary key, and does not sort the range.
+   AND CASE WHEN COALESCE(f.flags, 0) & 65536 <> 0 THEN false WHEN $5::bool THEN f.route = ANY($6::int4[]) ELSE f.batch = $7::int4 END
+ ORDER BY f.node LIMIT $8
 `
 
 type ResultsParams struct {
 	WorkflowID uid.Workflow
 	After      int32
 	Hi         int32
-	Batch      int32
 	AsOf       pgtype.Timestamptz
+	ByRoute    bool
+	Routes     []int32
+	Batch      int32
 	MaxRows    int32
 }
 
@@ -2058,16 +2133,21 @@ type ResultsRow struct {
 	Result     []byte
 	Error      string
 	ErrorCodes string
+	Route      int32
+	Batch      int32
 }
 
-// Ended jobs directly in a batch, by number.
+// Ended jobs in a range of numbers, without producers. With by_route they are those of the routes, in whichever batch;
+// otherwise those directly in the batch.
 func (q *Queries) Results(ctx context.Context, arg ResultsParams) ([]ResultsRow, error) {
 	rows, err := q.db.Query(ctx, results,
 		arg.WorkflowID,
 		arg.After,
 		arg.Hi,
-		arg.Batch,
 		arg.AsOf,
+		arg.ByRoute,
+		arg.Routes,
+		arg.Batch,
 		arg.MaxRows,
 	)
 	if err != nil {
@@ -2086,6 +2166,8 @@ func (q *Queries) Results(ctx context.Context, arg ResultsParams) ([]ResultsRow,
 			&i.Result,
 			&i.Error,
 			&i.ErrorCodes,
+			&i.Route,
+			&i.Batch,
 		); err != nil {
 			return nil, err
 		}

@@ -22,10 +22,12 @@ const LoneJobPath = "/"
 // Backend is what a running handler may ask of the engine.
 type Backend interface {
 	// Results reads the results of a job or of the jobs directly in a batch.
-	// The path is resolved from the job's own batch outwards.
-	Results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error
+	// The path is resolved from the job's own batch outwards. kind is as in ResultsRequest, and may be empty.
+	Results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error
 	// Append adds nodes to the job's own batch, once per key.
 	Append(ctx context.Context, key string, graph *heddlev1.Graph) error
+	// AppendPart stores some jobs of a graph that is too large for one request. It fills in the workflow and the lease.
+	AppendPart(ctx context.Context, part *heddlev1.AppendPartRequest) error
 	// ReadSteps reads the steps that earlier attempts have stored.
 	ReadSteps(ctx context.Context) (StoredSteps, error)
 	// StoreStep stores the result of a step. If another attempt has stored one first, it returns that one instead.
@@ -49,7 +51,8 @@ type Attempt struct {
 	// BaseLogger is the logger of the worker or the test. Logger adds the job's attributes to it.
 	BaseLogger *slog.Logger
 	// ThenGraph returns the nodes that the handler has added with Then. It is nil if there are none.
-	ThenGraph func() (*heddlev1.Graph, error)
+	// Its error decides how the attempt ends, like that of a handler.
+	ThenGraph func(ctx context.Context) (*heddlev1.Graph, error)
 	// ThenGroup is the *heddle.Group to which the handler adds them. This package cannot import that type.
 	ThenGroup any
 	// OnProgress is called when the handler reports progress. It is nil unless the job has a heartbeat timeout.
@@ -71,6 +74,8 @@ type Attempt struct {
 	NoJobLogs bool
 	// PayloadsHidden is true if the engine hides payloads from viewers, so that errors must not quote them.
 	PayloadsHidden bool
+	// EngineLacksBatches is true if an engine that may lead is below ability.Batches, and would ignore what that level adds.
+	EngineLacksBatches bool
 	// ReplaceLogAttr rewrites the attributes of the lines that go to the Backend. It may be nil.
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 

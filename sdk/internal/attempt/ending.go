@@ -87,7 +87,7 @@ func (e End) Cause(err, cause error) (stack string, why error) {
 	return "", err
 }
 
-// Failed reports whether the attempt has failed or timed out. One that was given back, snoozed or cancelled has not.
+// Failed reports whether the attempt has failed or timed out. One that was given back, snoozed, skipped or cancelled has not.
 func (e End) Failed() bool {
 	switch e.Ending {
 	case heddlev1.Ending_ENDING_FAILED, heddlev1.Ending_ENDING_FAILED_NO_RETRY, heddlev1.Ending_ENDING_TIMEOUT:
@@ -208,19 +208,19 @@ func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte)
 	if err != nil {
 		output.Err = err
 	} else {
-		output = a.outputOfSuccess(result)
+		output = a.outputOfSuccess(ctx, result)
 	}
 	returned = true
 }
 
 // outputOfSuccess returns the result of a handler together with the nodes that it has added with Then.
-func (a *Attempt) outputOfSuccess(result []byte) Output {
+func (a *Attempt) outputOfSuccess(ctx context.Context, result []byte) Output {
 	if a.ThenGraph == nil {
 		return Output{Result: result}
 	}
-	graph, err := a.ThenGraph()
+	graph, err := a.ThenGraph(ctx)
 	if err != nil {
-		return Output{Err: NoRetry(err)} // the next attempt would make the same mistake
+		return Output{Err: err}
 	}
 	return Output{Result: result, Then: graph}
 }

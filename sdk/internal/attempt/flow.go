@@ -54,8 +54,9 @@ type RoundResult struct {
 func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 	end := Classify(output.Err, cause)
 	if !a.Lease.GetFlow() || end.LeaseLost {
-		return end.FailIfOnlyAttempt(a.Lease), nil
+		return a.failIfSkipIsUnknown(end, output).FailIfOnlyAttempt(a.Lease), nil
 	}
+	end = end.InFlow()
 	round := a.RoundResult
 	switch {
 	case round == nil || (round.Err == nil && output.Err != nil):
@@ -78,7 +79,7 @@ func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 		return end, round.Round
 	}
 	// The round's own error decides the ending. That of middleware only supplies the text, and may add codes.
-	roundEnd := Classify(round.Err, cause)
+	roundEnd := Classify(round.Err, cause).InFlow()
 	output.Result = nil
 	if output.Err == nil {
 		output.Err = round.Err

@@ -68,7 +68,7 @@ func (b *engineBounds) check(w *encodedWork) error {
 		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
 			w.id, w.idTime.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
-	if b.Level >= ability.Together && len(w.body) <= min(b.MaxBody, b.MaxNodes) {
+	if b.Level >= ability.Batches && len(w.body) <= min(b.MaxBody, b.MaxNodes) {
 		return nil // so few bytes cannot exceed a limit, which saves decoding them
 	}
 	var s heddlev1.Submission
@@ -89,6 +89,9 @@ func (b *engineBounds) check(w *encodedWork) error {
 		}
 		if n.GetWait().GetEnded() != nil && b.Level < ability.Together {
 			return fmt.Errorf("submit in a transaction: %w: %s waits for another run, but the engines of this database do not support that yet; upgrade all of them", heddle.ErrRefused, where)
+		}
+		if ability.NeedsBatches(n) && b.Level < ability.Batches {
+			return fmt.Errorf("submit in a transaction: %w: %s: the engines of this database do not support %s yet; upgrade all of them", heddle.ErrRefused, where, ability.BatchOptions)
 		}
 		job := flow.Spec(n)
 		if job == nil {

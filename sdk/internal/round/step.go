@@ -189,7 +189,7 @@ func (r *Round) countFailure(c *Call, err error) {
 
 	control := attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED}
 	if requested := attempt.ControlOf(r.attempt.SnoozeIfCodecFailed(err)); requested != nil {
-		control.Ending = requested.Ending
+		control.Ending = attempt.End{Ending: requested.Ending}.InFlow().Ending
 		control.Delay = requested.Delay
 	}
 	if control.Ending != heddlev1.Ending_ENDING_SNOOZED {

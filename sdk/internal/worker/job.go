@@ -273,13 +273,22 @@ func (w *worker) whenIdle() <-chan struct{} {
 }
 
 // Results reads results in the scope of the job.
-func (j *job) Results(ctx context.Context, path string, each func(*heddlev1.ResultsResponse) error) error {
-	return j.session.w.cfg.Results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path}, each)
+func (j *job) Results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error {
+	return j.session.w.cfg.Results(ctx, &heddlev1.ResultsRequest{WorkflowId: j.WorkflowID(), FromNode: j.Lease.GetNode(), Path: path, Kind: kind}, each)
 }
 
 // Append adds nodes to the job's batch under its lease.
 func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) error {
 	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.LeaseRef()})
+}
+
+// AppendPart implements attempt.Backend. It outlasts ctx for a moment, because a success counts even after a cancel or a timeout.
+func (j *job) AppendPart(ctx context.Context, part *heddlev1.AppendPartRequest) error {
+	ctx, cancel := j.lingeringContext(ctx)
+	defer cancel()
+	part.WorkflowId = j.WorkflowID()
+	part.Lease = j.LeaseRef()
+	return j.session.w.cfg.AppendPart(ctx, part)
 }
 
 // AppendTo implements ownrun.Job.
@@ -289,7 +298,7 @@ func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.G
 
 // ContinueWith implements ownrun.Job.
 func (j *job) ContinueWith(graph *heddlev1.Graph) {
-	j.ThenGraph = func() (*heddlev1.Graph, error) { return graph, nil }
+	j.ThenGraph = func(context.Context) (*heddlev1.Graph, error) { return graph, nil }
 }
 
 // Series implements ownrun.Job.

@@ -34,7 +34,10 @@ export interface JobContext {
     <T>(name: NameIfKnown<T>, work: StepWork<T>, options?: { result?: Schema<Stored<T>> }): Promise<Stored<T>>;
     <T>(name: string, work: StepWork<T>, options?: { result?: Schema<T> }): Promise<T>;
   };
-  /** Adds nodes to the job's batch if and only if this attempt succeeds. `build` runs when the handler has returned. */
+  /**
+   * Adds nodes to the job's batch if and only if this attempt succeeds. `build` runs when the handler has returned. An error in it
+   * fails the job permanently, unless it comes from an iterable in `addAll`: that fails only the attempt.
+   */
   readonly continueWith: (build: (group: Group) => unknown) => void;
   /** Adds nodes to the job's batch at once. If a later attempt uses the same key, nothing is added again. */
   readonly addNow: (key: string, build: (group: Group) => unknown) => Promise<void>;

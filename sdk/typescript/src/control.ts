@@ -53,6 +53,15 @@ export function cancelSelf(reason = ""): ControlError {
   return new ControlError(reason || "cancelled by its handler", { ending: Ending.CANCELLED });
 }
 
+/**
+ * Throw the result to end the job as skipped, because there is nothing to do. Nodes that wait for its success are skipped too, but
+ * its batch does not count it as a failure. Its `continueWith` is dropped, and a retry does not run it again.
+ * In the function or a step of a flow, it is a final error like {@link noRetry}.
+ */
+export function skip(reason = ""): ControlError {
+  return new ControlError(reason || "skipped by its handler", { ending: Ending.SKIPPED });
+}
+
 /** Returns the outermost ControlError among an error and its causes. */
 export function controlOf(error: unknown): ControlError | undefined {
   return causesOf(error).find((each) => each instanceof ControlError);

@@ -4,7 +4,7 @@ export type { Limit } from "./client/limit.js";
 export type { PostOptions, RequestOptions } from "./client/messages.js";
 export type { ClientMiddleware, OutgoingMessage, OutgoingWork } from "./client/middleware.js";
 export type { RawClient } from "./client/raw.js";
-export type { Member } from "./client/results.js";
+export type { Member, MemberWithPath } from "./client/results.js";
 export type { CallOptions, PathOptions, PublishedOptions, Run, Submitted } from "./client/run.js";
 export type { Schedule } from "./client/schedule.js";
 export type { Counts, RunStatus } from "./client/status.js";
@@ -14,7 +14,7 @@ export type { Codec } from "./codec/chain.js";
 export { encryption } from "./codec/encryption.js";
 export { largeValues, type LargeValuesOptions, type ValueStore } from "./codec/large-values.js";
 export type { JobContext, JobInfo, JobStep } from "./context.js";
-export { cancelSelf, ControlError, noRetry, retryAfter, snooze, throttled } from "./control.js";
+export { cancelSelf, ControlError, noRetry, retryAfter, skip, snooze, throttled } from "./control.js";
 export {
   AlreadyExistsError, CancelledError, CodecError, CodedError, DeniedError, type ErrorType, errorType, HeddleError, InvalidError,
   LeaseLostError, NoResultError, NotFoundError, OutcomeError, OverloadedError, RefusedError, RejectedError, ShutdownError,
@@ -25,6 +25,7 @@ export type { ChildOptions } from "./flow/children.js";
 export type { ReceiveOptions } from "./flow/events.js";
 export type { Flow, FlowStepOptions } from "./flow/flow.js";
 export type { Future } from "./flow/future.js";
+export type { MapOptions } from "./flow/map.js";
 export type { FlowStepContext } from "./flow/step-try.js";
 export { existing, workflow } from "./graph/graph.js";
 export type { Batch, BatchOptions, Condition, GraphNode, Group, Parent, Workflow, WorkflowOptions } from "./graph/graph.js";

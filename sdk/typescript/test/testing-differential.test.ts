@@ -4,8 +4,8 @@ import { describe, test } from "node:test";
 import { fromJson } from "@bufbuild/protobuf";
 import { SubmitRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
 import {
-  approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Handler, job, noRetry, OutcomeError, type Run,
-  signal, snooze, TimeoutError, workflow,
+  approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Group, type Handler, job, noRetry, OutcomeError,
+  type Run, signal, skip, snooze, TimeoutError, workflow,
 } from "../src/index.js";
 import { testEngine } from "../src/testing/index.js";
 import { sharedEngine, uniqueName } from "./support/engine.js";
@@ -33,10 +33,22 @@ const Sleeper = flow("sleeper", options);
 const Steps = flow("steps", options);
 const Asker = flow("asker", options);
 const Parent = flow("parent", options);
+const List = job<{ items: number[]; fails?: boolean }>("list", options);
+const Skipper = job("skipper", options);
+const FailsOnce = job<string>("fails-once", options);
+const Turn = job<string, number>("turn", options);
+const Fill = job<"addNow" | "continueWith">("fill", options);
+const Throttled = flow<void, number[]>("throttled", options);
+const Skipping = flow<"function" | "step" | "run" | "map">("skipping", options);
+
+// These jobs are too large for one request together.
+const largeJobs = () => Array.from({ length: 10 }, (_, i) => Turn.job(String(i).repeat(500_000)));
 
 function createHandlers(): Handler[] {
   let snoozes = 0;
   let stepTries = 0;
+  let turnsUnderWay = 0;
+  const failed = new Set<string>();
   return [
     Echo.handle((value) => value),
     Decline.handle(() => Promise.reject(noRetry(new Declined("no money")))),
@@ -92,6 +104,44 @@ function createHandlers(): Handler[] {
       return { by, values };
     }),
     Parent.handle((f) => Flaky.run(f, 5)),
+    List.handle(async ({ items, fails }, { addNow }) => {
+      await addNow("items", (group) => group.addAll(items.map((n) => (n < 0 ? Decline.job() : Echo.job(n)))));
+      if (fails) throw noRetry("the list ends early");
+    }),
+    Skipper.handle((_, { continueWith }) => {
+      continueWith((group) => group.add(Decline.job()));
+      throw skip("nothing to do");
+    }),
+    FailsOnce.handle((id) => {
+      if (failed.has(id)) return;
+      failed.add(id);
+      throw noRetry("down");
+    }),
+    // A turn lasts two attempts, so that turns can overlap in the simulated engine too. It returns how many were under way.
+    Turn.handle((text, { job: { attempt } }) => {
+      if (text !== "overlap") return Number(text[0]);
+      if (attempt > 1) return turnsUnderWay--;
+      turnsUnderWay++;
+      throw new Error("again");
+    }),
+    Fill.handle((how, context) => {
+      const build = (group: Group) => {
+        const first = group.add(Echo.job("first"));
+        const items = group.addAll([Turn.job("7")]).batch("items").after(first).addAll(largeJobs());
+        group.add(Echo.job("last", { name: "last" })).after(items);
+      };
+      return how === "addNow" ? context.addNow("all", build) : context.continueWith(build);
+    }),
+    Throttled.handle((f) => Turn.map(f, ["overlap", "overlap", "overlap"], { concurrency: 1 })),
+    Skipping.handle(async (f, where) => {
+      if (where === "function") throw skip();
+      const call = {
+        step: () => f.step("step", () => Promise.reject(skip())),
+        run: () => Skipper.run(f),
+        map: () => Skipper.map(f, [undefined]),
+      };
+      return endOf(call[where]());
+    }),
   ];
 }
 
@@ -103,6 +153,12 @@ async function endOf(call: Promise<unknown>): Promise<unknown> {
     const name = error instanceof OutcomeError ? error.outcome : (error as Error).constructor.name;
     return `${name}${Declined.is(error) ? ", declined" : ""}${TimeoutError.is(error) ? ", timeout" : ""}`;
   }
+}
+
+async function collect<T, U>(items: AsyncIterable<T>, describe: (item: T) => U): Promise<U[]> {
+  const all: U[] = [];
+  for await (const item of items) all.push(describe(item));
+  return all;
 }
 
 async function untilPublished(run: Run): Promise<void> {
@@ -245,6 +301,86 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
       return [before, await run.result()];
     },
     ["failed", { storedIn: 4, attempt: 5 }],
+  ],
+  "batches with producers": [
+    async ({ submit }) => {
+      const graph = workflow("producers");
+      graph.batch("whole", { tolerance: "50%" }).addFrom(List.job({ items: [1, -1] }));
+      graph.batch("diluted", { tolerance: "34%" }).addFrom(List.job({ items: [1, -1] }));
+      graph.batch("cut off", { tolerance: 5 }).addFrom(List.job({ items: [1], fails: true }));
+      const run = await submit(graph);
+      await run.wait();
+      const outcomes = await Promise.all(["whole", "diluted", "cut off"].map((path) => run.wait({ path })));
+      return [outcomes, await collect(Echo.resultsOf(run, "cut off"), ({ value }) => value)];
+    },
+    [["succeeded", "failed", "failed"], [1]],
+  ],
+  "batches that fail fast and are repaired": [
+    async ({ submit }) => {
+      const graph = workflow("fail fast");
+      const batch = graph.batch("all", { failFast: true, concurrency: 1 });
+      batch.addAll([Echo.job(1), FailsOnce.job(uniqueName("once"), { name: "bad" }), Echo.job(2), Echo.job(3)]);
+      const run = await submit(graph);
+      const outcomes = () => collect(Echo.resultsOf(run, "all"), ({ outcome }) => outcome);
+      const before = [await run.wait(), await outcomes()];
+      await run.retry({ path: "all/bad" });
+      return [...before, await run.wait(), await outcomes()];
+    },
+    ["failed", ["succeeded", "failed", "cancelled", "cancelled"], "succeeded", ["succeeded", "succeeded", "succeeded", "succeeded"]],
+  ],
+  "batches and maps with a concurrency": [
+    async ({ submit }) => {
+      const graph = workflow("in turn");
+      graph.batch("all", { concurrency: 1 }).addAll([Turn.job("overlap"), Turn.job("overlap"), Turn.job("overlap")]);
+      const run = await submit(graph);
+      await run.wait();
+      return [await collect(Turn.resultsOf(run, "all"), ({ value }) => value), await (await submit(Throttled.job())).result()];
+    },
+    [[1, 1, 1], [1, 1, 1]],
+  ],
+  "batches with skipped jobs": [
+    async ({ submit }) => {
+      const graph = workflow("skips");
+      const batch = graph.batch("all");
+      graph.add(Echo.job(1, { name: "next" })).after(batch.add(Skipper.job()));
+      graph.add(Echo.job(2, { name: "report" })).after(batch);
+      const run = await submit(graph);
+      const outcomes = await Promise.all(["", "all", "next", "report"].map((path) => run.wait({ path })));
+      return [outcomes, await collect(Skipper.resultsOf(run, "all"), ({ outcome, error }) => [outcome, (error as OutcomeError).reason])];
+    },
+    [["succeeded", "succeeded", "skipped", "succeeded"], [["skipped", "nothing to do"]]],
+  ],
+  "a skip of a single job, and in flows": [
+    async ({ submit }) => {
+      const jobs = [Skipper.job(), ...(["function", "step", "run", "map"] as const).map((where) => Skipping.job(where))];
+      return Promise.all(jobs.map(async (each) => endOf((await submit(each)).result())));
+    },
+    ["skipped", "failed", "failed", "skipped", "skipped"],
+  ],
+  "batches that are read by kind": [
+    async ({ submit }) => {
+      const graph = workflow("kinds");
+      const files = graph.batch("files").addAll([Echo.job(1, { name: "a" }), Turn.job("5"), Wide.job(1, { name: "flow" })]);
+      files.batch("inner").addAll([Echo.job(2, { name: "b" }), Echo.job(3), Large.job()]);
+      graph.add(Echo.job(4));
+      const run = await submit(graph);
+      await run.wait();
+      return [
+        await collect(Echo.allResultsOf(run, "files"), ({ path, args, value }) => [path, args, value]),
+        await collect(Wide.allResultsOf(run), ({ path, value }) => [path, value]),
+        await endOf(collect(Large.allResultsOf(run), ({ path }) => path)),
+        await endOf(collect(Echo.allResultsOf(run, "files/a"), ({ path }) => path)),
+      ];
+    },
+    [[["files/a", 1, 1], ["files/inner/b", 2, 2], ["files/inner/7", 3, 3]], [["files/flow", 1]], "NoResultError", "InvalidError"],
+  ],
+  "batches that are added in parts": [
+    ({ submit }) =>
+      Promise.all((["addNow", "continueWith"] as const).map(async (how) => {
+        const run = await submit(Fill.job(how));
+        return [await run.wait(), await collect(Turn.resultsOf(run, "items"), ({ value }) => value), await Echo.resultOf(run, "last")];
+      })),
+    Array.from({ length: 2 }, () => ["succeeded", [0, 1, 2, 3, 4, 5, 6, 7, 8, 9], "last"]),
   ],
 };
 

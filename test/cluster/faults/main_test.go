@@ -9,6 +9,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	rig.Main(nil)
+	rig.Main(map[string]rig.Part{producerPart: playProducer})
 	os.Exit(harness.MainWithoutLeaks(m))
 }

@@ -69,6 +69,23 @@ func audit(f *heddle.Flow) {
 	_ = heddle.DoStep(f, "audited", func(ctx context.Context) error { return record(ctx, "audit", "") })
 }
 
+var (
+	Collect = heddle.NewFlowKind[heddle.None, heddle.None]("collect").Strict()
+	Upload  = heddle.NewKind[[]string, heddle.None]("upload")
+	Row     = heddle.NewSignal[string]("row")
+)
+
+// collect is not a recipe. It tests that the messages which do not fit into one run move on to the next, in order.
+func collect(f *heddle.Flow, _ heddle.None) error {
+	rows := []string{Row.Receive(f)}
+	latest := heddle.Until(f.Now().Add(10 * time.Second))
+	for len(rows) < 100 && f.First("more?", Row, latest) == Row {
+		rows = append(rows, Row.Receive(f))
+	}
+	_, err := Upload.Run(f, rows)
+	return err
+}
+
 func work() error {
 	w := heddle.NewWorker(client, heddle.WorkerConfig{})
 	Sell.Handle(w, sell)

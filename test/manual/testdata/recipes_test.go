@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -335,21 +334,6 @@ func TestDebounce(t *testing.T) {
 	}
 	e.Advance(time.Hour)
 	want(t, "indexed after", indexed, "[5m0s 5m45s]")
-}
-
-func TestCollect(t *testing.T) {
-	e := checked(t)
-	Collect.Do(e, collect)
-	sdktest.Stub(e, Upload, none)
-	var rows []string
-	for i := range 250 {
-		rows = append(rows, fmt.Sprint(i))
-		post(t, e, Row, Collect.Job(none, heddle.JobOptions{Unique: "rows"}), rows[i])
-	}
-	e.Advance(9 * time.Second)
-	want(t, "full uploads", len(sdktest.Calls(e, Upload)), 2)
-	e.Advance(time.Second)
-	want(t, "uploads", sdktest.Calls(e, Upload), slices.Collect(slices.Chunk(rows, 100)))
 }
 
 func TestAgent(t *testing.T) {

@@ -211,8 +211,9 @@ export class Client {
 
   /** Creates or replaces the limit with this `match`. A program may do so at every start, as with a schedule. */
   async putLimit(limit: Limit, options?: CallOptions): Promise<void> {
-    const { kept } = await this.connection.ask("put limit", LimitService.method.put, limitRequest(limit), options);
+    const { kept, warnings } = await this.connection.ask("put limit", LimitService.method.put, limitRequest(limit), options);
     if (kept) this.logger.warn("somebody has changed a limit, and their change stays; set overwrite to undo it", { match: limit.match });
+    for (const warning of warnings) this.logger.warn("a limit may not do what you expect", { match: limit.match, warning });
   }
 
   /** Removes the limit with this `match`. */

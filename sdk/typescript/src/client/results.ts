@@ -1,14 +1,17 @@
 // Reads the results of jobs that have ended.
 import type { CodecChain } from "../codec/chain.js";
-import { InvalidError, NoResultError, NotFoundError, OutcomeError } from "../errors.js";
+import { InvalidError, NoResultError, NotFoundError, OutcomeError, RefusedError } from "../errors.js";
 import { Outcome as OutcomeProto } from "../gen/heddle/v1/common_pb.js";
 import { type Result, type ResultsResponse, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
 import type { KindDefinition } from "../jobs/kind-definition.js";
 import type { Connection } from "../rpc/connection.js";
 import { toHeddleError } from "../rpc/failures.js";
+import { needsUpgrade } from "../values/ability.js";
 import { startsWith } from "../values/bytes.js";
 import { durationProto } from "../values/duration.js";
+import type { Logger } from "../values/logger.js";
 import { type Outcome, outcomeOf } from "../values/outcome.js";
+import { warnOnce } from "../values/warnings.js";
 
 /** A member of a batch that has ended. It has a `value` unless it has an `error`. */
 export type Member<A, R> = {
@@ -20,11 +23,18 @@ export type Member<A, R> = {
   readonly args: A;
 } & ({ readonly value: R; readonly error?: undefined } | { readonly value?: undefined; readonly error: OutcomeError | NoResultError });
 
+/** A job that `allResults` has found, in a batch or in one of its inner batches. */
+export type MemberWithPath<A, R> = Member<A, R> & {
+  /** Its path from the root of the run. A node without a name appears as its number. */
+  readonly path: string;
+};
+
 /** The parts of a client that read results. */
 export interface ResultReader {
   /** @internal The types of Connect only compile with the library "dom", so no published type may lead to them. */
   readonly connection: Connection;
   readonly codecs: CodecChain;
+  readonly logger: Logger;
 }
 
 /** Where results are read. Paths are looked up from `node` outwards, and 0 is the root. */
@@ -82,22 +92,49 @@ async function findResult(source: ResultSource, path: string): Promise<Result | 
 
 /** Iterates over the members of a batch that had ended when the iteration began. */
 export async function* readMembers<A, R>(source: ResultSource, path: string, kind: KindDefinition<A, R, never>): AsyncGenerator<Member<A, R>> {
-  const { codecs } = source.client;
   for await (const page of readPages(source, path)) {
     if (!page.batch) throw new InvalidError(`results of "${path}": it is a job; use result or resultOf`);
+    warnOfMixedBatch(source.client.logger, page, kind.wireName);
+    for (const result of page.results) yield await memberOf(source, result, kind);
+  }
+}
+
+/** Iterates over the jobs of a kind that had ended when the iteration began, in a batch and its inner batches. */
+export async function* readMembersOfKind<A, R>(
+  source: ResultSource, path: string, kind: KindDefinition<A, R, never>,
+): AsyncGenerator<MemberWithPath<A, R>> {
+  const operation = `results of "${path}"`;
+  for await (const page of readPages(source, path, kind.wireName)) {
+    if (!page.batch) throw new InvalidError(`${operation}: it is a job; use result or resultOf`);
+    // An older engine ignores the kind, and would send the direct members of all kinds.
+    if (page.kind !== kind.wireName) throw new RefusedError(`${operation}: ${needsUpgrade("allResults")}`);
     for (const result of page.results) {
-      const args = await codecs.decode(result.args);
-      yield {
-        node: result.node,
-        name: result.name,
-        outcome: outcomeOf(result.outcome),
-        get args() {
-          return kind.readArgs(args);
-        },
-        ...(await valueOrError(source, result, kind)),
-      };
+      const member = await memberOf(source, result, kind);
+      const cause = member.error;
+      if (cause instanceof NoResultError) throw new NoResultError(`result of "${result.path}": ${cause.message}`, { cause });
+      yield Object.assign(member, { path: result.path });
     }
   }
+}
+
+// The texts name no path, so that a program which reads many batches is warned only once.
+function warnOfMixedBatch(logger: Logger, { results, hasInnerBatches }: ResultsResponse, kind: string): void {
+  const warn = (problem: string) => warnOnce(`results of kind "${kind}": ${problem}; use allResults or allResultsOf`, logger);
+  if (results.some((result) => result.kind !== "" && result.kind !== kind)) warn("the batch has members of other kinds, which are included");
+  if (hasInnerBatches) warn("the batch has inner batches, whose jobs are omitted");
+}
+
+async function memberOf<A, R>(source: ResultSource, result: Result, kind: KindDefinition<A, R, never>): Promise<Member<A, R>> {
+  const args = await source.client.codecs.decode(result.args);
+  return {
+    node: result.node,
+    name: result.name,
+    outcome: outcomeOf(result.outcome),
+    get args() {
+      return kind.readArgs(args);
+    },
+    ...(await valueOrError(source, result, kind)),
+  };
 }
 
 async function valueOrError<A, R>({ client, runId }: ResultSource, result: Result, kind: KindDefinition<A, R, never>) {
@@ -112,10 +149,10 @@ async function valueOrError<A, R>({ client, runId }: ResultSource, result: Resul
 }
 
 // A stream is only repeated until its first page has come, because a second one would begin at the start again.
-async function* readPages({ client, runId, node, signal }: ResultSource, path: string): AsyncGenerator<ResultsResponse> {
+async function* readPages({ client, runId, node, signal }: ResultSource, path: string, kind = ""): AsyncGenerator<ResultsResponse> {
   const operation = `results of "${path}"`;
   async function* request() {
-    yield { workflowId: runId, fromNode: node, path };
+    yield { workflowId: runId, fromNode: node, path, kind };
   }
   const { pages, first } = await client.connection.call(operation, async ({ transport }, { timeoutMs }) => {
     const { message } = await transport.stream(WorkflowService.method.results, signal, timeoutMs, undefined, request());

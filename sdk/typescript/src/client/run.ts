@@ -18,6 +18,7 @@ import { type Outcome, stateOf } from "../values/outcome.js";
 import { decodeResult } from "../values/result.js";
 import { readPayload, type Schema } from "../values/schema.js";
 import { uuidV7 } from "../values/uuid.js";
+import { appendGraph } from "./addition.js";
 import { readOneResult, type ResultReader } from "./results.js";
 import { type RunStatus, statusOf } from "./status.js";
 import type { Work } from "./submission.js";
@@ -137,12 +138,13 @@ export class Run<R = unknown> {
     await this.#ask(methods.giveUp, { path }, options);
   }
 
-  /** Adds nodes to the workflow, or to the batch at the path. They are added once, even if an answer gets lost. */
+  /** Adds nodes to the workflow, or to the batch at the path, all or none. They are added once, even if an answer gets lost. */
   async append(build: (group: Group) => unknown, options: PathOptions = {}): Promise<void> {
     checkKeys("options", options, ["path", "signal"]);
-    const { codecs } = this.#client;
+    const { codecs, connection } = this.#client;
     const graph = await codecs.encodeMessage(GraphSchema, buildGraph(build, codecs));
-    if (graph.nodes.length > 0) await this.#ask(methods.append, { batch: options.path, graph, key: `append/${uuidV7()}` }, options);
+    if (graph.nodes.length === 0) return;
+    await appendGraph(connection, "append", { workflowId: this.id, batch: options.path, graph, key: `append/${uuidV7()}` }, options);
   }
 
   /** Lets an open workflow or batch end once its members have ended. */

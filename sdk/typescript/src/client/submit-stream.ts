@@ -15,7 +15,8 @@ export function sizeOf({ work, headers }: Submission): number {
   return work.value.nodes.reduce((sum, node) => sum + sizeOfNode(node), ownBytes + 12 * work.value.edges.length);
 }
 
-function sizeOfNode({ name, node }: NodeSpec): number {
+/** Estimates the encoded size of a node. */
+export function sizeOfNode({ name, node }: NodeSpec): number {
   if (node.case === "job" || node.case === "flow") return name.length + sizeOfJob(node.value);
   return name.length + 128 + (node.case === "wait" ? JSON.stringify(node.value.question ?? "").length : 0);
 }

@@ -3,8 +3,10 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { noRetry } from "../control.js";
 import { JobOptionsSchema, type NodeSpec, NodeSpecSchema, Outcome } from "../gen/heddle/v1/common_pb.js";
 import { type CallMember, CallType } from "../gen/heddle/v1/flow_pb.js";
+import { checkConcurrency } from "../graph/graph.js";
 import type { Job } from "../jobs/job.js";
 import type { KindDefinition } from "../jobs/kind-definition.js";
+import { Level, needsUpgrade } from "../values/ability.js";
 import type { Schema } from "../values/schema.js";
 import { maxBytes, maxCalls } from "./bounds.js";
 import { never } from "./call-promise.js";
@@ -24,12 +26,22 @@ const jobsPerPart = 2000;
 const bytesPerPart = 1 << 20;
 const bytesPerJob = 48;
 
+/** The options of a map. All but `name` and `concurrency` apply to each child. */
+export interface MapOptions<R> extends ChildOptions<R> {
+  /**
+   * How many children may be under way at once, at least 1. They start in the order of the list. Changing it does not affect a map
+   * that has started. Default: no limit.
+   */
+  concurrency?: number;
+}
+
 /** Runs a job for each argument, and returns the results in order. */
 export function mapChildren<A, R, In>(
-  round: Round, kind: KindDefinition<A, R, In>, list: Iterable<In>, { undo, ...options }: ChildOptions<R> = {},
+  round: Round, kind: KindDefinition<A, R, In>, list: Iterable<In>, { undo, concurrency, ...options }: MapOptions<R> = {},
 ) {
   const start = (): Promise<R[]> => {
     if (undo !== undefined) checkFunction("undo", undo);
+    if (concurrency !== undefined) checkConcurrency("concurrency", concurrency);
     if (typeof list === "string") throw stuck("map would run a job for each character of a string; pass a list, or use run");
     if (!list?.[Symbol.iterator]) throw stuck("map needs a list of arguments; if that comes from a call, await it first");
     const jobs = [...list].map((args) => jobOfChild(round, kind, args, options));
@@ -38,7 +50,7 @@ export function mapChildren<A, R, In>(
     if (jobs.length > maxCalls) {
       throw tooLarge(`the call ${quote(key.name)} has ${jobs.length} arguments, but map takes at most ${maxCalls}; split the list`);
     }
-    const call = findOrFillBatch(round, key, jobs);
+    const call = findOrFillBatch(round, key, jobs, concurrency);
     if (undo) round.undos.register(() => undoMembers(round, call, kind.schemas.result, undo));
     if (undo && call.isNeverStored) round.undos.dropUndoOfSkippedCall();
     return new Future(round, call, () => readResults(round, call, key, kind, jobs)).get();
@@ -47,10 +59,11 @@ export function mapChildren<A, R, In>(
 }
 
 /** If an earlier round has stored only some parts, that batch is cancelled and a new one is filled. */
-function findOrFillBatch(round: Round, key: CallKey, jobs: Job[]): Call {
+function findOrFillBatch(round: Round, key: CallKey, jobs: Job[], concurrency: number | undefined): Call {
   const { name, stored } = round.findCall(key);
   if (stored && !stored.data.filling && !(stored.data.unfilled && stored.isResetByRetry)) return stored;
   if (round.isHalted) return round.neverStoredCall(name);
+  if (concurrency && (round.host.level ?? Infinity) < Level.batches) throw stuck(needsUpgrade(`the concurrency of the call ${quote(name)}`));
   const nodes = jobs.map((job) => nodeOf(round, job, ""));
   const call = stored ?? round.addCallIfAllowed(name, key);
   if (call.isRunning) round.writer.cancel([call]);
@@ -61,14 +74,14 @@ function findOrFillBatch(round: Round, key: CallKey, jobs: Job[]): Call {
   const excess = jobs.map((job) => whyTooLarge(round, job)).find(Boolean);
   call.edit({ filling: !excess, unfilled: Boolean(excess) });
   if (excess) countFailure(round, call, noRetry(`a job of kind ${quote(key.kind)} ${excess}`));
-  else fillBatch(round, call, nodes);
+  else fillBatch(round, call, nodes, concurrency);
   return call;
 }
 
-function fillBatch(round: Round, call: Call, members: NodeSpec[]): void {
+function fillBatch(round: Round, call: Call, members: NodeSpec[], concurrency: number | undefined): void {
   const { writer, isUndoing, state } = round;
   if (call.data.node !== 0) writer.abandon(call.data.node);
-  writer.addNodes(call, [create(NodeSpecSchema, { name: call.name, cleanup: isUndoing, node: { case: "batch", value: {} } })], 0);
+  writer.addNodes(call, [create(NodeSpecSchema, { name: call.name, cleanup: isUndoing, node: { case: "batch", value: { concurrency } } })], 0);
   let part: NodeSpec[] = [];
   let partBytes = 0;
   for (const member of members) {

@@ -11,8 +11,8 @@ import { type BatchOptions, type GraphNode, type Group, Nodes, toleranceProto } 
 import { Wait } from "./waits.js";
 
 /** Returns the message for the nodes that `build` adds to a running workflow. Their arguments are still plain. */
-export function buildGraph(build: (group: Group) => unknown, codecs?: CodecChain): Graph {
-  const group = new Nodes();
+export function buildGraph(build: (group: Group) => unknown, codecs?: CodecChain, onIterableError?: (error: unknown) => void): Graph {
+  const group = new Nodes(onIterableError);
   const returned = build(group);
   if (returned instanceof Promise) {
     returned.catch(() => {}); // Nobody waits for it, so a rejection would end the process.
@@ -70,6 +70,11 @@ function contentProto({ content }: GraphNode, { codecs, isScheduled }: Encoding)
 }
 
 /** Returns the settings of a batch or a workflow as they are sent. */
-export function batchProto({ tolerance = 0, open, priority }: BatchOptions): BatchSpec {
-  return create(BatchSpecSchema, { ...toleranceProto(tolerance), open, priority });
+export function batchProto({ tolerance = 0, open, priority, failFast, concurrency }: BatchOptions): BatchSpec {
+  return create(BatchSpecSchema, { ...toleranceProto(tolerance), open, priority, failFast, concurrency });
+}
+
+/** Reports whether a graph has a producer, or a batch with `failFast` or `concurrency`. Older engines refuse such a graph. */
+export function usesBatchControls({ nodes }: Graph): boolean {
+  return nodes.some(({ producer, node }) => producer || (node.case === "batch" && (node.value.failFast || node.value.concurrency > 0)));
 }

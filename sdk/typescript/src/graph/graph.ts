@@ -17,22 +17,41 @@ export interface BatchOptions {
   open?: boolean;
   /** The priority of members that have none of their own, 1 to 4. */
   priority?: number;
+  /**
+   * Stops the batch once its failures exceed its tolerance, or a producer fails. Waiting members are cancelled, and running jobs finish
+   * their attempt. When a retry or a dismissal brings the failures back within the tolerance, the stopped members continue.
+   */
+  failFast?: boolean;
+  /**
+   * How many direct members may be under way at once, at least 1. A member keeps its place until it ends, also between attempts.
+   * Producers and waits take no place. Default: no limit.
+   */
+  concurrency?: number;
 }
 
+// A workflow takes all options of a batch except these.
+const innerBatchOptions = ["failFast", "concurrency"] as const;
+type RootOptions = Omit<BatchOptions, (typeof innerBatchOptions)[number]>;
+
 /** The settings of a workflow. `runAt` and `headers` apply to all its jobs, and `tags` only to the workflow. */
-export interface WorkflowOptions extends BatchOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags"> {}
+export interface WorkflowOptions extends RootOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags"> {}
 
 /** What a node can wait for: the success of another node, or a condition from its `on`. */
 export type Parent = GraphNode | Condition;
 
 const { priority, runAt, headers, tags } = jobChecks;
-const batchChecks: Checks<BatchOptions> = { tolerance: (_, value) => toleranceProto(value), open: checkBoolean, priority };
-const workflowChecks: Checks<WorkflowOptions> = { ...batchChecks, ...uniqueChecks, runAt, headers, tags };
+const rootChecks: Checks<RootOptions> = { tolerance: (_, value) => toleranceProto(value), open: checkBoolean, priority };
+const batchChecks: Checks<BatchOptions> = { ...rootChecks, failFast: checkBoolean, concurrency: checkConcurrency };
+const workflowChecks: Checks<WorkflowOptions> = { ...rootChecks, ...uniqueChecks, runAt, headers, tags };
 
 /** Returns an empty workflow. People see its name, and can filter by it. */
 export function workflow(name: string, options: WorkflowOptions = {}): Workflow {
   checkName("workflow", name);
-  withLocation(`workflow "${name}"`, () => checkFields("options", options, workflowChecks));
+  withLocation(`workflow "${name}"`, () => {
+    const misplaced = innerBatchOptions.find((field) => field in Object(options));
+    if (misplaced) throw new InvalidError(`options: only a batch inside the workflow can have "${misplaced}"; put the jobs into one`);
+    checkFields("options", options, workflowChecks);
+  });
   return new Workflow(name, options);
 }
 
@@ -53,12 +72,23 @@ export function toleranceProto(tolerance: unknown): { toleranceCount?: number; t
   return { tolerancePercent: percent };
 }
 
+/** Throws unless a value is the concurrency of a batch or a map. */
+export function checkConcurrency(field: string, value: unknown): void {
+  if (value === 0) throw invalid(field, value, "must be at least 1; for no limit, leave it out");
+  checkInteger(field, value, 1);
+}
+
 /** Something that takes nodes: a workflow, a batch, or what is added to one of them later. */
 export interface Group {
   /** Adds a job, a flow or a wait. */
   add(work: Job | Wait): GraphNode;
   /** Adds several jobs or flows. */
   addAll(jobs: Iterable<Job>): this;
+  /**
+   * Adds a producer: a job that fills this group with `continueWith` or `addNow`, and is not one of its items. Its failure or
+   * cancel is never tolerated, and it counts in no percentage or list of results. It cannot be a flow, and has no parents.
+   */
+  addFrom(producer: Job): this;
   /** Adds a batch. Its name is unique in this group, or empty. */
   batch(name: string, options?: BatchOptions): Batch;
   /** Adds a node that waits for a while after its parents have ended, or until a time. */
@@ -70,6 +100,12 @@ export class Nodes implements Group {
   /** @internal */
   readonly list: GraphNode[] = [];
   readonly #names = new Set<string>();
+  readonly #onIterableError: ((error: unknown) => void) | undefined;
+
+  /** @internal `onIterableError` sees what an iterable throws in `addAll`, also in inner batches. */
+  constructor(onIterableError?: (error: unknown) => void) {
+    this.#onIterableError = onIterableError;
+  }
 
   add(work: Job | Wait): GraphNode {
     if (work instanceof Wait) return this.#push(new GraphNode(work.name, work));
@@ -82,14 +118,31 @@ export class Nodes implements Group {
   }
 
   addAll(jobs: Iterable<Job>): this {
-    for (const job of jobs) this.add(job);
+    let isIterating = Symbol.iterator in Object(jobs);
+    try {
+      for (const job of jobs) {
+        isIterating = false;
+        this.add(job);
+        isIterating = true;
+      }
+    } catch (error) {
+      if (isIterating) this.#onIterableError?.(error);
+      throw error;
+    }
+    return this;
+  }
+
+  addFrom(producer: Job): this {
+    if (!(producer instanceof Job)) throw new InvalidError("addFrom: pass a job, as in Kind.job(args); for several items, use addAll");
+    if (producer.isFlow) throw new InvalidError(`addFrom: "${producer.name}" is a flow, which cannot add to its batch; pass a job`);
+    this.add(producer).rules.producer = true;
     return this;
   }
 
   batch(name: string, options: BatchOptions = {}): Batch {
     checkName("batch", name);
     withLocation(`batch "${name}"`, () => checkFields("options", options, batchChecks));
-    return this.#push(new Batch(name, { options, members: new Nodes() }));
+    return this.#push(new Batch(name, { options, members: new Nodes(this.#onIterableError) }));
   }
 
   sleep(time: Duration | Date, options: { name?: string } = {}): GraphNode {
@@ -149,8 +202,8 @@ export class GraphNode {
   readonly content: Job | Wait | BatchContent;
   /** @internal */
   readonly conditions: Condition[] = [];
-  /** @internal The fields of its message that the methods below set. A join of 0 means all parents. */
-  readonly rules = { join: 0, cleanup: false, hold: false };
+  /** @internal The fields of its message that `addFrom` and the methods below set. A join of 0 means all parents. */
+  readonly rules = { join: 0, cleanup: false, hold: false, producer: false };
 
   /** @internal */
   constructor(name: string, content: Job | Wait | BatchContent) {
@@ -217,6 +270,11 @@ export class Batch extends GraphNode implements Group {
 
   addAll(jobs: Iterable<Job>): this {
     this.content.members.addAll(jobs);
+    return this;
+  }
+
+  addFrom(producer: Job): this {
+    this.content.members.addFrom(producer);
     return this;
   }
 

@@ -1,5 +1,5 @@
 import type { Client } from "../client/client.js";
-import { type Member, readMembers, readOneResult } from "../client/results.js";
+import { type Member, type MemberWithPath, readMembers, readMembersOfKind, readOneResult } from "../client/results.js";
 import type { CallOptions, Run } from "../client/run.js";
 import { sourceOfHandler, sourceOfRun } from "../client/sources.js";
 import type { JobContext } from "../context.js";
@@ -9,7 +9,7 @@ import { carryOver } from "../flow/carry-over.js";
 import { type ChildOptions, startChild } from "../flow/children.js";
 import { type Flow, roundOf } from "../flow/flow.js";
 import type { Future } from "../flow/future.js";
-import { mapChildren } from "../flow/map.js";
+import { mapChildren, type MapOptions } from "../flow/map.js";
 import { KindDefinition, type KindOptions } from "../jobs/kind-definition.js";
 import type { JobOptions } from "../jobs/options.js";
 import { runningFlow, runningJob } from "../scope.js";
@@ -100,7 +100,18 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
     return this.readResult(await readOneResult(sourceOfHandler(context), path));
   }
 
-  /** In a handler, iterates over the jobs directly inside a batch that have ended, whatever their outcome. */
+  /**
+   * In a handler, iterates over the jobs of this kind that have ended in a batch or in its inner batches, whatever their outcome.
+   * It omits producers, replaced jobs and the calls of flows. It throws a NoResultError at a job whose result was lost.
+   */
+  allResults(context: JobContext, path: string): AsyncIterable<MemberWithPath<A, R>> {
+    return readMembersOfKind(sourceOfHandler(context), path, this);
+  }
+
+  /**
+   * In a handler, iterates over the jobs directly inside a batch that have ended, whatever their kind and outcome, except producers.
+   * It logs a warning once if it meets other kinds or inner batches. Prefer {@link allResults}.
+   */
   results(context: JobContext, path: string): AsyncIterable<Member<A, R>> {
     return readMembers(sourceOfHandler(context), path, this);
   }
@@ -108,6 +119,11 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
   /** Is {@link result} for any run, with a path from its root. The empty path is a job or flow that was submitted alone. */
   async resultOf(run: Run, path = "", options?: CallOptions): Promise<R> {
     return this.readResult(await readOneResult(sourceOfRun(run, options), path));
+  }
+
+  /** Is {@link allResults} for any run. The empty path is the workflow itself. */
+  allResultsOf(run: Run, path = "", options?: CallOptions): AsyncIterable<MemberWithPath<A, R>> {
+    return readMembersOfKind(sourceOfRun(run, options), path, this);
   }
 
   /** Is {@link results} for any run. The empty path is the workflow itself. */
@@ -129,7 +145,7 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
    * In a flow, runs a child for each of up to 10,000 arguments as one call, and waits for all of them. It returns the results
    * in order, or throws the error of the first that has not succeeded. `undo` runs for each that has.
    */
-  map(f: Flow, list: Iterable<In>, options?: ChildOptions<R>): Promise<R[]> {
+  map(f: Flow, list: Iterable<In>, options?: MapOptions<R>): Promise<R[]> {
     return mapChildren(roundOf(f), this, list, options);
   }
 }

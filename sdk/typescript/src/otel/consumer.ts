@@ -8,7 +8,7 @@ import { isSampled, markFailed, operation, type Telemetry, withBeginning } from 
 
 const endingNames: Partial<Record<Ending, string>> = {
   [Ending.SUCCEEDED]: "succeeded", [Ending.SNOOZED]: "snoozed", [Ending.PARKED]: "parked",
-  [Ending.CANCELLED]: "cancelled", [Ending.RELEASED]: "given_back",
+  [Ending.CANCELLED]: "cancelled", [Ending.RELEASED]: "given_back", [Ending.SKIPPED]: "skipped",
 };
 
 /** Records what a worker runs. */
@@ -49,7 +49,9 @@ export class Consumer implements WorkerMiddleware {
     try {
       await otel.context.with(otel.trace.setSpan(parent, span), next);
     } catch (thrown) {
-      endSpan(span, attempt, classify(thrown, attempt.abortReason), thrown);
+      const end = classify(thrown, attempt.abortReason);
+      const isSkipInFlow = end.ending === Ending.SKIPPED && attempt.context.job.kind.startsWith("flow:");
+      endSpan(span, attempt, isSkipInFlow ? { ...end, ending: Ending.FAILED_NO_RETRY } : end, thrown);
       throw thrown;
     }
     endSpan(span, attempt, { ending: Ending.SUCCEEDED });

@@ -11,6 +11,8 @@ export const Level = {
   together: 8,
   /** They keep the rules that programs in other languages rely on, such as a wait for very many calls. */
   languages: 9,
+  /** They know producers, fail-fast batches, concurrency, jobs that skip themselves, and additions in parts. */
+  batches: 11,
 } as const;
 
 /** The fields by which the state of a flow announces a level. */
@@ -21,9 +23,15 @@ interface Flags {
 
 /** Returns the highest level that the state of a flow, or the answer to a poll, vouches for. */
 export function levelOf({ keepsNotes, together, revision = 0 }: Flags & { revision?: number }): number {
+  if (revision >= 2) return Level.batches;
   if (revision >= 1) return Level.languages;
   if (together) return Level.together;
   return keepsNotes ? Level.flowNotes : Level.oldest;
+}
+
+/** Returns the text of the error for a feature that needs a higher level. */
+export function needsUpgrade(feature: string): string {
+  return `the engines do not support ${feature} yet; upgrade all engines of the cluster`;
 }
 
 /** Returns the fields that announce a level in the state of a flow. */

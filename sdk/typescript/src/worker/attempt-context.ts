@@ -1,14 +1,16 @@
 import { create } from "@bufbuild/protobuf";
+import { appendGraph, uploadIfLarge } from "../client/addition.js";
 import type { Client } from "../client/client.js";
 import { type JobContext, type JobInfo, jobInfo, type JobStep } from "../context.js";
 import { noRetry } from "../control.js";
-import { InvalidError, messageOf, NoResultError } from "../errors.js";
+import { HeddleError, InvalidError, messageOf, NoResultError, RefusedError } from "../errors.js";
 import { type Graph, GraphSchema, JobOptionsSchema } from "../gen/heddle/v1/common_pb.js";
 import { WorkerService } from "../gen/heddle/v1/worker_pb.js";
 import { WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
-import { buildGraph } from "../graph/encode.js";
+import { buildGraph, usesBatchControls } from "../graph/encode.js";
 import type { Group } from "../graph/graph.js";
 import type { KindDefinition } from "../jobs/kind-definition.js";
+import { Level, levelOf, needsUpgrade } from "../values/ability.js";
 import { checkRequiredText, invalid } from "../values/check.js";
 import { jobKey } from "../values/keys.js";
 import type { Logger } from "../values/logger.js";
@@ -129,19 +131,48 @@ export class AttemptContext implements JobContext {
     this.#attempt.noteMistake(text);
   }
 
-  /** Returns the nodes of `continueWith`. A mistake in them is final, because the next attempt would make it again. */
+  /**
+   * Returns the nodes of `continueWith`. A mistake in them is final, because the next attempt would make it again.
+   * The error of an iterable fails only the attempt, since its source may work the next time.
+   */
   buildContinuation(): Graph | undefined {
     const builds = this.#continuations;
     if (!builds) return undefined;
+    // buildGraph has to see the promise of an async function, in order to refuse it.
+    const buildAll: Build = (group) => {
+      const promises = builds.map((build) => build(group)).filter((returned) => returned instanceof Promise);
+      return promises.length > 0 && Promise.all(promises);
+    };
+    const iterableErrors = new Set<unknown>();
+    let graph: Graph | undefined;
     try {
-      // buildGraph has to see the promise of an async function, in order to refuse it.
-      return this.#buildGraph((group) => {
-        const promises = builds.map((build) => build(group)).filter((returned) => returned instanceof Promise);
-        return promises.length > 0 && Promise.all(promises);
-      });
+      graph = this.#buildGraph(buildAll, (error) => iterableErrors.add(error));
     } catch (error) {
-      throw noRetry(new InvalidError(`continueWith: ${messageOf(error)}`, { cause: error }));
+      throw continuationError(error, error instanceof InvalidError || !iterableErrors.has(error));
     }
+    // An older engine would refuse the graph, and the job would fail permanently.
+    if (graph && !this.#enginesKnowBatches && usesBatchControls(graph)) {
+      throw new RefusedError(`continueWith: ${needsUpgrade("addFrom, failFast and concurrency")}`);
+    }
+    return graph;
+  }
+
+  /** Returns what the report carries of the encoded nodes of `continueWith`. If they are too many for it, it uploads the rest first. */
+  async uploadContinuation(graph: Graph): Promise<Graph> {
+    if (!this.#enginesKnowBatches) return graph;
+    const attempt = this.#attempt;
+    const target = { workflowId: this.runId, lease: this.#leaseRef };
+    try {
+      return await uploadIfLarge(graph, (part) =>
+        attempt.runtime.link.repeat("upload", WorkflowService.method.appendPart, { ...target, ...part }, () => attempt.checkMayStore()),
+      );
+    } catch (error) {
+      throw continuationError(error, error instanceof InvalidError);
+    }
+  }
+
+  get #enginesKnowBatches(): boolean {
+    return levelOf(this.#attempt.grant) >= Level.batches;
   }
 
   get #news(): News {
@@ -161,8 +192,8 @@ export class AttemptContext implements JobContext {
     if (this.#attempt.lease.flow) throw new InvalidError(`${what}: this job is a flow; use a step of the flow, or start a child`);
   }
 
-  #buildGraph(build: Build): Graph | undefined {
-    const graph = buildGraph(build, this.client.codecs);
+  #buildGraph(build: Build, onIterableError?: (error: unknown) => void): Graph | undefined {
+    const graph = buildGraph(build, this.client.codecs, onIterableError);
     const headers = this.#attempt.outgoingHeaders();
     for (const { node } of Object.keys(headers).length > 0 ? graph.nodes : []) {
       if (node.case !== "job" && node.case !== "flow") continue;
@@ -179,7 +210,7 @@ export class AttemptContext implements JobContext {
     if (!plain) return;
     const graph = await this.client.codecs.encodeMessage(GraphSchema, plain);
     const request = { workflowId: this.runId, graph, key, lease: this.#leaseRef };
-    await this.client.connection.ask("addNow", WorkflowService.method.append, request, { signal: this.signal });
+    await appendGraph(this.client.connection, "addNow", request, { signal: this.signal });
   }
 
   async #readLastResult<A, R>(kind: KindDefinition<A, R, never>): Promise<R | undefined> {
@@ -192,4 +223,9 @@ export class AttemptContext implements JobContext {
     if (last.ambiguous) throw noRetry(new InvalidError(`${what}: run ${last.workflowId} has several such jobs; give each its own name`));
     return last.workflowId === "" ? undefined : kind.readResult(await codec.decode(last.result));
   }
+}
+
+function continuationError(cause: unknown, isFinal: boolean): Error {
+  const text = `continueWith: ${messageOf(cause)}`;
+  return isFinal ? noRetry(new InvalidError(text, { cause })) : new HeddleError(text, { cause });
 }

@@ -45,6 +45,10 @@ export class AttemptFlowHost implements FlowHost {
     return this.context.client;
   }
 
+  get level() {
+    return levelOf(this.#attempt.grant);
+  }
+
   get checks() {
     return this.#attempt.runtime.settings.flowChecks;
   }

@@ -4,6 +4,7 @@ import type { RoundResult } from "../flow/host.js";
 import { playRound } from "../flow/play.js";
 import type { Graph } from "../gen/heddle/v1/common_pb.js";
 import { type AttemptReport, Ending, type HeldLease, type Lease } from "../gen/heddle/v1/worker_pb.js";
+import { Level, levelOf, needsUpgrade } from "../values/ability.js";
 import { millisOf } from "../values/duration.js";
 import { timedOut } from "../values/error-text.js";
 import { decodeValue } from "../values/json.js";
@@ -144,6 +145,7 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     this.#stopTimers();
     if (report.round) this.runtime.callCache.removeIfChanged(this, report.round);
     if (!client.codecs.isEmpty) report = await this.#encodeReport(report);
+    if (report.then) report = await this.#uploadContinuation(report, report.then);
     this.#finish(report);
   }
 
@@ -226,9 +228,10 @@ export class Attempt implements LeaseHolder, RunningAttempt {
 
   endAfter(thrown: unknown): End {
     const end = classify(thrown, this.abortReason);
-    if (!this.lease.flow) return this.#snoozeIfCodecFailed(thrown, end);
+    if (!this.lease.flow) return this.#failIfSkipIsUnknown(this.#snoozeIfCodecFailed(thrown, end));
     // Middleware may fail a round, and change the text of its error. It cannot end a flow, because that would skip the undoing.
-    if (!this.roundResult?.error) return end.ending === Ending.FAILED_NO_RETRY ? { ...end, ending: Ending.FAILED } : end;
+    const isFinal = end.ending === Ending.FAILED_NO_RETRY || end.ending === Ending.SKIPPED;
+    if (!this.roundResult?.error) return isFinal ? { ...end, ending: Ending.FAILED } : end;
     const own = classify(this.roundResult.error, this.abortReason);
     return { ...own, error: thrown === this.roundResult.error ? messageOf(thrown) : end.error };
   }
@@ -297,6 +300,20 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     this.logProblem("error", "job cannot read or write a payload", messageOf(thrown));
     const ageMs = Date.now() - Number(this.lease.createdUs) / 1000;
     return { ...end, ending: Ending.SNOOZED, delayMs: Math.min(Math.max(ageMs / 10, 1000), 60_000) };
+  }
+
+  #failIfSkipIsUnknown(end: End): End {
+    if (end.ending !== Ending.SKIPPED || levelOf(this.grant) >= Level.batches) return end;
+    return { ...end, ending: Ending.FAILED, error: `${needsUpgrade("skip")}; the reason for the skip was: ${end.error}` };
+  }
+
+  async #uploadContinuation(report: AttemptReport, graph: Graph): Promise<AttemptReport> {
+    try {
+      // oxlint-disable-next-line unicorn/no-thenable -- The field holds a message, which await does not call.
+      return { ...report, then: await this.context.uploadContinuation(graph) };
+    } catch (error) {
+      return this.#reportOfFailure(error);
+    }
   }
 
   async #encodeReport(plain: AttemptReport): Promise<AttemptReport> {

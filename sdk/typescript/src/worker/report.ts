@@ -1,10 +1,11 @@
 // Builds the report of an attempt.
 import { toBinary } from "@bufbuild/protobuf";
+import { fitsOneRequest } from "../client/addition.js";
 import type { RoundResult } from "../flow/host.js";
 import { type Graph, GraphSchema } from "../gen/heddle/v1/common_pb.js";
 import type { Round } from "../gen/heddle/v1/flow_pb.js";
 import { type AttemptReport, Ending } from "../gen/heddle/v1/worker_pb.js";
-import { Level, levelOf } from "../values/ability.js";
+import { Level, levelOf, needsUpgrade } from "../values/ability.js";
 import { durationProto } from "../values/duration.js";
 import { lostResult, whyLost } from "../values/result.js";
 import { type End, storableText } from "./ending.js";
@@ -47,6 +48,7 @@ export function reportOf(attempt: ReportedAttempt, end: End): AttemptReport {
 export function replaceRefusedReport(attempt: ReportedAttempt, refused: AttemptReport, why: string): AttemptReport {
   const failure = (end: End) => ({ ...reportOf(attempt, end), ranUs: refused.ranUs });
   if (refused.round?.awaited?.anyCall && levelOf(attempt.grant) < Level.languages) why += "; use map, or upgrade all engines of the cluster";
+  if (refused.then && levelOf(attempt.grant) < Level.batches && !fitsOneRequest(refused.then)) why += `; ${needsUpgrade("large additions")}`;
   if (attempt.lease.flow) {
     const keepsAnswer = attempt.roundResult?.carriesAnswer && refused.ending === Ending.SUCCEEDED;
     return { ...failure({ ending: Ending.FAILED, error: why }), undos: attempt.roundResult?.undos, round: keepsAnswer ? refused.round : undefined };

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"fmt"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// batchStateText returns the state of a batch, and what its counts do not show about the cause.
+func batchStateText(b *heddlev1.Batch) string {
+	text := shownState(b.GetState())
+	if b.GetFailedFast() && b.GetStopped() > 0 {
+		text += ", stopped early"
+	}
+	if b.GetFailedProducers() > 0 && b.GetState() != heddlev1.State_STATE_CANCELLED {
+		text += ", not completely filled"
+	}
+	return text
+}
+
+func producersText(b *heddlev1.Batch) string {
+	switch {
+	case b.GetProducers() == 0:
+		return ""
+	case b.GetFailedProducers() == 0:
+		return fmt.Sprintf("%d of the members", b.GetProducers())
+	}
+	return fmt.Sprintf("%d of the members; %d failed or cancelled, which the tolerance does not cover", b.GetProducers(), b.GetFailedProducers())
+}
+
+func concurrencyText(b *heddlev1.Batch) string {
+	switch {
+	case b.GetConcurrency() == 0:
+		return ""
+	case b.GetWaitingForPlace() == 0:
+		return fmt.Sprintf("%d at a time", b.GetConcurrency())
+	}
+	return fmt.Sprintf("%d at a time; %d waiting for a place", b.GetConcurrency(), b.GetWaitingForPlace())
+}
+
+func failFastText(b *heddlev1.Batch) string {
+	if !b.GetFailedFast() || b.GetStopped() == 0 {
+		return yesOrEmpty(b.GetFailFast())
+	}
+	return fmt.Sprintf("stopped %d of the members; they continue when the failures are retried or dismissed", b.GetStopped())
+}

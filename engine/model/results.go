@@ -1,0 +1,18 @@
+package model
+
+import (
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// ResultsQuery selects the result of a job, or the results of the jobs in a batch.
+type ResultsQuery struct {
+	Workflow uid.Workflow
+	// Path is resolved from the batch around the node From outwards. If From is dag.Root, it begins at the workflow.
+	From dag.ID
+	Path string
+	// Kind selects the jobs of this kind in the batch and in its inner batches. If it is empty, the direct members are selected.
+	Kind string
+	// After omits the members of a batch whose numbers are not above it.
+	After dag.ID
+}

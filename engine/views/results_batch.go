@@ -1,0 +1,168 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// batchResults reads the results of a batch, one page of rows at a time. Each page is a scan of the primary key
+// over the batch's range of node numbers. After an append, that range may also contain nodes of other batches.
+type batchResults struct {
+	views *Views
+	batch int32
+	// kind is the kind whose jobs are read at any depth. If it is empty, the direct members are read.
+	kind     string
+	params   db.ResultsParams  // selects the next page
+	replaced []db.AdditionsRow // the additions that a retry has replaced
+	// pathPrefix is what the paths of the direct members begin with. It is set only if there is a kind.
+	pathPrefix string
+	// hasInnerBatches is set only if there is no kind.
+	hasInnerBatches bool
+}
+
+// openBatchResults begins a read of the jobs in a batch that have ended by now, and whose numbers are above after.
+func (v *Views) openBatchResults(ctx context.Context, id uid.Workflow, batch dag.ID, kind string, after dag.ID) (*batchResults, error) {
+	asOf, err := v.clock.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first, last := int32(batch)+1, int32(maxNode)
+	if batch != dag.Root {
+		rows, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: int32(batch)})
+		if err != nil {
+			return nil, err
+		}
+		if len(rows) > 0 {
+			first, last = max(first, rows[0].Lo), rows[0].Hi
+		}
+	}
+	b := &batchResults{views: v, batch: int32(batch), kind: kind, params: db.ResultsParams{
+		WorkflowID: id,
+		Batch:      int32(batch),
+		After:      max(int32(after), first-1),
+		Hi:         last,
+		AsOf:       tables.TimeParam(asOf),
+		MaxRows:    maxResultsPerPage,
+	}}
+	b.replaced, err = v.mainDB.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
+	if err != nil {
+		return nil, err
+	}
+	if kind == "" {
+		b.hasInnerBatches, err = v.mainDB.HasInnerBatches(ctx, db.HasInnerBatchesParams{WorkflowID: id, Batch: b.batch, Lo: first, Hi: last})
+		return b, err
+	}
+	b.params.ByRoute = true
+	b.params.Routes, err = v.mainDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Kind: kind})
+	if err != nil {
+		return nil, err
+	}
+	b.pathPrefix, err = b.readPathPrefix(ctx)
+	return b, err
+}
+
+// readPathPrefix returns the path of the batch followed by a slash, or "" for the root.
+func (b *batchResults) readPathPrefix(ctx context.Context) (string, error) {
+	if b.batch == int32(dag.Root) {
+		return "", nil
+	}
+	rows, err := b.views.mainDB.BatchAncestry(ctx, db.BatchAncestryParams{WorkflowID: b.params.WorkflowID, Node: b.batch})
+	var prefix strings.Builder
+	for _, row := range slices.Backward(rows) {
+		if !row.Single { // a flow that was submitted alone has no name in paths
+			prefix.WriteString(nameOrNumber(row.Name, row.Node) + "/")
+		}
+	}
+	return prefix.String(), err
+}
+
+// sendAll sends the results in the order of their nodes. Errors from send are returned as they are.
+func (b *batchResults) sendAll(ctx context.Context, send func([]*heddlev1.Result) error) error {
+	for hasMore := true; hasMore; {
+		var (
+			members []storedResult
+			err     error
+		)
+		members, hasMore, err = b.nextPage(ctx)
+		if err != nil {
+			return fmt.Errorf("results of batch %d of workflow %s: %w", b.batch, b.params.WorkflowID, err)
+		}
+		if err := b.views.sendResults(ctx, b.params.WorkflowID, members, send); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextPage reads the next rows, and returns those that belong to the results. That may be none of them.
+func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, hasMore bool, err error) {
+	rows, err := b.views.mainDB.Results(ctx, b.params)
+	if err != nil || len(rows) == 0 {
+		return nil, false, err
+	}
+	b.params.After = rows[len(rows)-1].Node
+	prefixes, err := b.readPrefixes(ctx, rows)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, row := range rows {
+		prefix, isInside := prefixes[row.Batch]
+		if !isInside || b.isReplaced(row.Node) {
+			continue
+		}
+		route, err := b.views.writer.Route(ctx, row.Route)
+		if err != nil {
+			return nil, false, err
+		}
+		member := storedResult{ResultsRow: row, kind: route.Kind}
+		if b.kind != "" {
+			member.path = prefix + nameOrNumber(row.Name, row.Node)
+		}
+		members = append(members, member)
+	}
+	return members, len(rows) == maxResultsPerPage, nil
+}
+
+// readPrefixes returns the path prefixes for the batches of these rows. A batch is missing if its jobs are not
+// part of the results: it lies outside the batch that is read, lies in a flow, is a flow, or was replaced.
+func (b *batchResults) readPrefixes(ctx context.Context, rows []db.ResultsRow) (map[int32]string, error) {
+	prefixes := map[int32]string{b.batch: b.pathPrefix}
+	var containers []int32
+	for _, row := range rows {
+		if row.Batch > b.batch { // an inner batch has a higher number than the batch around it
+			containers = append(containers, row.Batch)
+		}
+	}
+	if len(containers) == 0 {
+		return prefixes, nil
+	}
+	slices.Sort(containers)
+	batches, err := b.views.mainDB.BatchesUpTo(ctx, db.BatchesUpToParams{WorkflowID: b.params.WorkflowID, Nodes: slices.Compact(containers), Outermost: b.batch})
+	for _, batch := range batches { // each comes after its parent
+		if prefix, isInside := prefixes[batch.Parent]; isInside && !b.isReplaced(batch.Node) {
+			prefixes[batch.Node] = prefix + nameOrNumber(batch.Name, batch.Node) + "/"
+		}
+	}
+	return prefixes, err
+}
+
+// isReplaced reports whether a retry has replaced a node. If the batch itself was added with it, the node still counts.
+func (b *batchResults) isReplaced(node int32) bool {
+	addition, found := db.AdditionOf(b.replaced, node)
+	return found && b.batch < addition.FirstNode
+}
+
+// nameOrNumber returns how a node appears in the path of a result.
+func nameOrNumber(name string, node int32) string {
+	return cmp.Or(name, strconv.Itoa(int(node)))
+}

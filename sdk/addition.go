@@ -1,0 +1,181 @@
+package heddle
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+const (
+	// maxWholeBytes is the size up to which an added graph is sent as one message. By default an engine
+	// accepts 4 MiB in a request, and a report also has to hold a result of up to 1 MiB.
+	maxWholeBytes = 3<<20 - 64<<10
+	// maxPartBytes and maxJobsPerPart bound one part of an upload. A larger job gets a part of its own.
+	maxPartBytes   = 1 << 20
+	maxJobsPerPart = 10_000
+	// codecBytesPerJob estimates what codecs add to the arguments of a job, apart from base64.
+	codecBytesPerJob = 128
+)
+
+// additionTarget is the workflow to which Then, AddNow or Append adds a graph.
+type additionTarget struct {
+	codecs payload.Chain
+	// requireBatches returns an error that wraps ErrRefused if an engine is below ability.Batches. what names the work in it.
+	requireBatches func(what string) error
+	// upload stores a part. It fills in the workflow and the lease.
+	upload func(part *heddlev1.AppendPartRequest) error
+}
+
+// newAddedGroup returns an empty group for nodes that are added to a workflow.
+func newAddedGroup(headers map[string]string) *Group {
+	return &Group{builder: &builder{allowsExisting: true, headers: headers}}
+}
+
+// buildAddition returns the result of encodeAddition for the nodes that fn adds to an empty group.
+func buildAddition(target additionTarget, fn func(g *Group)) (*heddlev1.Graph, error) {
+	if fn == nil {
+		return nil, invalid(errors.New("the function that adds the nodes is nil"))
+	}
+	g := newAddedGroup(nil)
+	fn(g)
+	return g.encodeAddition(target)
+}
+
+// encodeAddition checks the group's graph, and returns the message that adds it to a workflow. If the graph is too
+// large for one message, its jobs without edges are uploaded first, and the message names their parts.
+// Each sequence is read once.
+func (g *Group) encodeAddition(target additionTarget) (*heddlev1.Graph, error) {
+	if err := errors.Join(g.builder.check(), checkHeaders(g.builder.headers)); err != nil {
+		return nil, invalid(err)
+	}
+	if g.builder.needsBatches() {
+		if err := target.requireBatches(ability.BatchOptions); err != nil {
+			return nil, err
+		}
+	}
+	a := &addition{target: target, graph: &heddlev1.Graph{}}
+	if err := g.encode(target.codecs, a.addChunk); err != nil {
+		return nil, err
+	}
+	return a.graph, nil
+}
+
+// needsBatches is ability.NeedsBatches for all nodes of a graph under construction.
+func (b *builder) needsBatches() bool {
+	for _, n := range b.nodes {
+		if n.producer || n.batch.FailFast || n.batch.Concurrency != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// addition collects the chunks of an added graph. Once they exceed maxWholeBytes, it divides them between the graph and the parts of an upload.
+type addition struct {
+	target     additionTarget
+	graph      *heddlev1.Graph
+	wholeBytes int
+	staysWhole bool // an engine does not know parts
+
+	// The remaining fields are used once the graph is being divided. uploadID is empty until then.
+	uploadID  string
+	nodesSeen int32
+	// numbers has the new numbers of the nodes that stay in the graph, by their numbers in the chunks. Both are negative.
+	numbers   map[int32]int32
+	part      []*heddlev1.NodeSpec
+	partBytes int
+}
+
+// addChunk takes the next chunk from Group.encode.
+func (a *addition) addChunk(chunk *heddlev1.Graph, last bool) error {
+	if a.uploadID == "" {
+		a.graph.Nodes = append(a.graph.Nodes, chunk.Nodes...)
+		a.graph.Edges = append(a.graph.Edges, chunk.Edges...)
+		a.wholeBytes += a.sentBytes(chunk, len(chunk.Nodes))
+		if a.staysWhole || a.wholeBytes <= maxWholeBytes {
+			return nil
+		}
+		err := a.target.requireBatches(attempt.LargeAdditions)
+		a.staysWhole = errors.Is(err, ErrRefused)
+		if a.staysWhole {
+			return nil // the engine may accept larger requests than by default
+		}
+		if err != nil {
+			return err
+		}
+		chunk = a.graph
+		a.graph = &heddlev1.Graph{}
+		a.uploadID = uuid.NewString()
+		a.numbers = map[int32]int32{}
+	}
+	if err := a.divide(chunk); err != nil || !last {
+		return err
+	}
+	return a.uploadPart()
+}
+
+// sentBytes estimates the size of a message with so many jobs after the codecs have encoded it.
+func (a *addition) sentBytes(message proto.Message, jobs int) int {
+	if a.target.codecs == nil {
+		return proto.Size(message)
+	}
+	return proto.Size(message)*4/3 + jobs*codecBytesPerJob
+}
+
+// divide moves the plain jobs of a chunk into parts, and renumbers the other nodes and the edges for the graph.
+// The first node always stays, because a graph with parts needs one.
+func (a *addition) divide(chunk *heddlev1.Graph) error {
+	for _, node := range chunk.Nodes {
+		a.nodesSeen++
+		node.Container = a.numbers[node.Container] // 0, the batch that grows, stays 0
+		if len(a.graph.Nodes) == 0 || !fitsIntoPart(node) {
+			a.graph.Nodes = append(a.graph.Nodes, node)
+			a.numbers[-a.nodesSeen] = -int32(len(a.graph.Nodes))
+			continue
+		}
+		size := a.sentBytes(node, 1)
+		if len(a.part) == maxJobsPerPart || a.partBytes+size > maxPartBytes {
+			if err := a.uploadPart(); err != nil {
+				return err
+			}
+		}
+		a.part = append(a.part, node)
+		a.partBytes += size
+	}
+	for _, edge := range chunk.Edges {
+		edge.Parent = a.numbers[edge.Parent]
+		edge.Child = a.numbers[edge.Child]
+		a.graph.Edges = append(a.graph.Edges, edge)
+	}
+	return nil
+}
+
+// fitsIntoPart reports whether a node is a job or flow without edges and without options of a node.
+func fitsIntoPart(node *heddlev1.NodeSpec) bool {
+	hasEdges := node.GetParents() > 0 || node.GetChildren() > 0
+	hasOptions := node.GetHold() || node.GetCleanup() || node.GetProducer()
+	return flow.Spec(node) != nil && !hasEdges && !hasOptions
+}
+
+// uploadPart uploads the jobs that have been collected, if there are any, and counts their part in the graph.
+func (a *addition) uploadPart() error {
+	if len(a.part) == 0 {
+		return nil
+	}
+	number := a.graph.GetParts().GetCount()
+	if err := a.target.upload(&heddlev1.AppendPartRequest{UploadId: a.uploadID, Part: number, Nodes: a.part}); err != nil {
+		return fmt.Errorf("part %d of the jobs: %w", number+1, err)
+	}
+	a.graph.Parts = &heddlev1.GraphParts{UploadId: a.uploadID, Count: number + 1}
+	a.part = nil
+	a.partBytes = 0
+	return nil
+}

@@ -1,0 +1,127 @@
+package heddle
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+)
+
+// ManyOptions says how [Kind.HandleMany] collects jobs for a call.
+type ManyOptions struct {
+	// MaxCount is the largest number of jobs in one call. Each job takes a slot,
+	// so it must not exceed the worker's Slots. Default 100, or Slots if that is less.
+	MaxCount int
+	// MaxDelay is how long the first job of a call waits for more. Default 100 ms.
+	// The wait counts towards a job's Timeout, Deadline and HeartbeatTimeout, so
+	// the call begins early if a job has used half of its time. It also begins
+	// when the worker is told to stop.
+	MaxDelay time.Duration
+}
+
+const (
+	defaultManyCount = 100
+	defaultManyDelay = 100 * time.Millisecond
+)
+
+// Item is one job in a call of a [Kind.HandleMany] handler.
+type Item[A, R any] struct {
+	// Context is the job's own context. Pass it to [IdempotencyKey], [JobInfo],
+	// [Logger], [Progress], [Then] and the like. It ends when the job is cancelled.
+	Context context.Context
+	// Args are the job's arguments.
+	Args A
+	// Result is the job's result. The handler sets it.
+	Result R
+	// Err is the job's error. The handler sets it to fail this job alone. It means
+	// the same as an error from a [Kind.Handle] handler, so it may come from
+	// [NoRetry], [RetryAfter], [Snooze], [Skip] or [CancelSelf].
+	Err error
+}
+
+// HandleMany registers a handler that processes several jobs in one call, for
+// example with one bulk insert. The handler gets 1 to MaxCount items, at most
+// MaxDelay after the first has arrived. They may belong to different runs,
+// queues and tenants. Several calls may run at once.
+//
+// Each job keeps its own result, error, attempts and idempotency key. If the
+// handler returns nil, every item whose Err is nil has succeeded. If it returns
+// an error or panics, that is the error of every item. A job whose arguments
+// cannot be decoded fails alone, before the call. Middleware wraps each job,
+// and not the call.
+//
+// The context of the call belongs to no job: it has only the values of the
+// context that was passed to [Worker.Run]. Use [Item.Context] for whatever
+// concerns one job. The call's context ends with [ErrTimeout] at the earliest
+// time limit of its jobs. It also ends once the contexts of all its jobs have
+// ended, for example with [ErrShutdown]. A job that is cancelled before the
+// call begins is left out. After that it waits for the call, because a success
+// still counts.
+//
+// [Worker.Run] returns an error if opts is invalid. With any other Registry,
+// HandleMany panics then. In package sdktest, a call gets the jobs of the kind
+// that are due one directly after another, and MaxDelay has no effect.
+//
+//go:noinline
+func (k Kind[A, R]) HandleMany(w Registry, opts ManyOptions, fn func(ctx context.Context, items []*Item[A, R]) error) {
+	if fn == nil {
+		w.Register(k.kind.name, nil)
+		return
+	}
+	collector := k.kind.newCollector(w, opts, func(ctx context.Context, untyped []any) error {
+		items := make([]*Item[A, R], len(untyped))
+		for i, item := range untyped {
+			items[i] = item.(*Item[A, R])
+		}
+		return fn(ctx, items)
+	})
+	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
+		item := &Item[A, R]{Context: ctx}
+		if err := k.kind.decodeArgs(raw, &item.Args); err != nil {
+			return nil, err
+		}
+		if err := collector.process(ctx, item); err != nil {
+			return nil, err
+		}
+		if item.Err != nil {
+			return nil, item.Err
+		}
+		return encodeResult(ctx, item.Result), nil
+	})
+}
+
+// newCollector checks the options of HandleMany, fills in their defaults, and returns the collector for a handler.
+//
+//go:noinline
+func (k untypedKind) newCollector(registry Registry, opts ManyOptions, handler func(context.Context, []any) error) *jobCollector {
+	var slots int // 0 if the registry is not a worker
+	w, isWorker := registry.(*Worker)
+	if isWorker {
+		slots = w.cfg.Slots
+	}
+	if err := opts.check(slots); err != nil {
+		err = fmt.Errorf("HandleMany of kind %q: %w", k.name, err)
+		if !isWorker {
+			panic("heddle: " + err.Error())
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.handlerErrs = append(w.handlerErrs, err)
+	}
+	opts.MaxCount = cmp.Or(opts.MaxCount, min(defaultManyCount, slots), defaultManyCount)
+	opts.MaxDelay = cmp.Or(opts.MaxDelay, defaultManyDelay)
+	return &jobCollector{opts: opts, handler: handler}
+}
+
+// check returns an error if the options are invalid. slots is 0 if there is no limit.
+func (o ManyOptions) check(slots int) error {
+	switch {
+	case o.MaxCount < 0:
+		return fmt.Errorf("MaxCount %d is negative; set it to at least 1, or to 0 for the default", o.MaxCount)
+	case o.MaxDelay < 0:
+		return fmt.Errorf("MaxDelay %v is negative; set a positive duration, or 0 for the default", o.MaxDelay)
+	case slots > 0 && o.MaxCount > slots:
+		return fmt.Errorf("MaxCount %d is more than the worker's %d slots, and each job takes one; lower MaxCount or raise Slots", o.MaxCount, slots)
+	}
+	return nil
+}

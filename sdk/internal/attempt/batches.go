@@ -1,0 +1,41 @@
+package attempt
+
+import (
+	"fmt"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// LargeAdditions names, for errors, the additions that are uploaded in parts.
+const LargeAdditions = "additions that are larger than one request"
+
+// LargeAdditionAdvice follows an engine's refusal of an added graph that could not be uploaded in parts.
+const LargeAdditionAdvice = "; to add more jobs than fit into one request, upgrade all engines of the cluster"
+
+// RequireBatches returns an error that wraps dag.ErrRefused if an engine is below ability.Batches. what names the work in it.
+func (a *Attempt) RequireBatches(what string) error {
+	if a.EngineLacksBatches {
+		return fmt.Errorf("%w: the engines do not support %s; upgrade all engines of the cluster", dag.ErrRefused, what)
+	}
+	return nil
+}
+
+// failIfSkipIsUnknown turns a skip that the engines would not understand into a failed attempt, and corrects output.
+func (a *Attempt) failIfSkipIsUnknown(end End, output *Output) End {
+	if end.Ending != heddlev1.Ending_ENDING_SKIPPED || !a.EngineLacksBatches {
+		return end
+	}
+	output.Err = fmt.Errorf("the handler has skipped the job (%s): %w", end.Error, a.RequireBatches("heddle.Skip"))
+	end.Ending = heddlev1.Ending_ENDING_FAILED
+	end.Error = output.Err.Error()
+	return end
+}
+
+// InFlow returns the end as it counts in a flow, which cannot be skipped. There, a skip is a final failure.
+func (e End) InFlow() End {
+	if e.Ending == heddlev1.Ending_ENDING_SKIPPED {
+		e.Ending = heddlev1.Ending_ENDING_FAILED_NO_RETRY
+	}
+	return e
+}

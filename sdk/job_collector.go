@@ -1,0 +1,230 @@
+package heddle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// jobCollector joins the jobs of one kind into the calls of a HandleMany handler. It starts no goroutine for
+// a call: one of the jobs makes the call, and the others wait for it.
+type jobCollector struct {
+	opts    ManyOptions
+	handler func(ctx context.Context, items []any) error
+
+	mu      sync.Mutex
+	pending *sharedCall // the call that still accepts jobs, or nil
+}
+
+// sharedCall is one call of the handler.
+type sharedCall struct {
+	dueAt time.Time       // when MaxDelay has passed
+	jobs  []*collectedJob // guarded by the collector's mutex while the call is pending, and constant afterwards
+	done  chan struct{}   // closed when err is set
+	err   error
+}
+
+// collectedJob is a job in a sharedCall.
+type collectedJob struct {
+	ctx  context.Context
+	item any // an *Item
+}
+
+// runContextKey is the key under which the context of a handler has the context of Worker.Run.
+type runContextKey struct{}
+
+// runContext returns the context of Worker.Run, which ends when the worker is told to stop.
+func runContext(handlerCtx context.Context) context.Context {
+	if ctx, found := handlerCtx.Value(runContextKey{}).(context.Context); found {
+		return ctx
+	}
+	return context.Background()
+}
+
+var (
+	errCallTimedOut = fmt.Errorf("%w: the earliest time limit of the jobs in the call has expired", ErrTimeout)
+	errCallIsDone   = errors.New("the handler of HandleMany returned ErrDone, which applies to a single job; set it as the Err of that item")
+)
+
+// process puts a job into a call, and returns the error of that call when it is over. If the job's context ends
+// before the call begins, process returns the cause instead.
+func (c *jobCollector) process(ctx context.Context, item any) error {
+	job := &collectedJob{ctx: ctx, item: item}
+	var serial attempt.SerialBackend
+	if a := attempt.From(ctx); a != nil {
+		serial, _ = a.Backend.(attempt.SerialBackend)
+	}
+	if serial != nil {
+		job.ctx = serial.UnobservedContext()
+	}
+	if job.ctx.Err() != nil {
+		return context.Cause(job.ctx)
+	}
+	call, isFull := c.join(job)
+	switch {
+	case isFull:
+	case serial != nil:
+		c.pullJobs(call, serial)
+	default:
+		call.awaitStart(job.ctx)
+		if job.ctx.Err() != nil && c.leave(call, job) {
+			return context.Cause(job.ctx)
+		}
+	}
+	if isFull || c.claim(call) {
+		call.run(runContext(ctx), c.handler)
+	}
+	<-call.done
+	if deadline, has := job.ctx.Deadline(); has && !time.Now().Before(deadline) {
+		<-job.ctx.Done() // the call's timer may have fired first, and the attempt has to count as timed out
+	}
+	return call.err
+}
+
+// join adds a job to the pending call. If that fills the call, the caller has to run it.
+func (c *jobCollector) join(job *collectedJob) (call *sharedCall, isFull bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending == nil {
+		c.pending = &sharedCall{dueAt: time.Now().Add(c.opts.MaxDelay), done: make(chan struct{})}
+	}
+	call = c.pending
+	call.jobs = append(call.jobs, job)
+	isFull = len(call.jobs) >= c.opts.MaxCount
+	if isFull {
+		c.pending = nil
+	}
+	return call, isFull
+}
+
+// leave removes a job from a call. It returns false if the call has begun.
+func (c *jobCollector) leave(call *sharedCall, job *collectedJob) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending != call {
+		return false
+	}
+	call.jobs = slices.DeleteFunc(call.jobs, func(other *collectedJob) bool { return other == job })
+	if len(call.jobs) == 0 {
+		c.pending = nil
+	}
+	return true
+}
+
+// claim closes a call to further jobs. It returns true for the one caller that has to run it.
+func (c *jobCollector) claim(call *sharedCall) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending != call {
+		return false
+	}
+	c.pending = nil
+	return true
+}
+
+func (c *jobCollector) isPending(call *sharedCall) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.pending == call
+}
+
+// pullJobs lets a serial backend run the following jobs, until one of them has joined the call and made it.
+// The number of tries is limited, because middleware may keep every job from joining.
+func (c *jobCollector) pullJobs(call *sharedCall, backend attempt.SerialBackend) {
+	for range c.opts.MaxCount {
+		if !c.isPending(call) || !backend.RunNextOfKind() {
+			return
+		}
+	}
+}
+
+// awaitStart returns when the job with this context can wait no longer for more jobs, or when the call is over.
+func (s *sharedCall) awaitStart(jobCtx context.Context) {
+	wait := time.Until(s.dueAt)
+	if deadline, has := jobCtx.Deadline(); has {
+		wait = min(wait, time.Until(deadline)/2)
+	}
+	if a := attempt.From(jobCtx); a != nil {
+		if heartbeat := a.Lease.GetOptions().GetHeartbeatTimeout().AsDuration(); heartbeat > 0 {
+			wait = min(wait, heartbeat/2)
+		}
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-s.done:
+	case <-jobCtx.Done():
+	case <-runContext(jobCtx).Done():
+	}
+}
+
+// run calls the handler, and then releases the waiting jobs. It does so even after a panic or a runtime.Goexit.
+func (s *sharedCall) run(runCtx context.Context, handler func(context.Context, []any) error) {
+	returned := false
+	defer func() {
+		if !returned {
+			s.err = attempt.NewPanicError(recover())
+		}
+		close(s.done)
+	}()
+	ctx, release := s.newContext(runCtx)
+	defer release()
+	items := make([]any, len(s.jobs))
+	for i, job := range s.jobs {
+		items[i] = job.item
+	}
+	err := handler(ctx, items)
+	returned = true
+	switch cause := context.Cause(ctx); {
+	case attempt.Is(err, attempt.ErrDone): // it would count as the success of every job
+		s.err = errCallIsDone
+	case err != nil && errors.Is(cause, ErrTimeout) && !attempt.Is(err, ErrTimeout):
+		s.err = fmt.Errorf("%w: %w", errCallTimedOut, err) // explains the error to the jobs that had time left
+	default:
+		s.err = err
+	}
+}
+
+// newContext returns the context of the call. It ends at the first time limit of a job, or when the contexts of all
+// jobs have ended.
+func (s *sharedCall) newContext(runCtx context.Context) (ctx context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(runCtx))
+	var (
+		earliest  time.Time
+		endedJobs atomic.Int64
+		stops     []func() bool
+	)
+	for _, job := range s.jobs {
+		if deadline, has := job.ctx.Deadline(); has && (earliest.IsZero() || deadline.Before(earliest)) {
+			earliest = deadline
+		}
+		stops = append(stops, context.AfterFunc(job.ctx, func() {
+			if errors.Is(job.ctx.Err(), context.DeadlineExceeded) {
+				return // the call's own deadline ends it, with the usual error
+			}
+			cause := context.Cause(job.ctx)
+			isLast := endedJobs.Add(1) == int64(len(s.jobs))
+			if isLast || errors.Is(cause, ErrTimeout) { // the latter is a heartbeat timeout
+				cancel(cause)
+			}
+		}))
+	}
+	stopDeadline := func() {}
+	if !earliest.IsZero() {
+		ctx, stopDeadline = context.WithDeadlineCause(ctx, earliest, errCallTimedOut)
+	}
+	return ctx, func() {
+		for _, stop := range stops {
+			stop()
+		}
+		stopDeadline()
+		cancel(nil)
+	}
+}

@@ -1,0 +1,132 @@
+package heddle
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"log/slog"
+	"reflect"
+	"sync"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// AllResults iterates over the finished jobs of this kind in a batch, including
+// those in its inner batches at any depth. It yields them in the order of their
+// nodes, as they were when the iteration started, and each with its Path. It
+// works only inside a handler. The path of the batch is looked up as in
+// [Kind.Result].
+//
+// Jobs that failed, were skipped or were cancelled are included, with their
+// outcome and error. These are omitted: jobs of other kinds, unfinished jobs,
+// producers ([Group.AddFrom]), jobs that a retry has replaced, and the calls of
+// flows that are in the batch.
+//
+// An error ends the iteration. If a job has succeeded but its result was lost,
+// for example because it was too large, the error wraps [ErrNoResult], so that
+// a total is never silently too small. An engine that is too old for AllResults
+// causes [ErrRefused].
+//
+//go:noinline
+func (k Kind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Member[R], error] {
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind, allOfKind: true})
+}
+
+// AllResultsOf is [Kind.AllResults] for a batch of a run, and works anywhere.
+// The empty path is the workflow itself.
+//
+//go:noinline
+func (k Kind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind, allOfKind: true})
+}
+
+// AllResults is [Kind.AllResults] for the flows of this kind.
+//
+//go:noinline
+func (k FlowKind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Member[R], error] {
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind.asFlow(), allOfKind: true})
+}
+
+// AllResultsOf is [Kind.AllResultsOf] for the flows of this kind.
+//
+//go:noinline
+func (k FlowKind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind.asFlow(), allOfKind: true})
+}
+
+// memberQuery describes a read of the members of a batch.
+type memberQuery struct {
+	from resultSource
+	path string
+	kind untypedKind // the kind whose method was called
+	// allOfKind is true for AllResults, and false for Results.
+	allOfKind bool
+}
+
+// storedKind returns the name under which the engine stores jobs of the query's kind.
+func (q memberQuery) storedKind() string {
+	if q.kind.isFlow {
+		return flow.Prefix + q.kind.name
+	}
+	return q.kind.name
+}
+
+// readPages calls each with the pages of results, after it has checked them.
+func (q memberQuery) readPages(ctx context.Context, resultType reflect.Type, each func([]*heddlev1.Result) error) error {
+	var kindFilter string
+	if q.allOfKind {
+		if q.kind.name == "" {
+			return fmt.Errorf("%w: the kind has no name; create it with NewKind or NewFlowKind", ErrInvalid)
+		}
+		kindFilter = q.storedKind()
+	}
+	return q.from.results(ctx, q.path, kindFilter, func(page *heddlev1.ResultsResponse) error {
+		switch {
+		case !page.GetBatch():
+			return fmt.Errorf("%w: it is a job, use Result", ErrInvalid)
+		case page.GetKind() != kindFilter: // an older engine ignores the filter, and sends the direct members
+			return fmt.Errorf("%w: the engine does not support AllResults; upgrade all engines of the cluster", ErrRefused)
+		case !q.allOfKind && resultType != reflect.TypeFor[json.RawMessage]():
+			q.warnIfMixed(ctx, page)
+		}
+		return each(page.GetResults())
+	})
+}
+
+// warnedKinds has the stored names of the kinds for which warnIfMixed has logged its warning.
+var warnedKinds sync.Map
+
+// warnIfMixed warns if Results yields jobs of another kind, or omits those of inner batches. It does so once
+// for each kind in a process.
+func (q memberQuery) warnIfMixed(ctx context.Context, page *heddlev1.ResultsResponse) {
+	kind := q.storedKind()
+	var otherKind string
+	for _, r := range page.GetResults() {
+		if r.GetKind() != "" && r.GetKind() != kind { // an older engine sends no kinds
+			otherKind = r.GetKind()
+			break
+		}
+	}
+	if otherKind == "" && !page.GetHasInnerBatches() {
+		return
+	}
+	if _, hasWarned := warnedKinds.LoadOrStore(kind, true); hasWarned {
+		return
+	}
+	log := q.logger(ctx).With("path", q.path, "result_kind", kind)
+	if otherKind != "" {
+		log.Warn("Results also yields jobs of other kinds; use AllResults to read only the jobs of this kind", "other_kind", otherKind)
+	} else {
+		log.Warn("Results omits the jobs of inner batches; use AllResults to read them too")
+	}
+}
+
+// logger returns the logger of the client or the handler that reads.
+func (q memberQuery) logger(ctx context.Context) *slog.Logger {
+	if run, isRun := q.from.(*Run); isRun {
+		return run.c.cfg.Logger
+	}
+	return Logger(ctx)
+}

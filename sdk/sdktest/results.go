@@ -1,0 +1,87 @@
+package sdktest
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// Results reads the results at a path, from the job's own batch outwards.
+func (b backend) Results(_ context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error {
+	unlock := b.r.e.lock()
+	res, err := b.results(path, kind)
+	unlock()
+	if err != nil {
+		return err
+	}
+	return each(res)
+}
+
+// results returns all results at a path as one page. kind is as in ResultsRequest.
+func (b backend) results(path, kind string) (*heddlev1.ResultsResponse, error) {
+	r := b.r
+	scope := b.id // a flow sees its own calls first
+	if b.id != dag.Root && r.jobs[b.id].flow == nil {
+		scope = r.sim.Node(b.id).Batch
+	}
+	id, err := r.resolve(scope, path)
+	if err != nil {
+		return nil, err
+	}
+	res := &heddlev1.ResultsResponse{Kind: kind, Batch: r.sim.Node(id).IsBatch}
+	if !res.Batch {
+		res.Results = []*heddlev1.Result{r.result(id)}
+		return res, nil
+	}
+	r.addMemberResults(res, id)
+	slices.SortFunc(res.Results, func(a, b *heddlev1.Result) int { return cmp.Compare(a.GetNode(), b.GetNode()) })
+	return res, nil
+}
+
+// addMemberResults adds the results of a batch's members to res. If res has a kind, it adds only those of
+// that kind, and also looks into inner batches.
+func (r *Run) addMemberResults(res *heddlev1.ResultsResponse, batch dag.ID) {
+	hasKind := res.GetKind() != ""
+	for _, id := range r.sim.Members(batch) {
+		n, j := r.sim.Node(id), r.jobs[id]
+		switch {
+		case n.IsBatch && !hasKind:
+			res.HasInnerBatches = true
+		case j.outdated || n.Producer:
+		case n.IsBatch:
+			r.addMemberResults(res, id)
+		case n.State == dag.Ended && (!hasKind || j.spec.GetKind() == res.GetKind()):
+			result := r.result(id)
+			result.Kind = j.spec.GetKind()
+			if hasKind {
+				result.Path = r.numberedPath(id)
+			}
+			res.Results = append(res.Results, result)
+		}
+	}
+}
+
+// numberedPath returns the path of a node from the root. A node without a name appears as its number.
+func (r *Run) numberedPath(id dag.ID) string {
+	var names []string
+	for at := id; at != dag.Root && !r.isSingle(at); at = r.sim.Node(at).Batch {
+		names = append(names, cmp.Or(r.jobs[at].name, strconv.Itoa(int(at))))
+	}
+	slices.Reverse(names)
+	return strings.Join(names, "/")
+}
+
+func (r *Run) result(id dag.ID) *heddlev1.Result {
+	j, n := r.jobs[id], r.sim.Node(id)
+	res := &heddlev1.Result{Node: int32(id), Name: j.name, Args: j.spec.GetArgs()}
+	if n.State == dag.Ended {
+		res.Outcome = heddlev1.Outcome(n.Outcome)
+		res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
+	}
+	return res
+}

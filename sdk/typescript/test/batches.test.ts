@@ -1,0 +1,219 @@
+// The rules of batches are compared with the simulated engine in testing-differential.test.ts. These tests cover the package's own part.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { describe, test, type TestContext } from "node:test";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { type Part, uploadIfLarge } from "../src/client/addition.js";
+import { LimitServicePutResponseSchema } from "../src/gen/heddle/v1/limit_pb.js";
+import { ResultsRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
+import { buildGraph } from "../src/graph/encode.js";
+import { createClient, encryption, existing, flow, type Group, type Handler, job, skip, type WorkerMiddleware, workflow } from "../src/index.js";
+import { uniqueName } from "./support/engine.js";
+import { startProxy } from "./support/proxy.js";
+import { quickRetries, startWorker } from "./support/worker.js";
+
+const Length = job<string, number>("length");
+const length = Length.handle((text) => text.length);
+const Fill = job<void, number>("fill", { retry: quickRetries });
+
+function largeJobs(queue: string, count = 10) {
+  return Array.from({ length: count }, () => Length.job("x".repeat(500_000), { queue }));
+}
+
+function refusal(status: number, code: string) {
+  return { status, headers: { "content-type": "application/json" }, body: JSON.stringify({ code, message: "refused by the test" }) };
+}
+
+async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
+}
+
+async function startBehindProxy(t: TestContext, handlers: Handler[], revision?: number) {
+  const proxy = Object.assign(await startProxy(t), { revision });
+  return { proxy, ...(await startWorker(t, handlers, {}, { engine: proxy.url })) };
+}
+
+test("wrong options of batches are refused at their line", () => {
+  const graph = workflow("wrong");
+  assert.throws(() => graph.batch("a", { concurrency: 0 }), /InvalidError: batch "a": concurrency.*for no limit, leave it out/);
+  assert.throws(() => graph.batch("a", { concurrency: 1.5 }), /concurrency.*whole number/);
+  assert.throws(() => graph.batch("a", { failFast: "yes" as never }), /failFast.*true or false/);
+  assert.throws(() => workflow("root", { failFast: true } as never), /only a batch inside the workflow can have "failFast"/);
+  assert.throws(() => graph.addFrom(flow("lister").job()), /"lister" is a flow/);
+  assert.throws(() => graph.addFrom([Fill.job()] as never), /for several items, use addAll/);
+});
+
+describe("an addition", () => {
+  async function upload(build: (group: Group) => unknown) {
+    const parts: Part[] = [];
+    const graph = await uploadIfLarge(buildGraph(build), async (part) => parts.push(part));
+    return { graph, parts };
+  }
+
+  test("is sent whole while it fits", async () => {
+    const { graph, parts } = await upload((group) => group.addAll(largeJobs("default", 6)));
+    assert.deepEqual([graph.nodes.length, graph.parts, parts], [6, undefined, []]);
+  });
+
+  test("keeps its first node, and all that are not plain jobs, in the graph", async () => {
+    const named = (name: string) => Length.job("", { name });
+    const { graph, parts } = await upload((group) => {
+      group.addAll([named("first"), ...largeJobs("default"), named("by path")]);
+      const outer = group.batch("outer").addAll([named("plain")]).addFrom(named("producer"));
+      outer.batch("inner").addAll(Array.from({ length: 25_000 }, () => Length.job("")));
+      outer.add(named("hold")).holdOnFailure();
+      outer.add(named("cleanup")).cleanup();
+      group.add(named("child")).after(group.add(named("parent")), outer, existing("by path"));
+    });
+    assert.deepEqual(graph.nodes.map(({ name, container }) => [name, container]), [
+      ["first", 0], ["by path", 0], ["outer", 0], ["producer", -3], ["inner", -3], ["hold", -3], ["cleanup", -3], ["child", 0], ["parent", 0],
+    ]);
+    assert.deepEqual(graph.edges.map(({ parent, child }) => [parent, child]), [[-9, -8], [-3, -8]]);
+    const containers = parts.flatMap(({ nodes }) => nodes.map(({ container }) => container));
+    assert.deepEqual(containers, [...Array(10).fill(0), -3, ...Array(25_000).fill(-5)]);
+    assert.equal(Math.max(...parts.map(({ nodes }) => nodes.length)), 10_000);
+    const { uploadId, count } = graph.parts!;
+    assert.deepEqual(parts.map((each) => [each.uploadId, each.part]), Array.from({ length: count }, (_, i) => [uploadId, i]));
+  });
+
+  test("in parts is appended once and encoded, although answers are lost", async (t) => {
+    const proxy = await startProxy(t);
+    const secret = () => randomBytes(32).toString("base64");
+    const codecs = [encryption(`use a\nkey a ${secret()}\nhash ${secret()}\n`)];
+    const { client, queue } = await startWorker(t, [length], {}, { engine: proxy.url, codecs });
+    const graph = workflow("open");
+    graph.batch("all", { open: true });
+    const run = await client.submit(graph);
+    const toLose = new Set(["AppendPart", "Append"]);
+    proxy.treat = ({ method }) => (toLose.delete(method) ? "lose" : "pass");
+    await run.append((group) => group.addAll(largeJobs(queue)), { path: "all" });
+    await run.seal({ path: "all" });
+    assert.equal(await run.wait(), "succeeded");
+    assert.deepEqual((await toArray(Length.resultsOf(run, "all"))).map(({ value }) => value), Array(10).fill(500_000));
+    assert.equal(toLose.size, 0);
+    assert.ok(!proxy.requests.some(({ body }) => body.includes("x".repeat(100))));
+  });
+
+  test("whose iterable or upload fails is tried again, and adds its jobs once", async (t) => {
+    const fill = Fill.handle((_, { job: { attempt, queue }, continueWith }) => {
+      function* jobs() {
+        yield* largeJobs(queue);
+        if (attempt === 1) throw new Error("the file is gone");
+      }
+      continueWith((group) => group.batch("all").addAll(jobs()));
+      return attempt;
+    });
+    const { client, queue, proxy } = await startBehindProxy(t, [fill, length]);
+    let parts = 0;
+    proxy.treat = ({ method }) => (method === "AppendPart" && ++parts === 2 ? refusal(500, "internal") : "pass");
+    const run = await client.submit(Fill.job(undefined, { queue }));
+    assert.deepEqual([await run.wait(), await Fill.resultOf(run), (await run.status()).jobs.total], ["succeeded", 3, 11]);
+  });
+
+  test("that is invalid fails its job permanently", async (t) => {
+    const builds: [(group: Group) => unknown, RegExp][] = [
+      [(group) => group.addAll([Length.job("", { name: "twin" }), Length.job("", { name: "twin" })]), /two nodes are named/],
+      [(group) => group.addAll((function* () { yield Length.job("", { priority: 9 }); })()), /priority/],
+      [(group) => group.addAll(undefined as never), /not iterable/],
+      [(group) => group.addAll([...largeJobs("default"), Length.job("x".repeat(1 << 20))]), /args/],
+    ];
+    const attempts: number[] = [];
+    const Build = job<number>("build", { retry: quickRetries });
+    const build = Build.handle((i, { continueWith }) => {
+      attempts.push(i);
+      continueWith(builds[i]![0]);
+    });
+    const { client, queue } = await startWorker(t, [build]);
+    for (const [i, [, error]] of builds.entries()) await assert.rejects(Build.call(client, i, { queue }), error);
+    assert.deepEqual(attempts, [0, 1, 2, 3]);
+  });
+});
+
+test("results warns once of other kinds and of inner batches", async (t) => {
+  const Own = job(uniqueName("own"));
+  const { client, queue, lines } = await startWorker(t, [Own.stub(), length]);
+  const graph = workflow("mixed");
+  graph.batch("pure").addFrom(Length.job("", { queue })).add(Own.job(undefined, { queue }));
+  graph.batch("mixed").addAll([Own.job(undefined, { queue }), Length.job("", { queue })]).batch("inner");
+  const run = await client.submit(graph);
+  await run.wait();
+  const warnings = () => lines.map(({ message }) => String(message)).filter((message) => message.includes("use allResults"));
+  await toArray(Own.resultsOf(run, "pure"));
+  assert.deepEqual(warnings(), []);
+  for (let i = 0; i < 2; i++) assert.equal((await toArray(Own.resultsOf(run, "mixed"))).length, 2);
+  assert.deepEqual(warnings().map((text) => /other kinds|inner batches/.exec(text)?.[0]), ["other kinds", "inner batches"]);
+});
+
+test("the warnings about a limit are logged", async (t) => {
+  const proxy = await startProxy(t);
+  const answer = toBinary(LimitServicePutResponseSchema, create(LimitServicePutResponseSchema, { warnings: ["it counts rounds"] }));
+  proxy.treat = () => ({ status: 200, headers: { "content-type": "application/proto" }, body: Buffer.from(answer).toString() });
+  const warn = t.mock.fn();
+  await createClient({ engine: proxy.url, logger: { debug() {}, info() {}, warn, error() {} } }).putLimit({ match: "kind/a", running: 1 });
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[1]), [{ match: "kind/a", warning: "it counts rounds" }]);
+});
+
+describe("with an older engine", () => {
+  const oldRevision = 1;
+
+  test("a skip or a new option fails the attempt, and names the upgrade", async (t) => {
+    const attempts: string[] = [];
+    const New = job<"skip" | "failFast">("new", { retry: quickRetries });
+    const handler = New.handle((feature, { continueWith }) => {
+      attempts.push(feature);
+      if (feature === "skip") throw skip();
+      continueWith((group) => group.batch("all", { failFast: true }));
+    });
+    const { client, queue } = await startBehindProxy(t, [handler], oldRevision);
+    await assert.rejects(New.call(client, "skip", { queue }), /failed: the engines do not support skip yet; upgrade/);
+    await assert.rejects(New.call(client, "failFast", { queue }), /failed: continueWith: the engines do not support .*failFast.*upgrade/);
+    assert.equal(attempts.length, 2 * quickRetries.attempts);
+  });
+
+  test("a map with a concurrency is stuck until the upgrade", async (t) => {
+    const Lengths = flow<string, number[]>("lengths", { retry: quickRetries });
+    const lengths = Lengths.handle((f, queue) => Length.map(f, ["a", "bb"], { queue, concurrency: 1 }));
+    const proxy = await startProxy(t);
+    proxy.revision = oldRevision;
+    const errors: string[] = [];
+    const upgradeAfterError: WorkerMiddleware = {
+      attempt: (_, next) =>
+        next().catch((error: Error) => {
+          errors.push(error.message);
+          proxy.revision = undefined;
+          throw error;
+        }),
+    };
+    const { client, queue } = await startWorker(t, [lengths, length], { middleware: [upgradeAfterError] }, { engine: proxy.url });
+    assert.deepEqual(await Lengths.call(client, queue, { queue }), [1, 2]);
+    assert.match(errors[0]!, /do not support the concurrency of the call "length.*upgrade/);
+  });
+
+  test("an addition is sent whole, and names the upgrade if it is too large", async (t) => {
+    const fill = Fill.handle((_, { continueWith }) => (continueWith((group) => group.addAll(largeJobs("default"))), 0));
+    const { client, queue, proxy } = await startBehindProxy(t, [fill, length], oldRevision);
+    proxy.treat = ({ method }) => (method === "AppendPart" ? refusal(501, "unimplemented") : "pass");
+    const run = await client.submit(workflow("open", { open: true }));
+    await assert.rejects(run.append((group) => group.addAll(largeJobs(queue))), /RefusedError: append: .*large additions.*upgrade/);
+    await run.append((group) => group.addAll(largeJobs(queue, 7)));
+    await run.seal();
+    assert.deepEqual([await run.wait(), (await run.status()).jobs.total], ["succeeded", 7]);
+    await assert.rejects(Fill.call(client, undefined, { queue }), /large additions.*upgrade/);
+  });
+
+  test("allResults is refused, because the engine ignores the kind", async (t) => {
+    const { client, proxy } = await startBehindProxy(t, [length]);
+    const run = await client.submit(workflow("empty"));
+    await run.wait();
+    proxy.treat = (request) => {
+      if (request.method !== "Results") return "pass";
+      // The message of a stream follows a byte of flags and four bytes of length.
+      const message = toBinary(ResultsRequestSchema, { ...fromBinary(ResultsRequestSchema, request.body.subarray(5)), kind: "" });
+      request.body = Buffer.concat([Uint8Array.of(0, 0, 0, 0, message.length), message]);
+      return "pass";
+    };
+    await assert.rejects(toArray(Length.allResultsOf(run)), /RefusedError: .*allResults.*upgrade/);
+  });
+});
