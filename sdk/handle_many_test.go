@@ -51,14 +51,14 @@ func manyBubble(t *testing.T, opts ManyOptions, handler func(context.Context, ro
 
 // addRow returns when the worker has received a job for the row.
 func (m *manyRig) addRow(row int32, edit ...func(*heddlev1.Lease)) *heddlev1.HeldLease {
-	var held *heddlev1.HeldLease
+	var lease *heddlev1.Lease
 	m.p.add(1, insertMany.Name(), slices.Insert(edit, 0, func(l *heddlev1.Lease) {
 		l.Node, l.Args = row, fmt.Append(nil, row)
-		held = &heddlev1.HeldLease{WorkflowId: l.GetWorkflowId(), Node: row, Lease: l.GetLease()}
+		lease = l
 	})...)
 	time.Sleep(10 * time.Millisecond) // simulated time, in which the worker polls again
 	synctest.Wait()
-	return held
+	return &heddlev1.HeldLease{WorkflowId: lease.GetWorkflowId(), Node: row, Lease: lease.GetLease()}
 }
 
 func (m *manyRig) cancel(l *heddlev1.HeldLease) {

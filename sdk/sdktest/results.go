@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -55,15 +56,30 @@ func (r *Run) addMemberResults(res *heddlev1.ResultsResponse, batch dag.ID) {
 		case j.outdated || n.Producer:
 		case n.IsBatch:
 			r.addMemberResults(res, id)
-		case n.State == dag.Ended && (!hasKind || j.spec.GetKind() == res.GetKind()):
+		case n.State == dag.Ended && (!hasKind || j.storedKind() == res.GetKind()):
 			result := r.result(id)
-			result.Kind = j.spec.GetKind()
+			result.Kind = j.storedKind()
 			if hasKind {
 				result.Path = r.numberedPath(id)
 			}
 			res.Results = append(res.Results, result)
 		}
 	}
+}
+
+// storedKind returns the kind under which an engine stores a job or a wait.
+func (j *job) storedKind() string {
+	switch {
+	case j.wait == nil:
+		return j.spec.GetKind()
+	case j.wait.GetSignal() != "":
+		return builtin.SignalKind
+	case j.wait.GetQuestion() != nil:
+		return builtin.ApprovalKind
+	case j.wait.GetEnded() != nil:
+		return builtin.EndedKind
+	}
+	return builtin.SleepKind
 }
 
 // numberedPath returns the path of a node from the root. A node without a name appears as its number.

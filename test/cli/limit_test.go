@@ -59,6 +59,7 @@ tenant/acme  unlimited                   3
 		{"limit set smtp/*.com --running 2", 1, "", `has a "*" that is not its last character`},
 		{"limit delete gpu -y", 1, "", `there is no limit for "gpu"`},
 		{"limit delete tenant/acme -y", 0, "the limit tenant/acme is deleted\n", ""},
+		{"limit set kind/flow:table --running 2", 0, "kind/flow:table: 2 at once\n", "set Concurrency on their batch, or use MapN"},
 		{"limit remove gpu", 2, "", `use "heddle limit delete"`},
 	} {
 		got := call(t, env, strings.Fields(s.args)...)

@@ -26,3 +26,4 @@
 - {name: administration, within: client, what: "Methods for lists, queues and operations on many jobs", instead: "Use `client.raw`, or the [command line](../cli.md)."}
 - {name: tables, within: client, what: "[Reading tables](../tables.md)", instead: "Use a package from npm, or a [workflow file](../files.md)."}
 - {name: embedded-engine, within: client, what: An engine inside your program, instead: Run the engine beside it.}
+- {name: handle-many, what: "[Many jobs in one call of a handler](../workers.md#many-jobs-in-one-call)", instead: Put several items into the arguments of one job.}

@@ -80,7 +80,7 @@ func registerImport(w heddle.Registry) {
 		if err != nil {
 			return "", err
 		}
-		return heddle.Step(f, "sum", func(ctx context.Context) (string, error) {
+		return heddle.RunStep(f, "sum", func(ctx context.Context) (string, error) {
 			return describeMembers(countRows.AllResults(ctx, "files")), nil
 		})
 	})

@@ -15,7 +15,7 @@ const worker = createWorker(client, {
   handlers: [jobHandler, ...flowHandlers], queues: [queue], slots: Number(ACTOR_SLOTS), stopTimeout: Number(ACTOR_STOP_MS), stopGrace: "1h",
 });
 const running = worker.run();
-print({ lacks: [...flowLacks, "finish-in-transaction", "administration", "tables", "embedded-engine"] });
+print({ lacks: [...flowLacks, "finish-in-transaction", "administration", "tables", "embedded-engine", "handle-many"] });
 
 const input = createInterface({ input: process.stdin });
 input.on("close", () => process.exit());
