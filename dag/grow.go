@@ -162,3 +162,15 @@ func AddedBy(job Node, returned bool, nodes []Node, edges []Edge) Event {
 	}
 	return Event{Kind: Append, Node: job.Batch, New: nodes, Edges: edges, Inside: returned, Force: true}
 }
+
+// Announce sets Incoming of an event that adds nodes, and of its new batches. The keys of jobs are containers:
+// 0 is the batch that grows, -1 the first new node, -2 the second, and so on.
+func (e *Event) Announce(jobs map[int32]int32) {
+	for container, count := range jobs {
+		if container == 0 {
+			e.Incoming = count
+		} else {
+			e.New[-container-1].Incoming = count
+		}
+	}
+}

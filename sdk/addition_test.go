@@ -6,9 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -86,6 +89,33 @@ func TestALargeSequenceIsUploadedWhileItIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestTheUploadOfAThenOutlastsAnOutage(t *testing.T) {
+	const outage = 5 * time.Minute // much longer than ClientConfig.RetryFor
+	bubble(t, WorkerConfig{}, func(r *rig) {
+		noop.Do(r.w, func(ctx context.Context, _ None) error { addPadded(Then(ctx), 250, 20_000); return nil })
+		r.p.onPoll = func(_ context.Context, _ *heddlev1.PollRequest, answer func() (*heddlev1.PollResponse, error)) (*heddlev1.PollResponse, error) {
+			res, err := answer()
+			if err == nil {
+				res.Revision = ability.Revision(ability.Batches)
+			}
+			return res, err
+		}
+		start := time.Now()
+		r.p.onPart = func(*heddlev1.AppendPartRequest) error {
+			if time.Since(start) < outage {
+				return connect.NewError(connect.CodeUnavailable, errors.New("the database is down"))
+			}
+			return nil
+		}
+	}, func(r *rig) {
+		r.p.add(1, "test.noop")
+		time.Sleep(outage) // simulated time
+		if report := r.reported(1)[0]; report.GetEnding() != heddlev1.Ending_ENDING_SUCCEEDED || report.GetThen().GetParts() == nil {
+			r.t.Errorf("the job has ended as %v, with the error %q", report.GetEnding(), report.GetError())
+		}
+	})
 }
 
 // The peer has revision 0 of the workers' protocol, and does not know AppendPart.

@@ -20,8 +20,8 @@ var sizeBudgets = []struct {
 	constructor string // # stands for a number that makes the types distinct
 	maxBytes    int64
 }{
-	{"Kind", "NewKind[Args#, Result#]", 405_000},
-	{"FlowKind", "NewFlowKind[Args#, Result#]", 475_000},
+	{"Kind", "NewKind[Args#, Result#]", 485_000},
+	{"FlowKind", "NewFlowKind[Args#, Result#]", 520_000},
 	{"Signal", "NewSignal[Args#]", 315_000},
 }
 

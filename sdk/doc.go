@@ -38,10 +38,10 @@
 // # Handlers
 //
 // A handler that returns nil has completed its job, whatever happened in the
-// meantime. Any error ends the attempt; [NoRetry], [RetryAfter], [Snooze] and
+// meantime. Any error ends the attempt; [NoRetry], [RetryAfter], [Snooze], [Skip] and
 // [CancelSelf] say what happens next. Jobs run at least once: see
 // [Kind.Handle]. To read what other jobs returned, use [Kind.Result] and
-// [Kind.Results].
+// [Kind.AllResults]. [Kind.HandleMany] processes several jobs in one call.
 //
 // [Step] stores the result of a part of a handler, so that the next attempt does not
 // repeat that part. [Progress] and [Logger] show how far a job has come, and [JobInfo]
@@ -91,7 +91,7 @@
 //
 // Submit returns a [Run], and [Client.Run] and [Client.List] find earlier ones.
 // [Run.Wait], [Run.Watch] and [Run.Get] follow a run; [Kind.ResultOf] and
-// [Kind.ResultsOf] read its results. [Kind.Call] submits one job and waits for its
+// [Kind.AllResultsOf] read its results. [Kind.Call] submits one job and waits for its
 // result. [Run.Progress] and [Run.Logs] return what handlers have reported, and
 // [Run.ReadToken] lets a web page show the progress.
 //

@@ -96,7 +96,7 @@ func ExampleKind_ArgsOf() {
 		return nil
 	})
 	greet.Handle(e, func(ctx context.Context, _ string) (string, error) {
-		for m, err := range welcome.Results(ctx, "emails") {
+		for m, err := range welcome.AllResults(ctx, "emails") {
 			if err != nil {
 				return "", err
 			}

@@ -125,16 +125,28 @@ func ExampleAddNow() {
 	// Output: 2 attempts, 3 parts, succeeded
 }
 
-// A continuation gathers the results of a batch, as a stream.
-func ExampleKind_Results() {
+// A producer lists the work, two jobs at a time process it, and a continuation adds up their results.
+func ExampleKind_AllResults() {
+	list := heddle.NewKind[heddle.None, heddle.None]("words.list")
 	count := heddle.NewKind[string, int]("words.count")
 	total := heddle.NewKind[heddle.None, int]("words.total")
 
 	e := sdktest.New(t)
-	count.Handle(e, func(_ context.Context, text string) (int, error) { return len(text), nil })
+	list.Do(e, func(ctx context.Context, _ heddle.None) error {
+		for _, text := range []string{"lift", "the", "", "thread"} {
+			heddle.Then(ctx).Add(count.Job(text))
+		}
+		return nil
+	})
+	count.Handle(e, func(_ context.Context, text string) (int, error) {
+		if text == "" {
+			return 0, heddle.Skip("the text is empty")
+		}
+		return len(text), nil
+	})
 	total.Handle(e, func(ctx context.Context, _ heddle.None) (int, error) {
 		sum := 0
-		for m, err := range count.Results(ctx, "counts") {
+		for m, err := range count.AllResults(ctx, "counts") {
 			if err != nil {
 				return 0, err
 			}
@@ -146,10 +158,8 @@ func ExampleKind_Results() {
 	})
 
 	wf := heddle.NewWorkflow("words")
-	counts := wf.Batch("counts")
-	for _, text := range []string{"lift", "the", "thread"} {
-		counts.Add(count.Job(text))
-	}
+	counts := wf.Batch("counts", heddle.BatchOptions{Concurrency: 2, FailFast: true})
+	counts.AddFrom(list.Job(heddle.None{}))
 	wf.Add(total.Job(heddle.None{}, heddle.JobOptions{Name: "total"})).After(counts)
 	run := e.Submit(wf)
 	e.Drain()

@@ -99,9 +99,9 @@ func ExampleWorkflowOptions() {
 }
 
 // Results are read from outside, too.
-func ExampleKind_ResultsOf() {
+func ExampleKind_AllResultsOf() {
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
-	for m, err := range greet.ResultsOf(context.Background(), run, "greetings") {
+	for m, err := range greet.AllResultsOf(context.Background(), run, "greetings") {
 		if err != nil {
 			log.Fatal(err)
 		}

@@ -37,7 +37,7 @@ const jobsPerBatchPart = 2000
 //	})
 //
 // Get returns the counts of the direct members, also with an error. To sum up their results, read
-// [Kind.Results] at the future's Path inside a step.
+// [Kind.AllResults] at the future's Path inside a step.
 func (f *Flow) Batch(name string, fill func(ctx context.Context, g *Group), opts ...BatchOptions) *Future[Counts] {
 	if fill == nil {
 		f.round.ExitStuck("batch %q: the function is nil", name)
@@ -156,7 +156,8 @@ func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph 
 }
 
 // Map runs a job for each argument from a flow, as one batch, and waits for all of them. It returns the
-// results in order, or the error of the first that did not succeed. The call is named as in [Kind.Start].
+// results in order, or the error of the first that did not succeed. A skipped job counts only if no other
+// has failed or was cancelled. The call is named as in [Kind.Start].
 // With a Name, the same arguments may come in another order in a later round, and the results follow them.
 // If each job needs an Undo, use Start in a loop. For more than 10,000, use [Flow.Batch].
 //
@@ -234,14 +235,36 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 		c.NoteOtherArgs(key.IsExact, fmt.Sprintf("job %d of the call", i+1), difference)
 	}
 	decoded := reflect.MakeSlice(results.Type(), args.Len(), args.Len())
+	reported := reportedMember(members)
 	for i, m := range members {
-		if m.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
+		if i == reported {
 			failure := newCallError(c, fmt.Sprintf("job %d of %s", i+1, c.GetName()), m.GetOutcome(), m.GetError())
 			failure.end.codes = c.VisibleCodes(m.GetErrorCodes())
 			return failure
+		}
+		if m.GetOutcome() == heddlev1.Outcome_OUTCOME_SKIPPED {
+			continue
 		}
 		decodeOrExitStuck(c, m.GetResult(), decoded.Index(i).Addr().Interface())
 	}
 	results.Set(decoded)
 	return nil
+}
+
+// reportedMember returns the index of the member whose outcome Map returns as its error, or -1 if all have succeeded.
+// A skip is reported last, so that a flow that accepts skips does not overlook a failure.
+func reportedMember(members []*heddlev1.CallMember) int {
+	firstSkipped := -1
+	for i, m := range members {
+		switch m.GetOutcome() {
+		case heddlev1.Outcome_OUTCOME_SUCCEEDED:
+		case heddlev1.Outcome_OUTCOME_SKIPPED:
+			if firstSkipped < 0 {
+				firstSkipped = i
+			}
+		default:
+			return i
+		}
+	}
+	return firstSkipped
 }

@@ -52,7 +52,7 @@ func (x untypedFuture) get(into any) error {
 //go:noinline
 func (x *Future[R]) Cancel() { x.future.call.Cancel() }
 
-// Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.Results] and [PostOptions].
+// Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.AllResults] and [PostOptions].
 //
 //go:noinline
 func (x *Future[R]) Path() string {

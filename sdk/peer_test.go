@@ -33,6 +33,7 @@ type peer struct {
 	onReport func(ctx context.Context, m *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error)
 	onBeat   func(ctx context.Context, m *heddlev1.HeartbeatRequest, answer func() (*heddlev1.HeartbeatResponse, error)) (*heddlev1.HeartbeatResponse, error)
 	onStore  func(m *heddlev1.StepResult) (heddlev1.ReportStatus, error)
+	onPart   func(m *heddlev1.AppendPartRequest) error
 	onSubmit func(ctx context.Context, m *heddlev1.SubmitRequest) (*heddlev1.SubmitResponse, error)
 
 	queues heddlev1connect.QueueServiceHandler // nil: none
@@ -269,6 +270,13 @@ func (p *peer) SubmitStream(_ context.Context, stream *connect.ClientStream[hedd
 func (p *peer) Append(_ context.Context, req *connect.Request[heddlev1.AppendRequest]) (*connect.Response[heddlev1.AppendResponse], error) {
 	p.do(func() { p.appends = append(p.appends, req.Msg) })
 	return connect.NewResponse(&heddlev1.AppendResponse{FirstNode: 2, Nodes: int32(len(req.Msg.GetGraph().GetNodes())), Created: true}), nil
+}
+
+func (p *peer) AppendPart(ctx context.Context, req *connect.Request[heddlev1.AppendPartRequest]) (*connect.Response[heddlev1.AppendPartResponse], error) {
+	if p.onPart == nil {
+		return p.UnimplementedWorkflowServiceHandler.AppendPart(ctx, req)
+	}
+	return respond(&heddlev1.AppendPartResponse{}, p.onPart(req.Msg))
 }
 
 func (p *peer) Results(_ context.Context, req *connect.Request[heddlev1.ResultsRequest], stream *connect.ServerStream[heddlev1.ResultsResponse]) error {

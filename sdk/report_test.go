@@ -168,8 +168,9 @@ func TestARefusedResultLeavesTheSuccess(t *testing.T) {
 					got = append(got, fmt.Sprintf("%v %s%s", rep.GetEnding(), rep.GetResult(), rep.GetError()))
 				}
 				slices.Sort(got)
+				advice := map[string]string{"by error": "; to add more jobs than fit into one request, upgrade all engines of the cluster"}
 				want := []string{
-					"ENDING_FAILED_NO_RETRY " + why,
+					"ENDING_FAILED_NO_RETRY " + why + advice[name],
 					`ENDING_SUCCEEDED "a"`,
 					`ENDING_SUCCEEDED "b"`,
 					`ENDING_SUCCEEDED {"heddle_no_result":"` + why + `"}`,

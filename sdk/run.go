@@ -194,7 +194,7 @@ func (r *Run) Get(ctx context.Context) (*Status, error) {
 // start.
 //
 // To find out why a job failed, look at the error of [Kind.ResultOf], or at the
-// members of [Kind.ResultsOf]. For a workflow that was submitted with sdkpgx and
+// members of [Kind.AllResultsOf]. For a workflow that was submitted with sdkpgx and
 // refused after the commit, Wait returns Failed together with the reason.
 func (r *Run) Wait(ctx context.Context, paths ...string) (Outcome, error) {
 	if len(paths) == 0 {
@@ -535,8 +535,9 @@ func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) e
 		isTooLarge = callerr.IsTooLarge(err)
 		return struct{}{}, err
 	})
-	if isTooLarge && errors.Is(c.requireBatches(ctx, "append", attempt.LargeAdditions), ErrRefused) {
-		return fmt.Errorf("%w%s", err, attempt.LargeAdditionAdvice)
+	if isTooLarge {
+		engineLacksBatches := errors.Is(c.requireBatches(ctx, "append", attempt.LargeAdditions), ErrRefused)
+		return fmt.Errorf("%w%s", err, attempt.LargeAdditionAdvice(engineLacksBatches))
 	}
 	return err
 }

@@ -233,7 +233,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	cfg := worker.Config{
 		Name: w.cfg.Name, Queues: w.queues, Slots: w.cfg.Slots, Handlers: make(map[string]worker.Handler, len(w.handlers)),
 		Logger: cmp.Or(w.cfg.Logger, w.c.cfg.Logger), NoJobLogs: w.cfg.NoJobLogs, ReplaceLogAttr: w.cfg.ReplaceLogAttr,
-		Engines: w.c.engines, Codecs: w.c.codecs, Results: w.c.results, Append: w.c.appendGraph, AppendPart: w.c.appendPart, Series: seriesCalls{w.c},
+		Engines: w.c.engines, Codecs: w.c.codecs, Results: w.c.results, Append: w.c.appendGraph, Series: seriesCalls{w.c},
 		Stop: stoptime.Limits{Handlers: max(w.cfg.StopTimeout, 0), Grace: max(w.cfg.StopGrace, 0), Reports: reportsAtStop, Close: closeAtStop},
 	}
 	if l, hasOuterLimits := stoptime.From(ctx); hasOuterLimits {

@@ -228,6 +228,9 @@ func (g *Group) AddAll(jobs iter.Seq[Job]) {
 // AddSeq is [Group.AddAll] for a sequence that may fail, such as one that reads
 // a file. The first error ends Submit, which returns it and stores nothing. The same holds
 // for [AddNow] and [Run.Append]. With [Then] or [Flow.Batch], it fails the attempt.
+//
+// The sequence is read later; with [Then], after the handler has returned and its deferred
+// calls have run. So open and close files and queries inside the sequence.
 func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
 	if jobs == nil {
 		g.builder.addError(g.location(), errors.New("nil sequence of jobs"))

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/submission"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -83,9 +84,8 @@ type checkedUpload struct {
 	fault error
 
 	parts        []checkedPart
-	jobsIn       map[dag.ID]int32 // by container
+	incoming     map[int32]int32 // by container
 	jobs         int32
-	hasTopNames  bool  // a job in the batch that grows has a name
 	otherUploads int64 // the accepted jobs that have yet to join the workflow
 }
 
@@ -95,13 +95,13 @@ type checkedPart struct {
 }
 
 // checkUpload checks the parts that a chunk names against each other, the chunk, and the batch that grows. It also
-// counts the twins, on which idempotency keys depend. It reads no arguments, keeps about 40 bytes for each job, and
-// takes no lock, so call it before the transaction begins.
+// counts the twins, on which idempotency keys depend. It reads no arguments and takes no lock, so
+// call it before the transaction begins.
 func (s *Store) checkUpload(ctx context.Context, id uid.Workflow, batch dag.ID, chunk *model.Chunk) (*checkedUpload, error) {
 	if chunk.Parts == nil {
 		return nil, nil
 	}
-	u := &checkedUpload{workflow: id, chunk: chunk, jobsIn: map[dag.ID]int32{}}
+	u := &checkedUpload{workflow: id, chunk: chunk}
 	err := u.check(ctx, s, batch)
 	if errors.Is(err, model.ErrInvalid) {
 		u.fault = err
@@ -111,12 +111,10 @@ func (s *Store) checkUpload(ctx context.Context, id uid.Workflow, batch dag.ID, 
 }
 
 func (u *checkedUpload) check(ctx context.Context, s *Store, batch dag.ID) (err error) {
-	seen := map[idempotency.Key]int32{} // how many nodes have each identity
-	for _, node := range keyNodes(u.chunk) {
-		seen[node.Identity()]++
-	}
+	check := submission.NewUploadCheck(keyNodes(u.chunk), func(index int) bool { return u.chunk.Nodes[index].Batch != nil })
+	u.incoming = check.Incoming
 	for number := range u.chunk.Parts.Count {
-		if err := u.checkPart(ctx, s.queries, number, seen); err != nil {
+		if err := u.checkPart(ctx, s.queries, number, check); err != nil {
 			return err
 		}
 		if int(u.jobs) > s.config.MaxNodes {
@@ -124,42 +122,36 @@ func (u *checkedUpload) check(ctx context.Context, s *Store, batch dag.ID) (err 
 		}
 	}
 	u.otherUploads, err = s.queries.IncomingJobs(ctx, u.workflow)
-	if err != nil || !u.hasTopNames {
+	if err != nil || !check.HasTopNames {
 		return err
 	}
 	names, err := s.queries.NamesOfMembers(ctx, db.NamesOfMembersParams{ID: u.workflow, Batch: int32(batch)})
-	for _, name := range names {
-		if member := (idempotency.Node{Name: name}); seen[member.Identity()] > 0 {
-			return tables.Invalid("batch %d already has a member named %q", batch, name)
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	if err := check.CheckMembers(int32(batch), slices.Values(names)); err != nil {
+		return tables.Invalid("%v", err)
+	}
+	return nil
 }
 
-// checkPart checks the next part, adds its jobs to seen, and stores how many twins each has before it.
-func (u *checkedUpload) checkPart(ctx context.Context, q *db.Queries, number int32, seen map[idempotency.Key]int32) error {
+// checkPart checks the next part, and stores how many twins each of its jobs has before it.
+func (u *checkedUpload) checkPart(ctx context.Context, q *db.Queries, number int32, check *submission.UploadCheck) error {
 	upload := uid.Workflow(u.chunk.Parts.Upload)
 	rows, err := q.SummaryOfPart(ctx, db.SummaryOfPartParams{ID: u.workflow, UploadID: upload, Part: number})
 	if err != nil {
 		return err
 	}
 	if len(rows) == 0 {
-		return tables.Invalid("parts: part %d of upload %s is not stored, or was used before; send all parts with AppendPart first", number, upload)
+		return tables.Invalid("%v", submission.MissingPartError(upload.String(), number))
 	}
 	part := &rows[0]
 	twins := make([]int32, len(part.Containers))
 	for i, container := range part.Containers {
-		if index := int(-container - 1); container < 0 && (index >= len(u.chunk.Nodes) || u.chunk.Nodes[index].Batch == nil) {
-			return tables.Invalid("parts: job %d of part %d has the container %d, which is not a batch of the graph", i, number, container)
+		twins[i], err = check.AddJob(container, part.Names[i], idempotency.Key(part.Identities[i]))
+		if err != nil {
+			return tables.Invalid("%v", err)
 		}
-		identity := idempotency.Key(part.Identities[i])
-		if name := part.Names[i]; name != "" && seen[identity] > 0 {
-			return tables.Invalid("two nodes are named %q; names must be unique within a batch", name)
-		}
-		u.hasTopNames = u.hasTopNames || container == 0 && part.Names[i] != ""
-		twins[i] = seen[identity]
-		seen[identity]++
-		u.jobsIn[dag.ID(container)]++
 	}
 	u.jobs += int32(len(twins))
 	u.parts = append(u.parts, checkedPart{createdAt: part.CreatedAt, containers: slices.Clone(slices.Compact(part.Containers))})
@@ -192,15 +184,8 @@ func (u *checkedUpload) refusal(s *Store, g *graph) error {
 
 // announceIn lets the event that adds the chunk announce the jobs of the parts.
 func (u *checkedUpload) announceIn(event *dag.Event) {
-	if u == nil {
-		return
-	}
-	for container, jobs := range u.jobsIn {
-		if container == 0 {
-			event.Incoming = jobs
-		} else {
-			event.New[-container-1].Incoming = jobs
-		}
+	if u != nil {
+		event.Announce(u.incoming)
 	}
 }
 

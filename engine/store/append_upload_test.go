@@ -170,7 +170,8 @@ func BenchmarkConcurrency(b *testing.B) {
 			storetest.SubmitOne(b, s, sub)
 			for more := true; more; {
 				var err error
-				if _, more, err = s.AdvanceCascades(b.Context(), reign, func(uid.Workflow) (Leases, error) { return leasesOf(), nil }); err != nil {
+				_, more, err = s.AdvanceCascades(b.Context(), reign, func(uid.Workflow) (Leases, error) { return leasesOf(), nil })
+				if err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -117,9 +117,9 @@ func Revision(level Level) int32 {
 	return 0
 }
 
-// OfRevision returns the highest level that a revision of the workers' protocol vouches for.
-func OfRevision(revision int32) Level {
-	switch {
+// OfPoll returns the highest level that the revision of the workers' protocol in a response vouches for.
+func OfPoll(res *heddlev1.PollResponse) Level {
+	switch revision := res.GetRevision(); {
 	case revision >= 2:
 		return Batches
 	case revision == 1:

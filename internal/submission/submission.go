@@ -1,5 +1,5 @@
-// Package submission reads the bodies of the table submissions, for the engine and for sdktest.
-// It is pure.
+// Package submission reads the bodies of the table submissions, and checks the parts of large additions.
+// It is pure, and serves both the engine and sdktest.
 package submission
 
 import (

@@ -3,11 +3,13 @@ package sdktest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/submission"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -42,7 +44,7 @@ func (r *Run) takeParts(wire *heddlev1.Graph) ([]*heddlev1.NodeSpec, error) {
 		id := partID{wire.GetParts().GetUploadId(), number}
 		part, isStored := r.parts[id]
 		if !isStored {
-			return nil, fmt.Errorf("%w: parts: part %d of upload %s is not stored, or was used before; send all parts with AppendPart first", heddle.ErrInvalid, number, id.upload)
+			return nil, fmt.Errorf("%w: %w", heddle.ErrInvalid, submission.MissingPartError(id.upload, number))
 		}
 		jobs = append(jobs, part...)
 		delete(r.parts, id)
@@ -58,32 +60,16 @@ func (r *Run) announce(event *dag.Event, wire *heddlev1.Graph, uploaded []*heddl
 	if len(r.jobs)-1+len(event.New)+len(uploaded) > dag.DefaultLimits.Nodes {
 		return fmt.Errorf("%w: the workflow would have more than %d nodes", heddle.ErrInvalid, dag.DefaultLimits.Nodes)
 	}
-	type memberName struct {
-		container int32
-		name      string
-	}
-	taken := map[memberName]bool{}
-	for name := range r.names[event.Node] {
-		taken[memberName{0, name}] = true
-	}
-	for _, node := range wire.GetNodes() {
-		taken[memberName{node.GetContainer(), node.GetName()}] = true
-	}
-	for _, job := range uploaded {
-		name := memberName{job.GetContainer(), job.GetName()}
-		if name.name != "" && taken[name] {
-			return fmt.Errorf("%w: two nodes are named %q; names must be unique within a batch", heddle.ErrInvalid, name.name)
-		}
-		taken[name] = true
-		switch index := int(-job.GetContainer() - 1); {
-		case index < 0:
-			event.Incoming++
-		case index < len(event.New) && event.New[index].IsBatch:
-			event.New[index].Incoming++
-		default:
-			return fmt.Errorf("%w: parts: a job has the container %d, which is not a batch of the graph", heddle.ErrInvalid, job.GetContainer())
+	check := submission.NewUploadCheck(keyNodes(wire), func(index int) bool { return event.New[index].IsBatch })
+	for _, job := range keyNodes(&heddlev1.Graph{Nodes: uploaded}) {
+		if _, err := check.AddJob(job.Container, job.Name, job.Identity()); err != nil {
+			return fmt.Errorf("%w: %w", heddle.ErrInvalid, err)
 		}
 	}
+	if err := check.CheckMembers(int32(event.Node), maps.Keys(r.names[event.Node])); err != nil {
+		return fmt.Errorf("%w: %w", heddle.ErrInvalid, err)
+	}
+	event.Announce(check.Incoming)
 	return nil
 }
 

@@ -89,6 +89,11 @@ var twiceBatchCases = []twiceCase{
 		a.say(f, "%s %s %s", describeSkip(child), describeSkip(mapped), describeSkip(step))
 		return 0, heddle.Skip("nothing to do")
 	}, nil), "failed: nothing to do | child#1/3 member#1/3 step skipped:unsubscribed skipped:unsubscribed failed:unsubscribed"},
+	{"a skip does not hide a failure from Map", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
+		_, err := a.kind.MapN(f, 1, []script{{Name: "x", Does: []string{"skip alone"}}, {Name: "y", Does: []string{"final"}}}, thrice)
+		a.say(f, "%s", describeSkip(err))
+		return 0, nil
+	}, nil), "succeeded 0 | x#1/3 y#1/3 failed:never"},
 	{"MapN", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
 		scripts := []script{{Name: "x", Does: []string{"fail", "ok"}}, {Name: "y"}}
 		results, err := a.kind.MapN(f, 1, scripts, heddle.JobOptions{Retry: tries(3, 50*time.Millisecond)})

@@ -10,8 +10,13 @@ import (
 // LargeAdditions names, for errors, the additions that are uploaded in parts.
 const LargeAdditions = "additions that are larger than one request"
 
-// LargeAdditionAdvice follows an engine's refusal of an added graph that could not be uploaded in parts.
-const LargeAdditionAdvice = "; to add more jobs than fit into one request, upgrade all engines of the cluster"
+// LargeAdditionAdvice returns the text that follows an engine's refusal of an added graph that is too large.
+func LargeAdditionAdvice(engineLacksBatches bool) string {
+	if engineLacksBatches {
+		return "; to add more jobs than fit into one request, upgrade all engines of the cluster"
+	}
+	return "; inner batches, jobs with edges and the edges must fit into one request, so divide them among several calls of AddNow or Append"
+}
 
 // RequireBatches returns an error that wraps dag.ErrRefused if an engine is below ability.Batches. what names the work in it.
 func (a *Attempt) RequireBatches(what string) error {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // maxErrorBytes is how much of an error's text is reported.
@@ -282,13 +284,17 @@ func (j *job) Append(ctx context.Context, key string, graph *heddlev1.Graph) err
 	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
-// AppendPart implements attempt.Backend. It outlasts ctx for a moment, because a success counts even after a cancel or a timeout.
+// AppendPart implements attempt.Backend. Like a report, it waits for the end of an outage. It also outlasts ctx
+// for a moment, because a success counts even after a cancel or a timeout.
 func (j *job) AppendPart(ctx context.Context, part *heddlev1.AppendPartRequest) error {
 	ctx, cancel := j.lingeringContext(ctx)
 	defer cancel()
 	part.WorkflowId = j.WorkflowID()
 	part.Lease = j.LeaseRef()
-	return j.session.w.cfg.AppendPart(ctx, part)
+	_, err := callWithRetries(ctx, j.session.w, "upload", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.AppendPartResponse], error) {
+		return rpc.API(e).Workflows.AppendPart(ctx, connect.NewRequest(part))
+	})
+	return err
 }
 
 // AppendTo implements ownrun.Job.

@@ -196,7 +196,7 @@ func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
 		j.engineNowAt = now
 		j.maxBody = res.GetMaxBody()
 		j.level = ability.OfFlags(res)
-		j.EngineLacksBatches = ability.OfRevision(res.GetRevision()) < ability.Batches
+		j.EngineLacksBatches = ability.OfPoll(res) < ability.Batches
 		j.PayloadsHidden = res.GetHidesPayloads()
 		if _, isDuplicate := s.leased[j.key]; isDuplicate {
 			continue

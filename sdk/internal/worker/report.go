@@ -313,8 +313,8 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 		r.Result = attempt.LostResult(text)
 		r.Then = old.GetThen()
 	case succeeded:
-		if j.EngineLacksBatches && old.GetThen() != nil && callerr.IsTooLarge(why) {
-			text += attempt.LargeAdditionAdvice
+		if old.GetThen() != nil && callerr.IsTooLarge(why) {
+			text += attempt.LargeAdditionAdvice(j.EngineLacksBatches)
 		}
 		j.replacedByFailure = true
 		r.Ending = heddlev1.Ending_ENDING_FAILED_NO_RETRY

@@ -43,11 +43,10 @@ type Config struct {
 
 	Engines *rpc.Engines
 	Codecs  payload.Chain
-	// Results, Append, AppendPart and Series make these calls of the client for handlers.
-	Results    func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
-	Append     func(context.Context, *heddlev1.AppendRequest) error
-	AppendPart func(context.Context, *heddlev1.AppendPartRequest) error
-	Series     ownrun.Series
+	// Results, Append and Series make these calls of the client for handlers.
+	Results func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
+	Append  func(context.Context, *heddlev1.AppendRequest) error
+	Series  ownrun.Series
 }
 
 // worker is the state of Run.
