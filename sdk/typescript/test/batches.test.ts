@@ -1,16 +1,20 @@
 // The rules of batches are compared with the simulated engine in testing-differential.test.ts. These tests cover the package's own part.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { describe, test, type TestContext } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { type Part, uploadIfLarge } from "../src/client/addition.js";
 import { LimitServicePutResponseSchema } from "../src/gen/heddle/v1/limit_pb.js";
 import { ResultsRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
 import { buildGraph } from "../src/graph/encode.js";
-import { createClient, encryption, existing, flow, type Group, type Handler, job, skip, type WorkerMiddleware, workflow } from "../src/index.js";
+import {
+  cancelSelf, createClient, encryption, existing, flow, type Group, type Handler, job, noRetry, skip, type WorkerMiddleware, workflow,
+} from "../src/index.js";
+import { performance } from "../src/values/timers.js";
 import { uniqueName } from "./support/engine.js";
 import { startProxy } from "./support/proxy.js";
-import { quickRetries, startWorker } from "./support/worker.js";
+import { gate, quickRetries, startWorker } from "./support/worker.js";
 
 const Length = job<string, number>("length");
 const length = Length.handle((text) => text.length);
@@ -112,6 +116,39 @@ describe("an addition", () => {
     assert.deepEqual([await run.wait(), await Fill.resultOf(run), (await run.status()).jobs.total], ["succeeded", 3, 11]);
   });
 
+  test("in parts outlasts an outage that the client would give up on, and uses no attempt", async (t) => {
+    const fill = Fill.handle((_, { job: { attempt, queue }, continueWith }) => {
+      continueWith((group) => group.addAll(largeJobs(queue)));
+      return attempt;
+    });
+    const proxy = await startProxy(t);
+    let parts = 0;
+    proxy.treat = ({ method }) => (method === "AppendPart" && ++parts <= 4 ? refusal(503, "unavailable") : "pass");
+    const { queue } = await startWorker(t, [fill, length], {}, { engine: proxy.url, retryFor: 1 });
+    const run = await createClient({ engine: proxy.url, retryFor: "5m" }).submit(Fill.job(undefined, { queue }));
+    assert.deepEqual([await run.wait(), await Fill.resultOf(run), (await run.status()).jobs.total], ["succeeded", 1, 11]);
+  });
+
+  test("in parts is stored if its handler succeeds long after a cancel", async (t) => {
+    const started = gate();
+    const fill = Fill.handle(async (_, { job: { queue }, signal, continueWith }) => {
+      const aborted = once(signal, "abort");
+      started.open();
+      await aborted;
+      const { now } = performance;
+      t.mock.method(performance, "now", () => now() + 6000);
+      continueWith((group) => group.addAll(largeJobs(queue)));
+      return 0;
+    });
+    const { client, queue } = await startWorker(t, [fill]);
+    const run = await client.submit(Fill.job(undefined, { queue }));
+    await started.opened;
+    await run.cancel();
+    await run.wait();
+    const { succeeded, cancelled } = (await run.status()).jobs;
+    assert.deepEqual({ succeeded, cancelled }, { succeeded: 1, cancelled: 10 });
+  });
+
   test("that is invalid fails its job permanently", async (t) => {
     const builds: [(group: Group) => unknown, RegExp][] = [
       [(group) => group.addAll([Length.job("", { name: "twin" }), Length.job("", { name: "twin" })]), /two nodes are named/],
@@ -129,6 +166,22 @@ describe("an addition", () => {
     for (const [i, [, error]] of builds.entries()) await assert.rejects(Build.call(client, i, { queue }), error);
     assert.deepEqual(attempts, [0, 1, 2, 3]);
   });
+});
+
+test("a map reports a failed or cancelled job before a skipped one", async (t) => {
+  const errors = { skip, fail: noRetry, cancel: cancelSelf };
+  type How = keyof typeof errors | "succeed";
+  const Item = job<How>("item");
+  const item = Item.handle((how) => {
+    if (how !== "succeed") throw errors[how](how);
+  });
+  const Items = flow<{ queue: string; list: How[] }, string>("items");
+  const items = Items.handle((f, { queue, list }) => Item.map(f, list, { queue }).then(() => "no error", (error: Error) => error.message));
+  const { client, queue } = await startWorker(t, [item, items]);
+  const errorOf = (...list: How[]) => Items.call(client, { queue, list }, { queue });
+  assert.equal(await errorOf("skip", "succeed", "fail", "cancel"), "job 3 of item failed: fail");
+  assert.equal(await errorOf("skip", "cancel", "fail"), "job 2 of item cancelled: cancel");
+  assert.equal(await errorOf("succeed", "skip", "succeed", "skip"), "job 2 of item skipped: skip");
 });
 
 test("results warns once of other kinds and of inner batches", async (t) => {

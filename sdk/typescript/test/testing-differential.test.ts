@@ -4,8 +4,8 @@ import { describe, test } from "node:test";
 import { fromJson } from "@bufbuild/protobuf";
 import { SubmitRequestSchema } from "../src/gen/heddle/v1/workflow_pb.js";
 import {
-  approval, type Client, createClient, createWorker, ended, errorType, existing, flow, type Group, type Handler, job, noRetry, OutcomeError,
-  type Run, signal, skip, snooze, TimeoutError, workflow,
+  approval, type BatchOptions, type Client, createClient, createWorker, ended, errorType, existing, flow, type Group, type Handler, type Job,
+  job, noRetry, OutcomeError, type Run, signal, skip, snooze, TimeoutError, workflow,
 } from "../src/index.js";
 import { testEngine } from "../src/testing/index.js";
 import { sharedEngine, uniqueName } from "./support/engine.js";
@@ -304,16 +304,19 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
   ],
   "batches with producers": [
     async ({ submit }) => {
-      const graph = workflow("producers");
-      graph.batch("whole", { tolerance: "50%" }).addFrom(List.job({ items: [1, -1] }));
-      graph.batch("diluted", { tolerance: "34%" }).addFrom(List.job({ items: [1, -1] }));
-      graph.batch("cut off", { tolerance: 5 }).addFrom(List.job({ items: [1], fails: true }));
-      const run = await submit(graph);
-      await run.wait();
-      const outcomes = await Promise.all(["whole", "diluted", "cut off"].map((path) => run.wait({ path })));
-      return [outcomes, await collect(Echo.resultsOf(run, "cut off"), ({ value }) => value)];
+      async function play(tolerance: BatchOptions["tolerance"], producer: Job) {
+        const graph = workflow("producer");
+        graph.batch("all", { tolerance }).addFrom(producer);
+        const run = await submit(graph);
+        return [await run.wait(), await collect(Echo.resultsOf(run, "all"), ({ outcome }) => outcome)];
+      }
+      return [
+        await play("50%", List.job({ items: [1, -1] })),
+        await play("34%", List.job({ items: [1, -1] })), // One failure of three would be tolerated.
+        await play(5, List.job({ items: [1], fails: true })),
+      ];
     },
-    [["succeeded", "failed", "failed"], [1]],
+    [["succeeded", ["succeeded", "failed"]], ["failed", ["succeeded", "failed"]], ["failed", ["succeeded"]]],
   ],
   "batches that fail fast and are repaired": [
     async ({ submit }) => {

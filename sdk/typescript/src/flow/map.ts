@@ -127,10 +127,19 @@ function readResults<A, R>(round: Round, call: Call, key: CallKey, { schemas }: 
   }
   const first = differences.findIndex(Boolean);
   if (first >= 0) noteOtherArgs(round, call, key, `${differences[first]}`, `job ${first + 1} of the call`);
-  return members.map((member, i) => {
-    if (member.outcome !== Outcome.SUCCEEDED) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
-    return readResult(call, schemas.result, member.result);
-  });
+  const reported = reportedMember(members);
+  const results: R[] = [];
+  for (const [i, member] of members.entries()) {
+    if (member === reported) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
+    if (member.outcome === Outcome.SUCCEEDED) results.push(readResult(call, schemas.result, member.result));
+  }
+  return results;
+}
+
+/** Returns the member whose error the map throws. A skip comes last, so that a flow which accepts skips does not overlook a failure. */
+function reportedMember(members: CallMember[]): CallMember | undefined {
+  const unsuccessful = members.filter(({ outcome }) => outcome !== Outcome.SUCCEEDED);
+  return unsuccessful.find(({ outcome }) => outcome !== Outcome.SKIPPED) ?? unsuccessful[0];
 }
 
 function allMembers({ name, data: { members, counts } }: Call): CallMember[] {

@@ -143,7 +143,8 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
 
   /**
    * In a flow, runs a child for each of up to 10,000 arguments as one call, and waits for all of them. It returns the results
-   * in order, or throws the error of the first that has not succeeded. `undo` runs for each that has.
+   * in order, or throws the error of the first child that has not succeeded. A skipped child counts only if no other has failed
+   * or was cancelled. `undo` runs for each child that has succeeded.
    */
   map(f: Flow, list: Iterable<In>, options?: MapOptions<R>): Promise<R[]> {
     return mapChildren(roundOf(f), this, list, options);

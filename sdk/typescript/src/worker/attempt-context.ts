@@ -1,5 +1,5 @@
 import { create } from "@bufbuild/protobuf";
-import { appendGraph, uploadIfLarge } from "../client/addition.js";
+import { appendGraph, type Part, uploadIfLarge } from "../client/addition.js";
 import type { Client } from "../client/client.js";
 import { type JobContext, type JobInfo, jobInfo, type JobStep } from "../context.js";
 import { noRetry } from "../control.js";
@@ -15,6 +15,7 @@ import { checkRequiredText, invalid } from "../values/check.js";
 import { jobKey } from "../values/keys.js";
 import type { Logger } from "../values/logger.js";
 import type { Schema } from "../values/schema.js";
+import { performance } from "../values/timers.js";
 import { uuidText } from "../values/uuid.js";
 import { jobLogger } from "./logs.js";
 import { markHandled } from "./middleware.js";
@@ -160,15 +161,20 @@ export class AttemptContext implements JobContext {
   /** Returns what the report carries of the encoded nodes of `continueWith`. If they are too many for it, it uploads the rest first. */
   async uploadContinuation(graph: Graph): Promise<Graph> {
     if (!this.#enginesKnowBatches) return graph;
-    const attempt = this.#attempt;
-    const target = { workflowId: this.runId, lease: this.#leaseRef };
     try {
-      return await uploadIfLarge(graph, (part) =>
-        attempt.runtime.link.repeat("upload", WorkflowService.method.appendPart, { ...target, ...part }, () => attempt.checkMayStore()),
-      );
+      return await uploadIfLarge(graph, (part) => this.#uploadPart(part));
     } catch (error) {
       throw continuationError(error, error instanceof InvalidError);
     }
+  }
+
+  // Like a report, this waits for the end of an outage. A success counts even after a cancel or a timeout, so each part
+  // still gets a few seconds then.
+  #uploadPart(part: Part): Promise<unknown> {
+    const attempt = this.#attempt;
+    const request = { workflowId: this.runId, lease: this.#leaseRef, ...part };
+    const firstTryAt = performance.now();
+    return attempt.runtime.link.repeat("upload", WorkflowService.method.appendPart, request, () => attempt.checkMayStore(firstTryAt));
   }
 
   get #enginesKnowBatches(): boolean {

@@ -190,10 +190,13 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     if (this.hasEnded) throw new LeaseLostError("the handler has returned already; await all its work before it returns");
   }
 
-  /** Throws if the attempt should no longer try to store what it has done. */
-  checkMayStore(): void {
+  /**
+   * Throws if the attempt should no longer try to store what it has done. That is a few seconds after an abort, or after
+   * `firstTryAt` if that is later. `firstTryAt` is a time from `performance.now`.
+   */
+  checkMayStore(firstTryAt = 0): void {
     const isOver = this.hasEnded || this.abortReason instanceof LeaseLostError;
-    if (isOver || performance.now() - this.#abortedAt > lingerMs) this.checkRunning();
+    if (isOver || performance.now() - Math.max(this.#abortedAt, firstTryAt) > lingerMs) this.checkRunning();
   }
 
   /** Starts the heartbeat timeout anew. */

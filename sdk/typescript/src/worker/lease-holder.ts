@@ -16,7 +16,7 @@ export interface LeaseHolder {
   readonly hasEnded: boolean;
   onAbort(listener: (reason: Error) => void): () => void;
   checkRunning(): void;
-  checkMayStore(): void;
+  checkMayStore(firstTryAt?: number): void;
   loseLease(): Error;
   logProblem(level: "warn" | "error", message: string, error: string): void;
 }
