@@ -33,7 +33,8 @@ function LimitForm({ match, was, close }: { match: string; was: Limit | undefine
     const now = (await call("LimitService/List", {})).limits?.find((l) => l.match === name);
     if (now && !was) throw new Error("limit.match: has a limit already; edit that one");
     if (JSON.stringify(now) !== JSON.stringify(was)) throw new Error("Somebody has changed this limit since you opened it; go back to see the change");
-    await call("LimitService/Put", { limit, overwrite: true });
+    const { warnings = [] } = await call("LimitService/Put", { limit, overwrite: true });
+    for (const warning of warnings) toast(`The limit ${name} may not do what you expect: ${warning}`, "error");
     return `${was ? "Saved" : "Created"} the limit ${name}`;
   };
   return (
