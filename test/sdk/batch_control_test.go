@@ -93,19 +93,19 @@ var twiceBatchCases = []twiceCase{
 		_, err := a.kind.MapN(f, 1, []script{{Name: "x", Does: []string{"skip alone"}}, {Name: "y", Does: []string{"final"}}}, thrice)
 		a.say(f, "%s", describeSkip(err))
 		return 0, nil
-	}, nil), "succeeded 0 | x#1/3 y#1/3 failed:never"},
+	}, nil), "= 0 | x#1/3 y#1/3 failed:never"},
 	{"MapN", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
 		scripts := []script{{Name: "x", Does: []string{"fail", "ok"}}, {Name: "y"}}
 		results, err := a.kind.MapN(f, 1, scripts, heddle.JobOptions{Retry: tries(3, 50*time.Millisecond)})
 		return len(results), err
-	}, nil), "succeeded 2 | x#1/3 x#2/3 y#1/3"},
+	}, nil), "= 2 | x#1/3 x#2/3 y#1/3"},
 	{"MapN of flows", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
 		if n > 0 {
 			return n, errors.Join(a.run(f, fmt.Sprint("first", n)), a.run(f, fmt.Sprint("second", n)))
 		}
 		results, err := a.flow.MapN(f, 1, []int{1, 2})
 		return len(results), err
-	}, nil), "succeeded 2 | first1#1/3 second1#1/3 first2#1/3 second2#1/3"},
+	}, nil), "= 2 | first1#1/3 second1#1/3 first2#1/3 second2#1/3"},
 	{"a retried flow waits for a place", func(s stage, a *actor) []string {
 		a.deploy(func(f *heddle.Flow, a *actor, n int) (int, error) {
 			return n, errors.Join(a.run(f, fmt.Sprint("job", n), "final", "ok"))
@@ -122,7 +122,7 @@ var twiceBatchCases = []twiceCase{
 			})
 		}, oneUntilError).Get()
 		return int(counts.Cancelled), nil
-	}, nil), "succeeded 2 | x#1/3"},
+	}, nil), "= 2 | x#1/3"},
 }
 
 func TestCallReturnsTheReasonOfASkip(t *testing.T) {

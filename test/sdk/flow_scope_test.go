@@ -118,6 +118,7 @@ var probes = map[string][]probe{
 	"ApprovalService/Decide":       {{request: byPath, refused: true}},
 	"ApprovalService/Link":         {{request: `{"workflowId": "$ID", "path": "$CHILD", "by": "ann"}`, refused: true}},
 	"WorkflowService/Append":       {{request: `{"workflowId": "$ID", "batch": "$CHILD", "graph": {"nodes": [{"job": {"kind": "x"}}]}}`, refused: true}},
+	"WorkflowService/AppendPart":   {{request: `{"workflowId": "$ID", "uploadId": "01a28863-1f0e-7000-8000-000000000001", "nodes": [{"job": {"kind": "x"}}]}`}},
 }
 
 func TestEveryMethodKeepsToItsScope(t *testing.T) {

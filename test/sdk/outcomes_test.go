@@ -72,10 +72,11 @@ var waysToOutcome = map[string]wayToOutcome{
 	"success":       {"Report", func(s *outcomeScene) { s.sourceEnds(2, nil) }, heddle.Succeeded, "2", "2"},
 	"a zero result": {"Report", func(s *outcomeScene) { s.sourceEnds(0, nil) }, heddle.Succeeded, "0", "0"},
 	// The work was done, so going on from the night before would repeat it.
-	"a lost result": {"Report", func(s *outcomeScene) { s.sourceEnds(math.NaN(), nil) }, heddle.Succeeded, "error", "error"},
-	"failure":       {"Report", (*outcomeScene).sourceFails, heddle.Failed, "error", "1"},
-	"cancel":        {"Cancel", func(s *outcomeScene) { s.ok(s.run.Cancel(s.ctx, sourcePath, "start")) }, heddle.Cancelled, "error", "1"},
-	"skip":          {"Settle", func(s *outcomeScene) { s.ok(s.run.Reject(s.ctx, "start", "no")) }, heddle.Skipped, "error", "1"},
+	"a lost result":       {"Report", func(s *outcomeScene) { s.sourceEnds(math.NaN(), nil) }, heddle.Succeeded, "error", "error"},
+	"failure":             {"Report", (*outcomeScene).sourceFails, heddle.Failed, "error", "1"},
+	"cancel":              {"Cancel", func(s *outcomeScene) { s.ok(s.run.Cancel(s.ctx, sourcePath, "start")) }, heddle.Cancelled, "error", "1"},
+	"skip":                {"Settle", func(s *outcomeScene) { s.ok(s.run.Reject(s.ctx, "start", "no")) }, heddle.Skipped, "error", "1"},
+	"skip by the handler": {"Report", func(s *outcomeScene) { s.sourceEnds(2, heddle.Skip("nothing to do")) }, heddle.Skipped, "error", "1"},
 	"left out": {"LeaveOut", func(s *outcomeScene) {
 		must(s.rawAPI().LeaveOut(s.ctx, connect.NewRequest(&heddlev1.LeaveOutRequest{WorkflowId: s.run.ID(), Nodes: []int32{s.sourceNode()}})))
 		s.sourceEnds(2, nil)
@@ -114,14 +115,16 @@ var waysToOutcome = map[string]wayToOutcome{
 }
 
 // eventsWithoutOwnWay give a job no outcome, or only as the late effect of an event in waysToOutcome. Drop removes what a retry adds again.
-var eventsWithoutOwnWay = []string{"Seal", "Append", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake"}
+var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake"}
 
 // outcomeReaders has the readers of results, by the method of Kind. Those that run inside the night's own handlers have noted what they got.
 var outcomeReaders = map[string]func(s *outcomeScene) any{
-	"Result":    func(s *outcomeScene) any { return s.noted("Result") },
-	"Results":   func(s *outcomeScene) any { return s.noted("Results") },
-	"ResultOf":  func(s *outcomeScene) any { return valueOrError(s.source.ResultOf(s.ctx, s.run, sourcePath)) },
-	"ResultsOf": func(s *outcomeScene) any { return onlyMember(s.source.ResultsOf(s.ctx, s.run, "all")) },
+	"Result":       func(s *outcomeScene) any { return s.noted("Result") },
+	"Results":      func(s *outcomeScene) any { return s.noted("Results") },
+	"AllResults":   func(s *outcomeScene) any { return s.noted("AllResults") },
+	"AllResultsOf": func(s *outcomeScene) any { return onlyMember(s.source.AllResultsOf(s.ctx, s.run, "all")) },
+	"ResultOf":     func(s *outcomeScene) any { return valueOrError(s.source.ResultOf(s.ctx, s.run, sourcePath)) },
+	"ResultsOf":    func(s *outcomeScene) any { return onlyMember(s.source.ResultsOf(s.ctx, s.run, "all")) },
 	"Await": func(s *outcomeScene) any {
 		run := s.start(func(f *heddle.Flow) error {
 			s.seen.Store("Await", valueOrError(s.source.Await(f, s.run.ID(), heddle.EndedOptions{Path: sourcePath}).Get()))
@@ -167,6 +170,7 @@ func (s *outcomeScene) beginSecondNight() {
 		})
 		reader.Do(w, func(ctx context.Context, _ heddle.None) error {
 			s.seen.Store("Result", valueOrError(s.source.Result(ctx, sourcePath)))
+			s.seen.Store("AllResults", onlyMember(s.source.AllResults(ctx, "all")))
 			s.seen.Store("Results", onlyMember(s.source.Results(ctx, "all")))
 			return nil
 		})
