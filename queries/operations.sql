@@ -20,13 +20,14 @@ SELECT * FROM operations WHERE id < @before AND (@author::text = '' OR author = 
 SELECT * FROM operations WHERE finished_at IS NULL AND id < @before AND (@author::text = '' OR author = @author) ORDER BY id DESC LIMIT @max_rows;
 
 -- name: OldestOperations :many
--- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others.
+-- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
+-- unless it is a parked flow (8192) or only waits for a place in its batch (262144).
 SELECT o.* FROM operations o
  WHERE o.finished_at IS NULL
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
-         WHERE x.state = 1 OR x.flags & 8192 <> 0))
+         WHERE x.state = 1 OR x.flags & (8192 | 262144) <> 0))
  ORDER BY o.id LIMIT @max_rows;
 
 -- name: NoteTried :exec

@@ -45,11 +45,11 @@ SELECT chain.node FROM chain ORDER BY chain.step;
 
 -- name: LastEndedMember :many
 -- The direct member of a batch that ended last. What was skipped ended with the
--- one because of which it was, and comes only where there is nothing else.
+-- one because of which it was, and comes only where there is nothing else. A job that has skipped itself (67108864) did run.
 SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, f.outcome <> 8 AS came FROM finished_jobs f
+    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & 67108864 <> 0) AS came FROM finished_jobs f
       WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND COALESCE(f.batch, 0) = @batch::int4
-      ORDER BY f.outcome <> 8 DESC, f.finished_at DESC, f.node DESC LIMIT 1)
+      ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
     UNION ALL
     (SELECT b.node, b.finished_at, b.outcome <> 8 AS came FROM batches b
       WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.parent = @batch::int4 AND b.state = 2 AND b.finished_at IS NOT NULL

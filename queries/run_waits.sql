@@ -66,6 +66,7 @@ SELECT workflow_id, node FROM run_waits
 -- How some targets stand, in their order. One statement reads all, so a job that ends or is retried meanwhile is seen once.
 -- anchor is the id under which waits for the target are stored, and live is the run that decides. node is -1 if the path leads nowhere.
 -- The flag 512 marks a refusal, which a submission in the inbox replaces, and 128 a result in the table payloads.
+-- 67108864 marks a job that has skipped itself. A run that stands for such a job counts as skipped, although its graph has succeeded.
 SELECT c.anchor, c.live, n.node,
        (w.state IS NOT NULL OR lone.state IS NOT NULL)::bool AS is_stored,
        (CASE WHEN w.state IS NULL AND coalesce(lone.flags, 512) & 512 <> 0
@@ -74,7 +75,7 @@ SELECT c.anchor, c.live, n.node,
        coalesce(w.state = 2, lone.state = 2, false)::bool AS run_has_ended,
        (n.node = 0 OR b.outcome IS NOT NULL OR f.outcome IS NOT NULL
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = c.live AND j.node = n.node OFFSET 0))::bool AS has_node,
-       coalesce(CASE WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
+       coalesce(CASE WHEN n.node = 0 AND w.outcome = 1 AND f.flags & 67108864 <> 0 THEN f.outcome WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
        coalesce(f.outcome, 0)::int2 AS job_outcome,
        coalesce(f.error, '')::text AS error, coalesce(f.error_codes, '')::text AS error_codes,
        coalesce(octet_length(p.body), octet_length(f.result), 0)::int4 AS result_size,
@@ -93,7 +94,7 @@ SELECT c.anchor, c.live, n.node,
   LEFT JOIN LATERAL (SELECT CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
  CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
                                   WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
-                                  THEN (SELECT CASE WHEN e.outcome = 8 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1)
+                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & 67108864 = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1)
                                   WHEN w.outcome = 2 AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
                                   THEN (SELECT e.node FROM finished_jobs e
                                          WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = 2

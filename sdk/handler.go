@@ -172,7 +172,8 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 // If a sequence yields an error, AddNow returns it and adds nothing.
 //
 // AddNow returns ErrLeaseLost if the engine has taken the job away from this
-// worker, and ErrRefused after a cancel, unless the nodes clean up.
+// worker, and ErrRefused after a cancel or after the batch has failed fast,
+// unless the nodes clean up.
 func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {

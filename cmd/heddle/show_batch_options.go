@@ -13,7 +13,7 @@ func batchStateText(b *heddlev1.Batch) string {
 		text += ", stopped early"
 	}
 	if b.GetFailedProducers() > 0 && b.GetState() != heddlev1.State_STATE_CANCELLED {
-		text += ", not completely filled"
+		text += ", a producer did not succeed"
 	}
 	return text
 }

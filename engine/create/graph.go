@@ -141,7 +141,7 @@ func (g *GraphPlanner) Finish(p *Plan) error {
 			row.need = 0
 			row.slack = 0
 			if node.Total == 0 && !node.Open || node.NumQueued > 0 {
-				p.EmptyBatchEvents = append(p.EmptyBatchEvents, dag.Event{Kind: dag.Settle, Node: node.ID})
+				p.SettleEvents = append(p.SettleEvents, dag.Event{Kind: dag.Settle, Node: node.ID})
 			}
 		}
 	}

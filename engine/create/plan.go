@@ -31,9 +31,9 @@ type Plan struct {
 	Edges    []dag.Edge
 	Cards    *cards // nil if they are computed only when somebody looks at the graph
 	RowCount int    // about how many rows it inserts; this limits the size of a group of submissions
-	// EmptyBatchEvents has an event for each batch that is released without members, or has yet to give out its places.
+	// SettleEvents has an event for each batch that is released without members, or has yet to give out its places.
 	// The rules must settle those after the insert.
-	EmptyBatchEvents []dag.Event
+	SettleEvents []dag.Event
 	// RoutesEdition is the version of the dictionary of routes that the plan was made with. If the database has lost routes since, the
 	// numbers of the routes in the rows may be wrong.
 	RoutesEdition uint64
@@ -61,7 +61,7 @@ func (p *Plan) AddReady(row *JobRow) {
 
 // MarkCreated sets the result of a plan whose rows have been committed.
 func (p *Plan) MarkCreated() {
-	p.Result = model.Submitted{ID: p.ID, Created: true, Open: len(p.EmptyBatchEvents) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
+	p.Result = model.Submitted{ID: p.ID, Created: true, Open: len(p.SettleEvents) == 0, Nodes: p.Nodes, Ready: p.Ready, Lanes: p.Lanes.List()}
 	if p.Unique != nil {
 		p.Result.How = model.HowCreated
 		p.Result.Run = p.ID

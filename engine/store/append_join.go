@@ -22,13 +22,18 @@ import (
 // more is true if there was such a part, so the caller should call again.
 func (s *Store) JoinNextPart(ctx context.Context, reign model.Reign) (effects model.Effects, more bool, err error) {
 	parts, err := s.urgentQueries.NextAcceptedPart(ctx)
-	if err == nil && len(parts) > 0 {
-		effects, err = s.joinPart(ctx, reign, &parts[0])
-	}
 	if err != nil {
-		return model.Effects{}, false, fmt.Errorf("part of a large addition: %w", err)
+		return model.Effects{}, false, fmt.Errorf("read the next part of a large addition: %w", err)
 	}
-	return effects, len(parts) > 0, nil
+	if len(parts) == 0 {
+		return model.Effects{}, false, nil
+	}
+	part := &parts[0]
+	effects, err = s.joinPart(ctx, reign, part)
+	if err != nil {
+		return model.Effects{}, false, fmt.Errorf("part %d of upload %s to workflow %s: %w", part.Part, part.UploadID, part.WorkflowID, err)
+	}
+	return effects, true, nil
 }
 
 // arrival is consecutive jobs of a part that join the same batch.

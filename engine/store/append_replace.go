@@ -38,6 +38,7 @@ func (g *graph) withoutReplacedMembers(members []dag.ID) []dag.ID {
 		member := g.rows[id].before
 		adder, loaded := g.rows[dag.ID(stored.ByNode)]
 		addedBySibling := loaded && adder.before.Batch == member.Batch
-		return addedBySibling && member.Outcome == dag.Succeeded && member.NumFailed+member.NumCancelled == 0
+		isDone := member.Outcome == dag.Succeeded || member.SelfSkipped
+		return addedBySibling && isDone && member.NumFailed+member.NumCancelled == 0
 	})
 }

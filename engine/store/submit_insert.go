@@ -61,10 +61,10 @@ func (s *Store) insertContents(ctx context.Context, tx pgx.Tx, graphs, lone []*c
 func (s *Store) settleEmptyBatches(ctx context.Context, tx pgx.Tx, graphs []*create.Plan) ([]settleEffects, error) {
 	var all []settleEffects
 	for _, p := range graphs {
-		if len(p.EmptyBatchEvents) == 0 {
+		if len(p.SettleEvents) == 0 {
 			continue
 		}
-		effects, err := s.Decide(ctx, tx, p.ID, p.EmptyBatchEvents...)
+		effects, err := s.Decide(ctx, tx, p.ID, p.SettleEvents...)
 		if err != nil {
 			return nil, fmt.Errorf("settle %s: %w", p.ID, err)
 		}

@@ -69,7 +69,7 @@ func (s *Store) takeKeyOfStream(ctx context.Context, tx pgx.Tx, plan *create.Pla
 	won, repeated, err := unique.Take(ctx, tx, []*create.Plan{plan})
 	if err == nil && len(won)+len(repeated) > 0 {
 		var ends unique.Ends
-		if len(plan.EmptyBatchEvents) > 0 { // a graph with empty batches may have ended at once
+		if len(plan.SettleEvents) > 0 { // a graph with empty batches may have ended at once
 			ends.Ended(plan.ID, tables.FlagUnique)
 		}
 		batch := &pgx.Batch{}

@@ -75,7 +75,7 @@ func fitOneRoundTrip(graphs, lone []*create.Plan) bool {
 	const maxPayloadBytes = 1 << 20
 	jobs, edges, payloadBytes := len(lone), 0, 0
 	for _, p := range graphs {
-		if len(p.EmptyBatchEvents) > 0 {
+		if len(p.SettleEvents) > 0 {
 			return false
 		}
 		jobs += len(p.Jobs)

@@ -133,13 +133,22 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 		return stateOfBatch(tables.StateReleased, 0), nil
 	case job.State == heddlev1.State_STATE_SUCCEEDED && out.State != job.State:
 		job.Error = "the job itself succeeded, but the nodes that were added to it did not"
-	case job.State == heddlev1.State_STATE_SKIPPED && !wasLone(&w): // the wait before it says why
-		wait, err := v.NodeState(ctx, id, 2)
+	case job.State == heddlev1.State_STATE_SKIPPED:
+		rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: id, Node: 1})
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("job of workflow %s: %w", id, err)
 		}
-		job.Error = wait.GetError()
-		job.ErrorCodes = wait.GetErrorCodes()
+		hasSkippedItself := len(rows) > 0 && rows[0].Flags&tables.FlagSelfSkipped != 0
+		if hasSkippedItself && out.State == heddlev1.State_STATE_SUCCEEDED {
+			return job, nil // the run stands for the job, so it must not pass for a success
+		}
+		if !hasSkippedItself && !wasLone(&w) { // the wait before it says why
+			job, err = v.NodeState(ctx, id, 2)
+			if err != nil {
+				return nil, err
+			}
+			job.Result = nil
+		}
 	}
 	out.Result = job.Result
 	out.Error = job.Error

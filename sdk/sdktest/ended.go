@@ -249,7 +249,7 @@ func (r *Run) nodeOf(named *heddlev1.Target) (id dag.ID, exists bool) {
 
 // asTarget returns what a wait for the node finds.
 func (r *Run) asTarget(id dag.ID) target.Found {
-	if id == dag.Root && (r.alone() || r.isSingle(1)) {
+	if id == dag.Root && (r.alone() || r.isSingle(1) || r.standsForSkippedJob()) {
 		id = 1
 	}
 	n := r.sim.Node(id)
@@ -264,6 +264,11 @@ func (r *Run) asTarget(id dag.ID) target.Found {
 		Outcome: heddlev1.Outcome(n.Outcome),
 		Job:     target.End{Outcome: heddlev1.Outcome(r.sim.Node(id).Outcome), Result: j.result, Error: j.err, ErrorCodes: j.codes},
 	}
+}
+
+// standsForSkippedJob reports whether a run was submitted as one job, which has skipped itself, and has otherwise succeeded.
+func (r *Run) standsForSkippedJob() bool {
+	return (r.lone || r.isShortForm()) && r.sim.Node(1).SelfSkipped && r.sim.Node(dag.Root).Outcome == dag.Succeeded
 }
 
 // nodeWithAnswer returns the node that has the result or the error of a run which has ended, or else the root.

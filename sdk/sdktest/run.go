@@ -356,6 +356,9 @@ func (r *Run) outcome(path string) heddle.Outcome {
 	if c := r.nodeless(path); c != nil {
 		return heddle.Outcome(c.GetOutcome())
 	}
+	if path == "" && r.standsForSkippedJob() {
+		return heddle.Skipped
+	}
 	n := r.sim.Node(r.find(path))
 	if n.State != dag.Ended {
 		return 0

@@ -43,6 +43,9 @@ func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddl
 	if err != nil {
 		return nil, err
 	}
+	if id == dag.Root && r.standsForSkippedJob() {
+		id = 1
+	}
 	n := r.sim.Node(id)
 	if n.State != dag.Ended {
 		return nil, r.whyIdle(id)

@@ -204,3 +204,14 @@ func TestLimitsLoadedLater(t *testing.T) {
 	p.click("Try again")
 	p.sees("No limits yet")
 }
+
+// The engine's warnings about a limit are shown once it is saved.
+func TestLimitWithWarning(t *testing.T) {
+	t.Parallel()
+	p := open(t, newSite(t).url, "/limits", wide)
+	p.click("New limit")
+	p.writes("Resource", "kind/flow:import")
+	p.writes("Running at once", "4")
+	p.submits()
+	p.sees("Created the limit kind/flow:import", "does not bound how many flows are under way")
+}

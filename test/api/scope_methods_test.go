@@ -170,6 +170,7 @@ func requestAbout(method string, run teamRun) string {
 	request, isSpecial := map[string]string{
 		"WorkflowService/Submit":       `{"submissions": [{"unique": "RUN", "flow": {"kind": "f", "queue": "shop"}}]}`,
 		"WorkflowService/SubmitStream": `{"header": {"id": "RUN"}}`,
+		"WorkflowService/AppendPart":   `{"workflowId": "RUN", "uploadId": "RUN", "nodes": [{"job": {"kind": "k", "queue": "QUEUE"}}]}`,
 		"WorkflowService/Find":         `{"unique": "RUN"}`,
 		"WorkflowService/Post":         `{"workflowId": "RUN", "signal": "s"}`,
 		"WorkflowService/Wait":         `{"workflowId": "RUN", "timeout": "0.001s"}`,
@@ -249,7 +250,7 @@ func (c *teams) walkMethods(t *testing.T, url string) {
 					t.Errorf("%s by %s in %s: %s; want allowed: %v", method, token.Name, run.queue, got, allowed)
 				}
 			}
-			lacksLease := method == "WorkflowService/Append" && !caller.Role.Includes(access.Operator)
+			lacksLease := strings.HasPrefix(method, "WorkflowService/Append") && !caller.Role.Includes(access.Operator)
 			check(own, admitted && !lacksLease)
 			if caller.IsRestricted() {
 				check(foreign, admitted && passesForForeignWork(method, caller))

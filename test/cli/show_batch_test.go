@@ -37,7 +37,7 @@ func TestShowAndExplainBatchOptions(t *testing.T) {
 		return &heddlev1.AttemptReport{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Error: "no directory"}
 	}})
 	c.Want(id, "", heddlev1.State_STATE_FAILED)
-	says("show", "", "files failed, stopped early, not completely filled")
+	says("show", "", "files failed, stopped early, a producer did not succeed")
 	says("show", "/files", "1 failed or cancelled, which the tolerance does not cover", "fail fast stopped 3 of the members")
 	says("show", "/files/b", "state cancelled, stopped by its batch")
 	says("explain", "/files/inner/c", "has failed fast and stopped it")

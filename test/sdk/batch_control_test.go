@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,6 +137,36 @@ func TestCallReturnsTheReasonOfASkip(t *testing.T) {
 	})
 	if _, err := kind.Call(p.ctx, p.c, heddle.None{}); describeSkip(err) != "skipped:send: unsubscribed" {
 		t.Errorf("Call returned %v", err)
+	}
+}
+
+// A run that was submitted as one job is skipped with that job, also if it has become a graph.
+func TestEveryRunOfOneJobReportsItsSkip(t *testing.T) {
+	p := openShared(t)
+	kind := heddle.NewKind[string, string]("skips its run")
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		kind.Handle(w, func(ctx context.Context, does string) (string, error) {
+			if does == "succeed" {
+				return "another result", nil
+			}
+			if does == "add" {
+				p.ok(heddle.AddNow(ctx, "key", func(g *heddle.Group) { g.Add(kind.Job("succeed")) }))
+			}
+			return "", heddle.Skip("unsubscribed")
+		})
+	})
+	for shape, run := range map[string]*heddle.Run{
+		"alone":             p.submit(kind.Job("skip")),
+		"with an added job": p.submit(kind.Job("add")),
+		"after another run": must(p.c.SubmitAfter(p.ctx, kind.Job("skip"), p.submit(kind.Job("succeed")).ID())),
+	} {
+		if outcome := must(run.Wait(p.ctx)); outcome != heddle.Skipped {
+			t.Errorf("%s: Wait says %v", shape, outcome)
+		}
+		if _, err := kind.ResultOf(p.ctx, run, ""); !strings.Contains(fmt.Sprint(err), "unsubscribed") {
+			t.Errorf("%s: ResultOf returns the error %v", shape, err)
+		}
+		p.waitEnds(p.submitWait(heddle.Ended(run.ID(), asOther)), heddle.Cancelled, "has ended as skipped")
 	}
 }
 

@@ -155,12 +155,13 @@ func callOf(row db.ReadCallsView, life int32) (*heddlev1.Call, error) {
 		return c, nil
 	}
 	flags := row.Flags()
+	isBatch := !row.TotalIsNull()
 	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Outcome()), row.EndedAt(), row.Args(), row.Result(), row.Error()
 	c.MayHaveRun = row.MayHaveRun()
 	c.ErrorCodes = errcode.Set(row.ErrorCodes()).List()
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
-	c.Filling = flow.MustFill(c, flags&tables.FlagFilling != 0, life)
-	if !row.TotalIsNull() && c.Outcome != 0 {
+	c.Filling = flow.MustFill(c, isBatch && flags&tables.FlagFilling != 0, life)
+	if isBatch && c.Outcome != 0 {
 		c.Counts = &heddlev1.Counts{
 			Total: int64(row.Total()), Succeeded: int64(row.Succeeded()), Failed: int64(row.Failed()), Cancelled: int64(row.Cancelled()), Skipped: int64(row.Skipped()),
 		}

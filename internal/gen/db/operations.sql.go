@@ -458,11 +458,12 @@ SELECT o.id, o.created_at, o.finished_at, o.total, o.done, o.changed, o.passed_o
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
-         WHERE x.state = 1 OR x.flags & 8192 <> 0))
+         WHERE x.state = 1 OR x.flags & (8192 | 262144) <> 0))
  ORDER BY o.id LIMIT $1
 `
 
-// Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others.
+// Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
+// unless it is a parked flow (8192) or only waits for a place in its batch (262144).
 func (q *Queries) OldestOperations(ctx context.Context, maxRows int32) ([]Operation, error) {
 	rows, err := q.db.Query(ctx, oldestOperations, maxRows)
 	if err != nil {

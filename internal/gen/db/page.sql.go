@@ -904,9 +904,9 @@ func (q *Queries) JobActions(ctx context.Context, arg JobActionsParams) ([]JobAc
 
 const lastEndedMember = `-- name: LastEndedMember :many
 SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, f.outcome <> 8 AS came FROM finished_jobs f
+    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & 67108864 <> 0) AS came FROM finished_jobs f
       WHERE f.workflow_id = $1 AND f.node BETWEEN $2::int4 AND $3::int4 AND COALESCE(f.batch, 0) = $4::int4
-      ORDER BY f.outcome <> 8 DESC, f.finished_at DESC, f.node DESC LIMIT 1)
+      ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
     UNION ALL
     (SELECT b.node, b.finished_at, b.outcome <> 8 AS came FROM batches b
       WHERE b.workflow_id = $1 AND b.node BETWEEN $2::int4 AND $3::int4 AND b.parent = $4::int4 AND b.state = 2 AND b.finished_at IS NOT NULL
@@ -922,7 +922,7 @@ type LastEndedMemberParams struct {
 }
 
 // The direct member of a batch that ended last. What was skipped ended with the
-// one because of which it was, and comes only where there is nothing else.
+// one because of which it was, and comes only where there is nothing else. A job that has skipped itself (67108864) did run.
 func (q *Queries) LastEndedMember(ctx context.Context, arg LastEndedMemberParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, lastEndedMember,
 		arg.WorkflowID,

@@ -1675,7 +1675,7 @@ type Reason struct {
 	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
 	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
 	// "run" (it waits for another run), "circle" (runs wait for each other),
-	// "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it), "incoming" (jobs are still being added).
+	// "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The same in a sentence.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`

@@ -884,7 +884,7 @@ export type Reason = Message<"heddle.v1.Reason"> & {
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
    * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
    * "run" (it waits for another run), "circle" (runs wait for each other),
-   * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it), "incoming" (jobs are still being added).
+   * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
    *
    * @generated from field: string code = 1;
    */
