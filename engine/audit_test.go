@@ -206,7 +206,7 @@ func (r *auditedRing) testEveryChange(t *testing.T) {
 	now := time.Now()
 	call("ScheduleService/Trigger", `{"name": "other"}`)
 	call("ScheduleService/Backfill", `{"name": "daily", "from": %q, "to": %q}`, now.AddDate(0, 0, -3).Format(time.RFC3339), now.AddDate(0, 0, -1).Format(time.RFC3339))
-	for _, method := range []string{"Pause", "Resume", "Delete"} {
+	for _, method := range []string{"StopBackfill", "Pause", "Resume", "Delete"} {
 		call("ScheduleService/"+method, `{"name": "daily"}`)
 	}
 	operation := NewID()
@@ -284,6 +284,7 @@ var linesOfChanges = map[string]string{
 	"ScheduleService/Apply":        `note=shop`,
 	"ScheduleService/Trigger":      `note=other`,
 	"ScheduleService/Backfill":     `options="[from=`,
+	"ScheduleService/StopBackfill": `note=daily`,
 	"ScheduleService/Pause":        `note=daily`,
 	"ScheduleService/Resume":       `note=daily`,
 	"ScheduleService/Delete":       `note=daily`,

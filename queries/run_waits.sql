@@ -129,21 +129,36 @@ SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node 
 
 -- name: ProgressOfTargetSchedules :many
 -- Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
--- ran is that schedule's newest time that has started or joined a run with the key. Of several missed times, lost_time is the last one up to own_time.
-SELECT r.ord::int4 AS ord, own.fire_at AS own_time, s.spec, s.created_at, s.changed_at, s.decided_to, (s.paused_at IS NOT NULL)::bool AS is_paused,
-       ran.fire_at AS ran_time, (ran.times = 0)::bool AS ran_by_trigger, heddle_last_run(ran.run)::uuid AS ran_run,
+-- ran is that schedule's newest time up to own_time that has started or joined a run with the key. Of several missed times, lost_time is the last one up to own_time.
+SELECT r.ord::int4 AS ord, own.fire_at AS own_time, mine.spec AS own_spec, mine.created_at AS own_created_at,
+       s.id AS schedule, s.spec, s.created_at, s.changed_at, s.decided_to, (s.paused_at IS NOT NULL)::bool AS is_paused,
+       ran.fire_at::timestamptz AS ran_time, coalesce(ran.times = 0, false)::bool AS ran_by_trigger, coalesce(heddle_last_run(ran.run), r.target)::uuid AS ran_run,
        (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 2 AND f.fire_at <= own.fire_at)::timestamptz AS waiting_time,
        (SELECT max(least(f.fire_at, own.fire_at)) FROM schedule_fires f
-         WHERE f.schedule = s.id AND f.fate IN (3, 5, 6) AND f.fire_at > ran.fire_at AND coalesce(f.since, f.fire_at) <= own.fire_at)::timestamptz AS lost_time
+         WHERE f.schedule = s.id AND f.fate IN (3, 5, 6) AND f.fire_at > coalesce(ran.fire_at, '-infinity')
+           AND coalesce(f.since, f.fire_at) <= own.fire_at)::timestamptz AS lost_time
   FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@targets::uuid[]) AS target, unnest(@unique_keys::text[]) AS unique_key) r
- CROSS JOIN LATERAL (SELECT f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT f.schedule, f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
  CROSS JOIN LATERAL (SELECT f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
   JOIN schedules s ON s.id = other.schedule
- CROSS JOIN LATERAL (SELECT f.fire_at, f.times, f.run FROM schedule_fires f
-                      WHERE f.schedule = s.id AND f.fate IN (1, 4)
+  LEFT JOIN schedules mine ON mine.id = own.schedule
+  LEFT JOIN LATERAL (SELECT f.fire_at, f.times, f.run FROM schedule_fires f
+                      WHERE f.schedule = s.id AND f.fate IN (1, 4) AND f.fire_at <= own.fire_at
                         AND (f.run = r.target OR EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
                                                             AND d.key = r.unique_key COLLATE "C" OFFSET 0))
-                      ORDER BY f.fire_at DESC LIMIT 1) ran;
+                      ORDER BY f.fire_at DESC LIMIT 1) ran ON true;
+
+-- name: StandInRuns :many
+-- For each of some waits, the newest run with the key that a schedule has started or joined after own_time, either by a trigger
+-- or for a time before limit_time. A wait that has no such run has no row. ord counts from 1.
+SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
+  FROM (SELECT generate_subscripts(@schedules::int8[], 1) AS ord, unnest(@schedules::int8[]) AS schedule, unnest(@unique_keys::text[]) AS unique_key,
+               unnest(@own_times::timestamptz[]) AS own_time, unnest(@limit_times::timestamptz[]) AS limit_time) r
+ CROSS JOIN LATERAL (SELECT f.run FROM schedule_fires f
+                      WHERE f.schedule = r.schedule AND f.fate IN (1, 4) AND f.fire_at > r.own_time AND (f.times = 0 OR f.fire_at < r.limit_time)
+                        AND EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
+                                       AND d.key = r.unique_key COLLATE "C" OFFSET 0)
+                      ORDER BY f.fire_at DESC LIMIT 1) later;
 
 -- name: EndlessRunWaits :many
 -- Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a

@@ -93,6 +93,10 @@ SELECT @schedule, unnest(@fire_ats::timestamptz[]), @now::timestamptz, 1, 2, @fi
 ON CONFLICT (schedule, fire_at, times) DO UPDATE SET fate = 2, filled = excluded.filled, run = NULL, reason = excluded.reason
  WHERE schedule_fires.fate IN (3, 5, 6);
 
+-- name: RemoveBackfillTimes :execrows
+-- Removes the times of a backfill that have not started.
+DELETE FROM schedule_fires WHERE schedule = @schedule AND fate = 2 AND filled > 0;
+
 -- name: FatesOfTimes :many
 -- Which of a schedule's times ran, wait, or joined another run.
 SELECT fire_at FROM schedule_fires

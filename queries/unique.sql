@@ -37,6 +37,12 @@ UPDATE unique_keys k SET expires_at = r.expires_at
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@expires_ats::timestamptz[]) AS expires_at) r
  WHERE k.workflow_id = r.id AND k.expires_at > r.expires_at;
 
+-- name: ExpireKeyOfEndedRun :exec
+-- Lets a key expire now, if its holder has ended and was started by this schedule.
+UPDATE unique_keys k SET expires_at = now()
+ WHERE k.key = @key AND k.expires_at > now() AND heddle_ended(k.workflow_id)
+   AND EXISTS (SELECT FROM schedule_fires f WHERE f.run = ANY(ARRAY[k.workflow_id, heddle_first_run(k.workflow_id)]) AND f.fate = 1 AND f.schedule = @schedule);
+
 -- name: FreeOnFailure :exec
 -- Notes that these holders lose their keys if they fail or are cancelled.
 UPDATE keyed d SET held_until = k.expires_at FROM unique_keys k WHERE k.workflow_id = ANY(@ids::uuid[]) AND d.workflow_id = k.workflow_id;

@@ -58,8 +58,8 @@
 // A [Schedule] starts a job or a workflow by a cron expression, in any time zone.
 // [Client.PutSchedule] stores one, and [Client.ApplySchedules] all those of a program.
 // [Overlap] and [Missed] decide about runs that overlap and times that were missed.
-// [Client.TriggerSchedule] and [Client.Backfill] start runs on demand, and [FireTime]
-// tells a handler which time its run stands for.
+// [Client.TriggerSchedule] and [Client.Backfill] start runs on demand, and [Client.StopBackfill]
+// stops the latter. [FireTime] tells a handler which time its run stands for.
 //
 // # Limits and fairness
 //

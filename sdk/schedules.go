@@ -114,10 +114,27 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // Backfill starts the times from `from` on and before `to` that did not run, and
 // returns how many there are. OverlapQueue, or 0, starts them one after the other, and
 // OverlapAllow beside each other. A time that has run is never repeated.
+//
+// After a change of Cron or Zone, a missing time may be the nearest to a run of the old
+// expression, and would repeat its work. Backfill then returns ErrRefused, and the error
+// lists the ranges that are safe. A backfill of a single time is never refused for this reason.
 func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, overlap Overlap) (int, error) {
 	req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, From: timestamppb.New(from), To: timestamppb.New(to), Overlap: heddlev1.Overlap(overlap)}
 	res, err := callScheduleService(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
 		return rpc.API(e).Schedules.Backfill(ctx, connect.NewRequest(req))
+	})
+	return int(res.GetTimes()), err
+}
+
+// StopBackfill removes the times of [Client.Backfill] that have not started, and returns how
+// many there were. Runs that have started continue; a later Backfill can start the removed times.
+func (c *Client) StopBackfill(ctx context.Context, name string) (int, error) {
+	res, err := callScheduleService(ctx, c, "stop the backfill of schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceStopBackfillResponse], error) {
+		res, err := rpc.API(e).Schedules.StopBackfill(ctx, connect.NewRequest(&heddlev1.ScheduleServiceStopBackfillRequest{Name: name}))
+		if rpc.IsUnknownMethod(err) {
+			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine cannot stop a backfill; pause the schedule, and upgrade the engine"))
+		}
+		return res, err
 	})
 	return int(res.GetTimes()), err
 }

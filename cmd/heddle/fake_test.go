@@ -218,3 +218,8 @@ func (s *schedules) Backfill(_ context.Context, req *connect.Request[heddlev1.Sc
 	_, err := s.find(req.Msg.GetName())
 	return connect.NewResponse(&heddlev1.ScheduleServiceBackfillResponse{Times: 1204}), err
 }
+
+func (s *schedules) StopBackfill(_ context.Context, req *connect.Request[heddlev1.ScheduleServiceStopBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceStopBackfillResponse], error) {
+	_, err := s.find(req.Msg.GetName())
+	return connect.NewResponse(&heddlev1.ScheduleServiceStopBackfillResponse{Times: 1200}), err
+}

@@ -27,7 +27,8 @@ heddle schedule list
 heddle schedule runs ping`,
 	}
 	addSubcommands(noun, p.scheduleListCommand(), p.scheduleShowCommand(), p.scheduleRunsCommand(), p.scheduleNextCommand(), p.scheduleSetCommand(), p.scheduleApplyCommand(),
-		p.scheduleTriggerCommand(), p.scheduleBackfillCommand(), p.schedulePauseCommand(), p.scheduleResumeCommand(), p.scheduleDeleteCommand())
+		p.scheduleTriggerCommand(), p.scheduleBackfillCommand(), p.scheduleStopBackfillCommand(),
+		p.schedulePauseCommand(), p.scheduleResumeCommand(), p.scheduleDeleteCommand())
 	return noun
 }
 

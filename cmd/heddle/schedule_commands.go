@@ -41,7 +41,7 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 	cmd := p.withSchedule(&cobra.Command{
 		Use:     "backfill NAME",
 		Short:   "start past times that did not run",
-		Long:    "Starts past times that did not run, the oldest first. It counts them, and asks before it starts any.",
+		Long:    "Starts past times that did not run, the oldest first. It counts them, and asks before it starts any. To stop a backfill, use heddle schedule stop-backfill.",
 		Example: "heddle schedule backfill close-books --from 7d --dry-run\nheddle schedule backfill close-books --from 2026-12-01 --to 2026-12-08 --yes",
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
 		req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, DryRun: true}
@@ -89,6 +89,24 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	completeFlag(cmd, "overlap", fixedCompletions("queue", "allow"))
 	return cmd
+}
+
+func (p *program) scheduleStopBackfillCommand() *cobra.Command {
+	return p.withSchedule(&cobra.Command{
+		Use:     "stop-backfill NAME",
+		Short:   "remove the backfilled times that have not started",
+		Long:    "Removes the times of a backfill that have not started. Runs that have started continue, and a later backfill can start the removed times.",
+		Example: "heddle schedule stop-backfill close-books",
+	}, func(ctx context.Context, e *dial.Engine, name string) error {
+		res, err := e.Schedules.StopBackfill(ctx, connect.NewRequest(&heddlev1.ScheduleServiceStopBackfillRequest{Name: name}))
+		if err != nil {
+			return err
+		}
+		if res.Msg.GetTimes() == 0 {
+			return p.printResult(res.Msg, name, "%s: no backfilled times were waiting", name)
+		}
+		return p.printResult(res.Msg, name, "%s: the backfill is stopped, and runs that have started continue; times removed: %s", name, when.Number(int64(res.Msg.GetTimes())))
+	})
 }
 
 func (p *program) schedulePauseCommand() *cobra.Command {

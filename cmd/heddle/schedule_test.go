@@ -82,6 +82,7 @@ changed   Fri 18 Dec 12:00, 0 s ago
 		{"schedule resume ping -o json", "\n{}\n", ""},
 		{"schedule backfill ping --from 1d --dry-run", "\nping: 1,204 past times would start\n", ""},
 		{"schedule backfill ping --from 1d -y", "\nping: 1,204 past times start\n", ""},
+		{"schedule stop-backfill ping", "\nping: the backfill is stopped, and runs that have started continue; times removed: 1,200\n", ""},
 		{"schedule delete ping -y", "\nping is deleted\n", ""},
 	} {
 		got := call(engine, strings.Fields(c.args)...)

@@ -78,6 +78,7 @@ var auditedChanges = map[string]auditedChange{
 	rpc.ScheduleServiceResumeProcedure:       {audit.Change, "resume schedule", byCommand},
 	rpc.ScheduleServiceDeleteProcedure:       {audit.Change, "delete schedule", byCommand},
 	rpc.ScheduleServiceBackfillProcedure:     {audit.Change, "backfill schedule", byCommand},
+	rpc.ScheduleServiceStopBackfillProcedure: {audit.Change, "stop backfill", byCommand},
 	rpc.SessionServiceDrainProcedure:         {audit.Change, "drain", byCommand},
 }
 

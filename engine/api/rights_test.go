@@ -120,7 +120,7 @@ var (
 		WorkflowService/LeaveOut WorkflowService/HoldRows FlowService/DropMessages FlowService/RedirectMessages
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow JobService/RetryWith
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply
-		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill
+		ScheduleService/Trigger ScheduleService/Pause ScheduleService/Resume ScheduleService/Delete ScheduleService/Backfill ScheduleService/StopBackfill
 		LimitService/Put LimitService/Delete LimitService/Close LimitService/Open ApprovalService/Decide ApprovalService/Link
 		KindService/Put KindService/Delete ProgressService/CreateToken`)
 	admins  = words(`ClusterService/Remove ClusterService/Transfer ClusterService/Adopt`)

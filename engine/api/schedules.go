@@ -26,6 +26,7 @@ type Schedules interface {
 	Resume(ctx context.Context, name string, catchUp bool) error
 	Delete(ctx context.Context, name string) error
 	Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBackfillRequest) (times int, err error)
+	StopBackfill(ctx context.Context, name string) (times int, err error)
 
 	Get(ctx context.Context, name string) (*heddlev1.ScheduleView, error)
 	List(ctx context.Context, req *heddlev1.ScheduleServiceListRequest) (*heddlev1.ScheduleServiceListResponse, error)
@@ -227,4 +228,13 @@ func (s *scheduleService) Backfill(ctx context.Context, req *connect.Request[hed
 	}
 	times, err := s.schedules.Backfill(ctx, req.Msg)
 	return respond(&heddlev1.ScheduleServiceBackfillResponse{Times: int32(times)}, err)
+}
+
+// StopBackfill removes the backfilled times of a schedule that have not started.
+func (s *scheduleService) StopBackfill(ctx context.Context, req *connect.Request[heddlev1.ScheduleServiceStopBackfillRequest]) (*connect.Response[heddlev1.ScheduleServiceStopBackfillResponse], error) {
+	if err := wire.RequiredText("name", req.Msg.GetName()); err != nil {
+		return nil, err
+	}
+	times, err := s.schedules.StopBackfill(ctx, req.Msg.GetName())
+	return respond(&heddlev1.ScheduleServiceStopBackfillResponse{Times: int32(times)}, err)
 }

@@ -127,6 +127,15 @@ func (s schedules) Backfill(ctx context.Context, req *heddlev1.ScheduleServiceBa
 	return times, err
 }
 
+// StopBackfill implements api.Schedules.
+func (s schedules) StopBackfill(ctx context.Context, name string) (times int, err error) {
+	err = s.change(ctx, func(ctx context.Context, reign model.Reign, now time.Time) (result *schedule.TickResult, err error) {
+		times, result, err = s.leader.schedules.StopBackfill(ctx, reign, now, name)
+		return result, err
+	})
+	return times, err
+}
+
 // Get implements api.Schedules.
 func (s schedules) Get(ctx context.Context, name string) (*heddlev1.ScheduleView, error) {
 	return s.leader.schedules.Get(ctx, s.leader.now(), name)

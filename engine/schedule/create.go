@@ -3,6 +3,7 @@ package schedule
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,6 +27,9 @@ type runToStart struct {
 	lastRan time.Time
 	// startBy is when the first job must have begun. If it is zero, there is no limit.
 	startBy time.Time
+	// waitsForKey is true if the time must not join or replace the holder of its unique key. That is so for a backfilled
+	// time, and for any other while a backfilled run is open.
+	waitsForKey bool
 }
 
 // createRuns creates a run for each time with the fate started. If a run cannot be created, its time gets another
@@ -33,13 +37,14 @@ type runToStart struct {
 func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSchedule) error {
 	var starts []*runToStart
 	for _, d := range decided {
+		isBackfilling := slices.ContainsFunc(d.situation.Going, func(r recur.Run) bool { return r.Asked != recur.ByClock })
 		for i := range d.decision.Fires {
 			switch f := &d.decision.Fires[i]; {
 			case f.Fate != heddlev1.Fate_FATE_STARTED:
 			case t.createErr != nil:
 				markFailed(f, t.createErr)
 			default:
-				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules})
+				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules, waitsForKey: isBackfilling || f.Asked != recur.ByClock})
 			}
 		}
 	}
@@ -54,11 +59,10 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 			markFailed(start.Fire, err)
 			continue
 		}
-		// A backfilled time does not join the holder of its key. It is refused, and then waits until the key is free.
-		if sub.Unique != nil && start.Asked != recur.ByClock {
-			sub.Unique.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE
-		} else if sub.Unique != nil {
-			sub.Unique.HoldFor = start.rules.KeyHoldTime(start.At, t.now, sub.Unique.HoldFor)
+		if sub.Unique != nil {
+			if err := t.prepareKey(ctx, db.New(tx), start, sub.Unique); err != nil {
+				return err
+			}
 		}
 		subs = append(subs, sub)
 		startOfSub = append(startOfSub, start)
@@ -75,6 +79,24 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 		return err
 	}
 	return recordCreation(ctx, db.New(tx), creation, startOfSub)
+}
+
+// prepareKey sets how the run for a time takes and holds its unique key.
+func (t *tick) prepareKey(ctx context.Context, q *db.Queries, start *runToStart, key *model.Unique) error {
+	if start.waitsForKey {
+		key.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE // recordCreation turns the refusal into a wait
+	}
+	if start.Asked == recur.ByClock {
+		key.HoldFor = start.rules.KeyHoldTime(start.At, t.now, key.HoldFor)
+		return nil
+	}
+	// UniqueFor would keep a backfill waiting, and make the next time of the clock join a run for the past.
+	// So a backfilled run takes the key from an ended run of its schedule, and holds it only until its own end.
+	if key.HoldFor == 0 {
+		return nil
+	}
+	key.HoldFor = 0
+	return q.ExpireKeyOfEndedRun(ctx, db.ExpireKeyOfEndedRunParams{Key: key.Key, Schedule: start.row.id})
 }
 
 // countKeyHoldsFromTick makes the new runs hold their unique keys from the time of the tick. The store counts from the start
@@ -103,7 +125,7 @@ func recordCreation(ctx context.Context, q *db.Queries, creation *store.Creation
 		switch {
 		case created.KeyIsChangingHands: // the key may be free in a moment
 			markWaiting(start.Fire, "its unique key was just changing hands")
-		case errors.Is(created.Err, model.ErrKeyTaken) && start.Asked != recur.ByClock:
+		case errors.Is(created.Err, model.ErrKeyTaken) && start.waitsForKey:
 			markWaiting(start.Fire, reasonKeyTaken)
 		case created.Err != nil:
 			markFailed(start.Fire, created.Err)

@@ -73,7 +73,7 @@ type Decision struct {
 
 // Decide is a pure function. Times that wait go first, those of the clock before
 // those that somebody asked for; a time of the clock is never skipped because of the
-// latter, it waits for the one run that is going.
+// latter, and never cancels their runs. It waits for them.
 func Decide(s *Situation) *Decision {
 	d := &deciding{Situation: s, out: &Decision{DecidedTo: s.DecidedTo}}
 	for _, r := range s.Going {
@@ -107,7 +107,9 @@ func Decide(s *Situation) *Decision {
 	}
 	if s.Rules.overlap == heddlev1.Overlap_OVERLAP_CANCEL && d.queued > 0 {
 		for _, r := range s.Going {
-			d.out.Cancel = append(d.out.Cancel, r.ID)
+			if r.Asked == ByClock {
+				d.out.Cancel = append(d.out.Cancel, r.ID)
+			}
 		}
 	}
 	return d.out
@@ -267,13 +269,19 @@ func (d *deciding) fire(at time.Time) {
 	case d.Rules.overlap == heddlev1.Overlap_OVERLAP_CANCEL:
 		d.supersede()
 		d.queue(at)
-	case queue && (d.queued < d.Rules.queueMax || d.catchingUp()), d.normal == 0 && d.queued == 0:
+	case queue && (d.queued < d.Rules.queueMax || d.catchingUp()), d.waitsOnlyForBackfill():
 		d.queue(at)
 	case queue:
 		d.skip(at, "an earlier run was still going, and the queue was full")
 	default:
 		d.skip(at, "an earlier run was still going")
 	}
+}
+
+// waitsOnlyForBackfill reports whether no run of the clock is in the way of a time. However many such
+// times come during a backfilled run, they all wait for it.
+func (d *deciding) waitsOnlyForBackfill() bool {
+	return d.normal == 0 && (d.queued == 0 || d.asked > 0 && d.queued < maxBehind)
 }
 
 // catchingUp reports whether a time may wait although the queue is full, because missed times

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -30,5 +32,33 @@ func TestPeriodOfATimeWithoutFate(t *testing.T) {
 	triggered := Progress{Ran: hour(-12), RanByTrigger: true, ChangedAt: hour(4), DecidedTo: hour(5)}
 	if got, _ := rules.PeriodAt(hour(6), triggered); got != PeriodLost {
 		t.Errorf("a trigger, and a change of the work in a pause: the period is %d, want %d", got, PeriodLost)
+	}
+}
+
+func TestPeriodOfATimeInAStretchOfMissedOnes(t *testing.T) {
+	rules := mustRules(t, &heddlev1.Schedule{Cron: "0 2 * * *"})
+	needed := epoch.Add(26 * time.Hour)
+	own := needed.Add(time.Hour)
+	missed := Progress{Lost: own, DecidedTo: own.AddDate(0, 0, 5)} // the stretch goes on after the waiter's time
+	if period, latest := rules.PeriodAt(own, missed); period != PeriodLost || !latest.Equal(needed) {
+		t.Errorf("the period of %v is %d, want %d", latest, period, PeriodLost)
+	}
+	missed.Waiting = needed
+	if period, _ := rules.PeriodAt(own, missed); period != PeriodPending {
+		t.Errorf("during a backfill, the period is %d, want %d", period, PeriodPending)
+	}
+}
+
+func TestWhichLaterTimesMayStandIn(t *testing.T) {
+	own := epoch.Add(3*time.Hour + 30*time.Minute)
+	daily := mustRules(t, &heddlev1.Schedule{Cron: "30 3 * * *", End: timestamppb.New(own.Add(time.Hour))})
+	for cron, want := range map[string]time.Time{
+		"0 2 * * *": epoch.Add(26 * time.Hour), // the next night belongs to the next report
+		"0 * * * *": epoch.Add(27 * time.Hour),
+		"0 2 1 * *": own, // the next report needs the same time as this one
+	} {
+		if got := mustRules(t, &heddlev1.Schedule{Cron: cron}).StandInLimit(daily, own); !got.Equal(want) {
+			t.Errorf("%s: the limit is %v, want %v", cron, got, want)
+		}
 	}
 }

@@ -176,11 +176,16 @@ func (r *Rules) Next(after time.Time) time.Time {
 	if before := r.start.Add(-time.Second); !r.start.IsZero() && after.Before(before) {
 		after = before
 	}
-	at := r.Spec.Next(r.Zone, r.anchor, after)
+	at := r.nextOfExpression(after)
 	if !r.end.IsZero() && !at.Before(r.end) {
 		return time.Time{}
 	}
 	return at
+}
+
+// nextOfExpression is Next without regard to the start and the end of the schedule.
+func (r *Rules) nextOfExpression(after time.Time) time.Time {
+	return r.Spec.Next(r.Zone, r.anchor, after)
 }
 
 // Last is the newest time in (after, until]; zero: there is none.

@@ -156,7 +156,7 @@ func (r *Run) scheduleAndTime() (*Schedule, time.Time) {
 }
 
 // followPeriod corrects the run that a wait of a scheduled run has found by a key, if a schedule has started that one too.
-func (r *Run) followPeriod(w *runWait) {
+func (r *Run) followPeriod(w *runWait, path string) {
 	w.period = recur.PeriodRan
 	if w.found == nil {
 		return
@@ -166,16 +166,42 @@ func (r *Run) followPeriod(w *runWait) {
 	if own == nil || other == nil {
 		return
 	}
-	progress := other.progressAt(ownTime)
-	if progress.Ran.After(otherTime) && other.ranRun.unique.GetUnique() == w.found.unique.GetUnique() {
-		w.found = other.ranRun
-	} else { // it is the newest run with the key, and may be just starting
-		progress.Ran = otherTime
+	// The run that was found is the newest with the key. It may be just starting, and so not be in other.ran yet.
+	candidates := slices.DeleteFunc(slices.Clone(other.ran), func(t timedRun) bool { return t.run.unique.GetUnique() != w.found.unique.GetUnique() })
+	if len(candidates) == 0 || candidates[len(candidates)-1].at.Before(otherTime) {
+		candidates = append(candidates, timedRun{otherTime, w.found})
 	}
+	var ownPeriod, standIn timedRun
+	limit := other.rules.StandInLimit(own.rules, ownTime)
+	for _, candidate := range candidates {
+		if !candidate.at.After(ownTime) {
+			ownPeriod = candidate
+		} else if candidate.at.Before(limit) {
+			standIn = candidate
+		}
+	}
+	progress := other.progressAt(ownTime)
+	progress.Ran = ownPeriod.at
 	w.period, w.periodTime = other.rules.PeriodAt(ownTime, progress)
-	if w.period != recur.PeriodRan {
+	switch {
+	case standIn.run != nil && w.period == recur.PeriodLost,
+		standIn.run != nil && w.period == recur.PeriodRan && ownPeriod.run.hasFailedAt(path) && !standIn.run.hasFailedAt(path):
+		w.period = recur.PeriodRan
+		w.found = standIn.run
+	case w.period == recur.PeriodRan:
+		w.found = ownPeriod.run
+	default:
 		w.found = nil
 	}
+}
+
+// hasFailedAt reports whether the node at a path, or the run itself for the empty path, has failed or was cancelled.
+func (r *Run) hasFailedAt(path string) bool {
+	id, exists := dag.Root, true
+	if path != "" {
+		id, exists = r.below(dag.Root, path)
+	}
+	return exists && dag.Outcome(r.asTarget(id).Outcome)&(dag.Failed|dag.Cancelled) != 0
 }
 
 // findTarget looks for the run of a wait, unless it has found that before.
@@ -191,7 +217,7 @@ func (r *Run) findTarget(j *job) {
 		w.found = e.targetByID(id)
 	} else {
 		w.found = e.findByStoredKey(named.GetUnique())
-		r.followPeriod(w)
+		r.followPeriod(w, named.GetPath())
 	}
 	if e.targets.earlier[id] != nil {
 		w.foundID = id

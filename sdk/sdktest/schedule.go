@@ -32,14 +32,19 @@ type Schedule struct {
 	times      []time.Time // of the runs
 	timely     []timelyRun
 	changedAt  time.Time
-	// ranTime is the newest time that has started or joined a run, and ranRun that run.
-	ranTime time.Time
-	ranRun  *Run
+	// ran has the times that have started or joined a run, oldest first.
+	ran []timedRun
 	// lostTimes are those that were skipped or missed.
 	lostTimes []time.Time
 	// startingID and startingTime are those of the run that was submitted last. Its waits begin before it is among runs.
 	startingID   string
 	startingTime time.Time
+}
+
+// timedRun is a time of a schedule, with the run that it has started or joined.
+type timedRun struct {
+	at  time.Time
+	run *Run
 }
 
 // timelyRun is a run that is cancelled unless one of its jobs has begun by then.
@@ -190,10 +195,7 @@ func (s *Schedule) start(at time.Time) {
 	if err != nil {
 		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
 	}
-	if at.After(s.ranTime) {
-		s.ranTime = at
-		s.ranRun = r
-	}
+	s.ran = append(s.ran, timedRun{at, r})
 	if r.ID() != work.GetId() { // it has joined the holder of its unique key
 		return
 	}
@@ -204,9 +206,9 @@ func (s *Schedule) start(at time.Time) {
 	}
 }
 
-// progressAt returns how far the schedule has come, for a wait whose own run has the time at.
+// progressAt returns how far the schedule has come, for a wait whose own run has the time at. It leaves Ran unset.
 func (s *Schedule) progressAt(at time.Time) recur.Progress {
-	progress := recur.Progress{Ran: s.ranTime, DecidedTo: s.decidedTo, ChangedAt: s.changedAt}
+	progress := recur.Progress{DecidedTo: s.decidedTo, ChangedAt: s.changedAt}
 	for _, w := range s.waits {
 		if !w.At.After(at) {
 			progress.Waiting = w.At

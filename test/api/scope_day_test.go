@@ -200,6 +200,7 @@ func (m *team) changesNothingOf(other *team) {
 		{"ScheduleService/Apply", `{"owner": "app", "schedules": [{"name": "new", ` + otherWork + `}]}`},
 		{"ScheduleService/Delete", `{"name": "OTHER-old"}`},
 		{"ScheduleService/Backfill", `{"name": "OTHER-nightly", "from": "2020-01-01T00:00:00Z"}`},
+		{"ScheduleService/StopBackfill", `{"name": "OTHER-nightly"}`},
 		{"KindService/Put", `{"defaults": {"kind": "OTHER-import", "queue": "OWN"}}`},
 		{"KindService/Put", `{"defaults": {"kind": "OTHER-mail", "queue": "OWN"}}`},
 		{"KindService/Put", `{"defaults": {"kind": "new", "queue": "OTHER"}}`},

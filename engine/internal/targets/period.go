@@ -7,9 +7,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // followPeriods corrects the targets of the waits of scheduled runs whose keys lead to the runs of other schedules. Such a
@@ -36,46 +39,116 @@ func followPeriods(ctx context.Context, q *db.Queries, waits []Wait, withResults
 	if err != nil {
 		return err
 	}
-	var redirected []*Wait
-	var addresses []address
+	var scheduled []scheduledWait
+	runOf := map[*Wait]uid.Workflow{}
 	for i := range rows {
 		row := &rows[i]
 		index := asked[row.Ord-1]
 		w := &waits[index]
-		period, latest := periodOf(row)
+		rules := parseRules(row.Spec, row.CreatedAt.Time)
+		// Decide refuses a denied wait, which must learn nothing of the schedule. A schedule that
+		// cannot be read has no periods, so its newest run counts.
+		if denied[index] != nil || rules == nil {
+			continue
+		}
+		scheduled = append(scheduled, scheduledWait{w, row, rules})
+		period, latest := rules.PeriodAt(row.OwnTime.Time, recur.Progress{
+			Ran: row.RanTime.Time, RanByTrigger: row.RanByTrigger, Waiting: row.WaitingTime.Time, Lost: row.LostTime.Time,
+			DecidedTo: row.DecidedTo.Time, ChangedAt: row.ChangedAt.Time, IsPaused: row.IsPaused,
+		})
 		switch {
-		case denied[index] != nil: // Decide refuses the wait, which must learn nothing of that schedule.
 		case period == recur.PeriodPending:
 			w.Other = &State{Phase: Missing, HasEarlierRun: true, IsScheduled: !row.IsPaused}
 		case period == recur.PeriodLost:
 			w.Other = &State{Phase: Missing, HasEarlierRun: true, LostTime: latest}
 		case row.RanRun != w.Other.Live:
-			redirected = append(redirected, w)
-			addresses = append(addresses, address{run: row.RanRun, node: w.TargetNode, path: w.Path})
+			runOf[w] = row.RanRun
 		}
 	}
-	states, err := readStates(ctx, q, addresses, withResults)
+	states, err := readOtherRuns(ctx, q, runOf, withResults)
 	if err != nil {
 		return err
 	}
-	for i, w := range redirected {
-		w.Other = states[addresses[i]]
+	for w, state := range states {
+		w.Other = state
 	}
-	return nil
+	return takeStandIns(ctx, q, scheduled, withResults)
 }
 
-// periodOf says what has become of the time that a waiter needs. A schedule that cannot be read has no periods, so its newest run counts.
-func periodOf(row *db.ProgressOfTargetSchedulesRow) (period recur.Period, latest time.Time) {
-	var schedule heddlev1.Schedule
-	if proto.Unmarshal(row.Spec, &schedule) != nil {
-		return recur.PeriodRan, time.Time{}
+// scheduledWait is a wait of a scheduled run for the run of another schedule.
+type scheduledWait struct {
+	*Wait
+	progress *db.ProgressOfTargetSchedulesRow
+	rules    *recur.Rules // of the other schedule
+}
+
+// takeStandIns gives a later run to the waits whose own period has no run, or one that has failed, if a later run may stand in.
+func takeStandIns(ctx context.Context, q *db.Queries, waits []scheduledWait, withResults bool) error {
+	var params db.StandInRunsParams
+	var asked []*Wait
+	for _, w := range waits {
+		getsNoRun := w.Other.Phase == Missing && !w.Other.IsScheduled
+		if !getsNoRun && !w.Other.hasFailed() {
+			continue
+		}
+		ownTime := w.progress.OwnTime
+		ownRules := parseRules(w.progress.OwnSpec, w.progress.OwnCreatedAt.Time)
+		params.Schedules = append(params.Schedules, w.progress.Schedule)
+		params.UniqueKeys = append(params.UniqueKeys, w.UniqueKey)
+		params.OwnTimes = append(params.OwnTimes, ownTime)
+		params.LimitTimes = append(params.LimitTimes, tables.TimeParam(w.rules.StandInLimit(ownRules, ownTime.Time)))
+		asked = append(asked, w.Wait)
 	}
-	rules, err := recur.New(&schedule, row.CreatedAt.Time)
+	if len(asked) == 0 {
+		return nil
+	}
+	rows, err := q.StandInRuns(ctx, params)
 	if err != nil {
-		return recur.PeriodRan, time.Time{}
+		return fmt.Errorf("look for later runs that %d waits can take: %w", len(asked), err)
 	}
-	return rules.PeriodAt(row.OwnTime.Time, recur.Progress{
-		Ran: row.RanTime.Time, RanByTrigger: row.RanByTrigger, Waiting: row.WaitingTime.Time, Lost: row.LostTime.Time,
-		DecidedTo: row.DecidedTo.Time, ChangedAt: row.ChangedAt.Time, IsPaused: row.IsPaused,
-	})
+	runOf := map[*Wait]uid.Workflow{}
+	for _, row := range rows {
+		runOf[asked[row.Ord-1]] = row.Run
+	}
+	states, err := readOtherRuns(ctx, q, runOf, withResults)
+	for w, state := range states {
+		if !state.hasFailed() || !w.Other.hasFailed() { // of two failures, the wait reports that of its own period
+			w.Other = state
+		}
+	}
+	return err
+}
+
+// hasFailed reports whether a target has failed or was cancelled.
+func (s *State) hasFailed() bool { return dag.Outcome(s.Outcome)&(dag.Failed|dag.Cancelled) != 0 }
+
+// readOtherRuns returns the state that the target of each wait has in the given run.
+func readOtherRuns(ctx context.Context, q *db.Queries, runOf map[*Wait]uid.Workflow, withResults bool) (map[*Wait]*State, error) {
+	addressOf := func(w *Wait) address { return address{run: runOf[w], node: w.TargetNode, path: w.Path} }
+	var addresses []address
+	for w := range runOf {
+		addresses = append(addresses, addressOf(w))
+	}
+	states, err := readStates(ctx, q, addresses, withResults)
+	if err != nil {
+		return nil, err
+	}
+	stateOf := make(map[*Wait]*State, len(runOf))
+	for w := range runOf {
+		stateOf[w] = states[addressOf(w)]
+	}
+	return stateOf, nil
+}
+
+// parseRules returns the rules of a stored schedule, or nil if it is missing or cannot be read.
+func parseRules(spec []byte, createdAt time.Time) *recur.Rules {
+	var schedule heddlev1.Schedule
+	if proto.Unmarshal(spec, &schedule) != nil {
+		return nil
+	}
+	rules, err := recur.New(&schedule, createdAt)
+	if err != nil {
+		return nil
+	}
+	return rules
 }

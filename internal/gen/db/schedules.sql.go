@@ -957,6 +957,19 @@ func (q *Queries) RejoinSchedule(ctx context.Context, arg RejoinScheduleParams) 
 	return err
 }
 
+const removeBackfillTimes = `-- name: RemoveBackfillTimes :execrows
+DELETE FROM schedule_fires WHERE schedule = $1 AND fate = 2 AND filled > 0
+`
+
+// Removes the times of a backfill that have not started.
+func (q *Queries) RemoveBackfillTimes(ctx context.Context, schedule int64) (int64, error) {
+	result, err := q.db.Exec(ctx, removeBackfillTimes, schedule)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected(), nil
+}
+
 const removeSchedules = `-- name: RemoveSchedules :exec
 
 WITH gone AS (DELETE FROM schedules WHERE id = ANY($2::int8[]) RETURNING id, created_at, changed_at, paused_at, decided_to, due_at, kept_from, nodes, name, owner, put_digest, spec, work, runs, paused_by, pause_note)

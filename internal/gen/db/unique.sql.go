@@ -12,6 +12,23 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const expireKeyOfEndedRun = `-- name: ExpireKeyOfEndedRun :exec
+UPDATE unique_keys k SET expires_at = now()
+ WHERE k.key = $1 AND k.expires_at > now() AND heddle_ended(k.workflow_id)
+   AND EXISTS (SELECT FROM schedule_fires f WHERE f.run = ANY(ARRAY[k.workflow_id, heddle_first_run(k.workflow_id)]) AND f.fate = 1 AND f.schedule = $2)
+`
+
+type ExpireKeyOfEndedRunParams struct {
+	Key      string
+	Schedule int64
+}
+
+// Lets a key expire now, if its holder has ended and was started by this schedule.
+func (q *Queries) ExpireKeyOfEndedRun(ctx context.Context, arg ExpireKeyOfEndedRunParams) error {
+	_, err := q.db.Exec(ctx, expireKeyOfEndedRun, arg.Key, arg.Schedule)
+	return err
+}
+
 const forgetKeyed = `-- name: ForgetKeyed :exec
 DELETE FROM keyed WHERE run = ANY($1::uuid[])
 `

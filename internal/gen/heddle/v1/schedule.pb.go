@@ -2128,6 +2128,95 @@ func (x *ScheduleServiceBackfillResponse) GetTimes() int32 {
 	return 0
 }
 
+type ScheduleServiceStopBackfillRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleServiceStopBackfillRequest) Reset() {
+	*x = ScheduleServiceStopBackfillRequest{}
+	mi := &file_heddle_v1_schedule_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleServiceStopBackfillRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleServiceStopBackfillRequest) ProtoMessage() {}
+
+func (x *ScheduleServiceStopBackfillRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_schedule_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleServiceStopBackfillRequest.ProtoReflect.Descriptor instead.
+func (*ScheduleServiceStopBackfillRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ScheduleServiceStopBackfillRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ScheduleServiceStopBackfillResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many times were removed.
+	Times         int32 `protobuf:"varint,1,opt,name=times,proto3" json:"times,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScheduleServiceStopBackfillResponse) Reset() {
+	*x = ScheduleServiceStopBackfillResponse{}
+	mi := &file_heddle_v1_schedule_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScheduleServiceStopBackfillResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScheduleServiceStopBackfillResponse) ProtoMessage() {}
+
+func (x *ScheduleServiceStopBackfillResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_schedule_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScheduleServiceStopBackfillResponse.ProtoReflect.Descriptor instead.
+func (*ScheduleServiceStopBackfillResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ScheduleServiceStopBackfillResponse) GetTimes() int32 {
+	if x != nil {
+		return x.Times
+	}
+	return 0
+}
+
 var File_heddle_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_schedule_proto_rawDesc = "" +
@@ -2272,6 +2361,10 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\aoverlap\x18\x04 \x01(\x0e2\x12.heddle.v1.OverlapR\aoverlap\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"7\n" +
 	"\x1fScheduleServiceBackfillResponse\x12\x14\n" +
+	"\x05times\x18\x01 \x01(\x05R\x05times\"8\n" +
+	"\"ScheduleServiceStopBackfillRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\";\n" +
+	"#ScheduleServiceStopBackfillResponse\x12\x14\n" +
 	"\x05times\x18\x01 \x01(\x05R\x05times*n\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n" +
@@ -2292,7 +2385,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\fFATE_SKIPPED\x10\x03\x12\x0f\n" +
 	"\vFATE_JOINED\x10\x04\x12\x0f\n" +
 	"\vFATE_MISSED\x10\x05\x12\x0f\n" +
-	"\vFATE_FAILED\x10\x062\xf4\b\n" +
+	"\vFATE_FAILED\x10\x062\xe3\t\n" +
 	"\x0fScheduleService\x12R\n" +
 	"\x03Put\x12$.heddle.v1.ScheduleServicePutRequest\x1a%.heddle.v1.ScheduleServicePutResponse\x12X\n" +
 	"\x05Apply\x12&.heddle.v1.ScheduleServiceApplyRequest\x1a'.heddle.v1.ScheduleServiceApplyResponse\x12W\n" +
@@ -2305,7 +2398,8 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x05Pause\x12&.heddle.v1.ScheduleServicePauseRequest\x1a'.heddle.v1.ScheduleServicePauseResponse\x12[\n" +
 	"\x06Resume\x12'.heddle.v1.ScheduleServiceResumeRequest\x1a(.heddle.v1.ScheduleServiceResumeResponse\x12[\n" +
 	"\x06Delete\x12'.heddle.v1.ScheduleServiceDeleteRequest\x1a(.heddle.v1.ScheduleServiceDeleteResponse\x12a\n" +
-	"\bBackfill\x12).heddle.v1.ScheduleServiceBackfillRequest\x1a*.heddle.v1.ScheduleServiceBackfillResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\bBackfill\x12).heddle.v1.ScheduleServiceBackfillRequest\x1a*.heddle.v1.ScheduleServiceBackfillResponse\x12m\n" +
+	"\fStopBackfill\x12-.heddle.v1.ScheduleServiceStopBackfillRequest\x1a..heddle.v1.ScheduleServiceStopBackfillResponseB=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_schedule_proto_rawDescOnce sync.Once
@@ -2320,64 +2414,66 @@ func file_heddle_v1_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_heddle_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_heddle_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_heddle_v1_schedule_proto_goTypes = []any{
-	(Overlap)(0),                            // 0: heddle.v1.Overlap
-	(Missed)(0),                             // 1: heddle.v1.Missed
-	(Fate)(0),                               // 2: heddle.v1.Fate
-	(*Schedule)(nil),                        // 3: heddle.v1.Schedule
-	(*Fire)(nil),                            // 4: heddle.v1.Fire
-	(*NextTime)(nil),                        // 5: heddle.v1.NextTime
-	(*ScheduleView)(nil),                    // 6: heddle.v1.ScheduleView
-	(*ScheduleServicePutRequest)(nil),       // 7: heddle.v1.ScheduleServicePutRequest
-	(*ScheduleServicePutResponse)(nil),      // 8: heddle.v1.ScheduleServicePutResponse
-	(*ScheduleServiceApplyRequest)(nil),     // 9: heddle.v1.ScheduleServiceApplyRequest
-	(*ScheduleServiceApplyResponse)(nil),    // 10: heddle.v1.ScheduleServiceApplyResponse
-	(*ScheduleWarning)(nil),                 // 11: heddle.v1.ScheduleWarning
-	(*ScheduleServiceGetRequest)(nil),       // 12: heddle.v1.ScheduleServiceGetRequest
-	(*ScheduleServiceGetResponse)(nil),      // 13: heddle.v1.ScheduleServiceGetResponse
-	(*ScheduleServiceListRequest)(nil),      // 14: heddle.v1.ScheduleServiceListRequest
-	(*ScheduleServiceListResponse)(nil),     // 15: heddle.v1.ScheduleServiceListResponse
-	(*ScheduleServiceRunsRequest)(nil),      // 16: heddle.v1.ScheduleServiceRunsRequest
-	(*ScheduleServiceRunsResponse)(nil),     // 17: heddle.v1.ScheduleServiceRunsResponse
-	(*ScheduleServicePreviewRequest)(nil),   // 18: heddle.v1.ScheduleServicePreviewRequest
-	(*ScheduleServicePreviewResponse)(nil),  // 19: heddle.v1.ScheduleServicePreviewResponse
-	(*ScheduleServiceCalendarRequest)(nil),  // 20: heddle.v1.ScheduleServiceCalendarRequest
-	(*CalendarEntry)(nil),                   // 21: heddle.v1.CalendarEntry
-	(*ScheduleServiceCalendarResponse)(nil), // 22: heddle.v1.ScheduleServiceCalendarResponse
-	(*ScheduleServiceTriggerRequest)(nil),   // 23: heddle.v1.ScheduleServiceTriggerRequest
-	(*ScheduleServiceTriggerResponse)(nil),  // 24: heddle.v1.ScheduleServiceTriggerResponse
-	(*ScheduleServicePauseRequest)(nil),     // 25: heddle.v1.ScheduleServicePauseRequest
-	(*ScheduleServicePauseResponse)(nil),    // 26: heddle.v1.ScheduleServicePauseResponse
-	(*ScheduleServiceResumeRequest)(nil),    // 27: heddle.v1.ScheduleServiceResumeRequest
-	(*ScheduleServiceResumeResponse)(nil),   // 28: heddle.v1.ScheduleServiceResumeResponse
-	(*ScheduleServiceDeleteRequest)(nil),    // 29: heddle.v1.ScheduleServiceDeleteRequest
-	(*ScheduleServiceDeleteResponse)(nil),   // 30: heddle.v1.ScheduleServiceDeleteResponse
-	(*ScheduleServiceBackfillRequest)(nil),  // 31: heddle.v1.ScheduleServiceBackfillRequest
-	(*ScheduleServiceBackfillResponse)(nil), // 32: heddle.v1.ScheduleServiceBackfillResponse
-	(*durationpb.Duration)(nil),             // 33: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),           // 34: google.protobuf.Timestamp
-	(*Submission)(nil),                      // 35: heddle.v1.Submission
-	(State)(0),                              // 36: heddle.v1.State
+	(Overlap)(0),                                // 0: heddle.v1.Overlap
+	(Missed)(0),                                 // 1: heddle.v1.Missed
+	(Fate)(0),                                   // 2: heddle.v1.Fate
+	(*Schedule)(nil),                            // 3: heddle.v1.Schedule
+	(*Fire)(nil),                                // 4: heddle.v1.Fire
+	(*NextTime)(nil),                            // 5: heddle.v1.NextTime
+	(*ScheduleView)(nil),                        // 6: heddle.v1.ScheduleView
+	(*ScheduleServicePutRequest)(nil),           // 7: heddle.v1.ScheduleServicePutRequest
+	(*ScheduleServicePutResponse)(nil),          // 8: heddle.v1.ScheduleServicePutResponse
+	(*ScheduleServiceApplyRequest)(nil),         // 9: heddle.v1.ScheduleServiceApplyRequest
+	(*ScheduleServiceApplyResponse)(nil),        // 10: heddle.v1.ScheduleServiceApplyResponse
+	(*ScheduleWarning)(nil),                     // 11: heddle.v1.ScheduleWarning
+	(*ScheduleServiceGetRequest)(nil),           // 12: heddle.v1.ScheduleServiceGetRequest
+	(*ScheduleServiceGetResponse)(nil),          // 13: heddle.v1.ScheduleServiceGetResponse
+	(*ScheduleServiceListRequest)(nil),          // 14: heddle.v1.ScheduleServiceListRequest
+	(*ScheduleServiceListResponse)(nil),         // 15: heddle.v1.ScheduleServiceListResponse
+	(*ScheduleServiceRunsRequest)(nil),          // 16: heddle.v1.ScheduleServiceRunsRequest
+	(*ScheduleServiceRunsResponse)(nil),         // 17: heddle.v1.ScheduleServiceRunsResponse
+	(*ScheduleServicePreviewRequest)(nil),       // 18: heddle.v1.ScheduleServicePreviewRequest
+	(*ScheduleServicePreviewResponse)(nil),      // 19: heddle.v1.ScheduleServicePreviewResponse
+	(*ScheduleServiceCalendarRequest)(nil),      // 20: heddle.v1.ScheduleServiceCalendarRequest
+	(*CalendarEntry)(nil),                       // 21: heddle.v1.CalendarEntry
+	(*ScheduleServiceCalendarResponse)(nil),     // 22: heddle.v1.ScheduleServiceCalendarResponse
+	(*ScheduleServiceTriggerRequest)(nil),       // 23: heddle.v1.ScheduleServiceTriggerRequest
+	(*ScheduleServiceTriggerResponse)(nil),      // 24: heddle.v1.ScheduleServiceTriggerResponse
+	(*ScheduleServicePauseRequest)(nil),         // 25: heddle.v1.ScheduleServicePauseRequest
+	(*ScheduleServicePauseResponse)(nil),        // 26: heddle.v1.ScheduleServicePauseResponse
+	(*ScheduleServiceResumeRequest)(nil),        // 27: heddle.v1.ScheduleServiceResumeRequest
+	(*ScheduleServiceResumeResponse)(nil),       // 28: heddle.v1.ScheduleServiceResumeResponse
+	(*ScheduleServiceDeleteRequest)(nil),        // 29: heddle.v1.ScheduleServiceDeleteRequest
+	(*ScheduleServiceDeleteResponse)(nil),       // 30: heddle.v1.ScheduleServiceDeleteResponse
+	(*ScheduleServiceBackfillRequest)(nil),      // 31: heddle.v1.ScheduleServiceBackfillRequest
+	(*ScheduleServiceBackfillResponse)(nil),     // 32: heddle.v1.ScheduleServiceBackfillResponse
+	(*ScheduleServiceStopBackfillRequest)(nil),  // 33: heddle.v1.ScheduleServiceStopBackfillRequest
+	(*ScheduleServiceStopBackfillResponse)(nil), // 34: heddle.v1.ScheduleServiceStopBackfillResponse
+	(*durationpb.Duration)(nil),                 // 35: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),               // 36: google.protobuf.Timestamp
+	(*Submission)(nil),                          // 37: heddle.v1.Submission
+	(State)(0),                                  // 38: heddle.v1.State
 }
 var file_heddle_v1_schedule_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Schedule.overlap:type_name -> heddle.v1.Overlap
 	1,  // 1: heddle.v1.Schedule.missed:type_name -> heddle.v1.Missed
-	33, // 2: heddle.v1.Schedule.jitter:type_name -> google.protobuf.Duration
-	33, // 3: heddle.v1.Schedule.start_within:type_name -> google.protobuf.Duration
-	34, // 4: heddle.v1.Schedule.start:type_name -> google.protobuf.Timestamp
-	34, // 5: heddle.v1.Schedule.end:type_name -> google.protobuf.Timestamp
-	35, // 6: heddle.v1.Schedule.work:type_name -> heddle.v1.Submission
-	34, // 7: heddle.v1.Fire.at:type_name -> google.protobuf.Timestamp
+	35, // 2: heddle.v1.Schedule.jitter:type_name -> google.protobuf.Duration
+	35, // 3: heddle.v1.Schedule.start_within:type_name -> google.protobuf.Duration
+	36, // 4: heddle.v1.Schedule.start:type_name -> google.protobuf.Timestamp
+	36, // 5: heddle.v1.Schedule.end:type_name -> google.protobuf.Timestamp
+	37, // 6: heddle.v1.Schedule.work:type_name -> heddle.v1.Submission
+	36, // 7: heddle.v1.Fire.at:type_name -> google.protobuf.Timestamp
 	2,  // 8: heddle.v1.Fire.fate:type_name -> heddle.v1.Fate
-	34, // 9: heddle.v1.Fire.decided_at:type_name -> google.protobuf.Timestamp
-	34, // 10: heddle.v1.Fire.since:type_name -> google.protobuf.Timestamp
-	36, // 11: heddle.v1.Fire.state:type_name -> heddle.v1.State
-	34, // 12: heddle.v1.NextTime.at:type_name -> google.protobuf.Timestamp
+	36, // 9: heddle.v1.Fire.decided_at:type_name -> google.protobuf.Timestamp
+	36, // 10: heddle.v1.Fire.since:type_name -> google.protobuf.Timestamp
+	38, // 11: heddle.v1.Fire.state:type_name -> heddle.v1.State
+	36, // 12: heddle.v1.NextTime.at:type_name -> google.protobuf.Timestamp
 	3,  // 13: heddle.v1.ScheduleView.schedule:type_name -> heddle.v1.Schedule
-	34, // 14: heddle.v1.ScheduleView.created_at:type_name -> google.protobuf.Timestamp
-	34, // 15: heddle.v1.ScheduleView.changed_at:type_name -> google.protobuf.Timestamp
-	34, // 16: heddle.v1.ScheduleView.paused_at:type_name -> google.protobuf.Timestamp
+	36, // 14: heddle.v1.ScheduleView.created_at:type_name -> google.protobuf.Timestamp
+	36, // 15: heddle.v1.ScheduleView.changed_at:type_name -> google.protobuf.Timestamp
+	36, // 16: heddle.v1.ScheduleView.paused_at:type_name -> google.protobuf.Timestamp
 	5,  // 17: heddle.v1.ScheduleView.next:type_name -> heddle.v1.NextTime
 	4,  // 18: heddle.v1.ScheduleView.fires:type_name -> heddle.v1.Fire
 	3,  // 19: heddle.v1.ScheduleServicePutRequest.schedule:type_name -> heddle.v1.Schedule
@@ -2387,17 +2483,17 @@ var file_heddle_v1_schedule_proto_depIdxs = []int32{
 	6,  // 23: heddle.v1.ScheduleServiceGetResponse.schedule:type_name -> heddle.v1.ScheduleView
 	6,  // 24: heddle.v1.ScheduleServiceListResponse.schedules:type_name -> heddle.v1.ScheduleView
 	2,  // 25: heddle.v1.ScheduleServiceRunsRequest.fates:type_name -> heddle.v1.Fate
-	34, // 26: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
-	34, // 27: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
+	36, // 26: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 27: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
 	4,  // 28: heddle.v1.ScheduleServiceRunsResponse.fires:type_name -> heddle.v1.Fire
 	3,  // 29: heddle.v1.ScheduleServicePreviewRequest.schedule:type_name -> heddle.v1.Schedule
 	5,  // 30: heddle.v1.ScheduleServicePreviewResponse.next:type_name -> heddle.v1.NextTime
-	34, // 31: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
-	34, // 32: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
-	34, // 33: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
+	36, // 31: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 32: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
+	36, // 33: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
 	21, // 34: heddle.v1.ScheduleServiceCalendarResponse.entries:type_name -> heddle.v1.CalendarEntry
-	34, // 35: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
-	34, // 36: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
+	36, // 35: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 36: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
 	0,  // 37: heddle.v1.ScheduleServiceBackfillRequest.overlap:type_name -> heddle.v1.Overlap
 	7,  // 38: heddle.v1.ScheduleService.Put:input_type -> heddle.v1.ScheduleServicePutRequest
 	9,  // 39: heddle.v1.ScheduleService.Apply:input_type -> heddle.v1.ScheduleServiceApplyRequest
@@ -2411,20 +2507,22 @@ var file_heddle_v1_schedule_proto_depIdxs = []int32{
 	27, // 47: heddle.v1.ScheduleService.Resume:input_type -> heddle.v1.ScheduleServiceResumeRequest
 	29, // 48: heddle.v1.ScheduleService.Delete:input_type -> heddle.v1.ScheduleServiceDeleteRequest
 	31, // 49: heddle.v1.ScheduleService.Backfill:input_type -> heddle.v1.ScheduleServiceBackfillRequest
-	8,  // 50: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
-	10, // 51: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
-	13, // 52: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
-	15, // 53: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
-	17, // 54: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
-	19, // 55: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
-	22, // 56: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
-	24, // 57: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
-	26, // 58: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
-	28, // 59: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
-	30, // 60: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
-	32, // 61: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
-	50, // [50:62] is the sub-list for method output_type
-	38, // [38:50] is the sub-list for method input_type
+	33, // 50: heddle.v1.ScheduleService.StopBackfill:input_type -> heddle.v1.ScheduleServiceStopBackfillRequest
+	8,  // 51: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
+	10, // 52: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
+	13, // 53: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
+	15, // 54: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
+	17, // 55: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
+	19, // 56: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
+	22, // 57: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
+	24, // 58: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
+	26, // 59: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
+	28, // 60: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
+	30, // 61: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
+	32, // 62: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
+	34, // 63: heddle.v1.ScheduleService.StopBackfill:output_type -> heddle.v1.ScheduleServiceStopBackfillResponse
+	51, // [51:64] is the sub-list for method output_type
+	38, // [38:51] is the sub-list for method input_type
 	38, // [38:38] is the sub-list for extension type_name
 	38, // [38:38] is the sub-list for extension extendee
 	0,  // [0:38] is the sub-list for field type_name
@@ -2443,7 +2541,7 @@ func file_heddle_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_schedule_proto_rawDesc), len(file_heddle_v1_schedule_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

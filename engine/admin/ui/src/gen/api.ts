@@ -4526,6 +4526,15 @@ export interface ScheduleServiceBackfillResponse {
   times?: number;
 }
 
+export interface ScheduleServiceStopBackfillRequest {
+  name?: string;
+}
+
+export interface ScheduleServiceStopBackfillResponse {
+  /** How many times were removed. */
+  times?: number;
+}
+
 export interface Session {
   id?: Int64;
   worker?: string;
@@ -4808,6 +4817,7 @@ export interface Methods {
   "ScheduleService/Resume": { request: ScheduleServiceResumeRequest; response: ScheduleServiceResumeResponse; stream: false };
   "ScheduleService/Delete": { request: ScheduleServiceDeleteRequest; response: ScheduleServiceDeleteResponse; stream: false };
   "ScheduleService/Backfill": { request: ScheduleServiceBackfillRequest; response: ScheduleServiceBackfillResponse; stream: false };
+  "ScheduleService/StopBackfill": { request: ScheduleServiceStopBackfillRequest; response: ScheduleServiceStopBackfillResponse; stream: false };
   "SessionService/List": { request: SessionServiceListRequest; response: SessionServiceListResponse; stream: false };
   "SessionService/Drain": { request: SessionServiceDrainRequest; response: SessionServiceDrainResponse; stream: false };
   "StatsService/History": { request: StatsServiceHistoryRequest; response: StatsServiceHistoryResponse; stream: false };

@@ -59,6 +59,9 @@ const (
 	// ScheduleServiceBackfillProcedure is the fully-qualified name of the ScheduleService's Backfill
 	// RPC.
 	ScheduleServiceBackfillProcedure = "/heddle.v1.ScheduleService/Backfill"
+	// ScheduleServiceStopBackfillProcedure is the fully-qualified name of the ScheduleService's
+	// StopBackfill RPC.
+	ScheduleServiceStopBackfillProcedure = "/heddle.v1.ScheduleService/StopBackfill"
 )
 
 // ScheduleServiceClient is a client for the heddle.v1.ScheduleService service.
@@ -86,8 +89,11 @@ type ScheduleServiceClient interface {
 	Resume(context.Context, *connect.Request[v1.ScheduleServiceResumeRequest]) (*connect.Response[v1.ScheduleServiceResumeResponse], error)
 	// Delete removes a schedule and what is known of its times. Its runs go on.
 	Delete(context.Context, *connect.Request[v1.ScheduleServiceDeleteRequest]) (*connect.Response[v1.ScheduleServiceDeleteResponse], error)
-	// Backfill starts past times that did not run, the oldest first.
+	// Backfill starts past times that did not run, the oldest first. It refuses several times
+	// if one of them is the nearest to a run that an earlier expression or zone has started.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
+	// StopBackfill removes the backfilled times that have not started. Runs that have started continue.
+	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 
 // NewScheduleServiceClient constructs a client for the heddle.v1.ScheduleService service. By
@@ -178,23 +184,30 @@ func NewScheduleServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(scheduleServiceMethods.ByName("Backfill")),
 			connect.WithClientOptions(opts...),
 		),
+		stopBackfill: connect.NewClient[v1.ScheduleServiceStopBackfillRequest, v1.ScheduleServiceStopBackfillResponse](
+			httpClient,
+			baseURL+ScheduleServiceStopBackfillProcedure,
+			connect.WithSchema(scheduleServiceMethods.ByName("StopBackfill")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // scheduleServiceClient implements ScheduleServiceClient.
 type scheduleServiceClient struct {
-	put      *connect.Client[v1.ScheduleServicePutRequest, v1.ScheduleServicePutResponse]
-	apply    *connect.Client[v1.ScheduleServiceApplyRequest, v1.ScheduleServiceApplyResponse]
-	get      *connect.Client[v1.ScheduleServiceGetRequest, v1.ScheduleServiceGetResponse]
-	list     *connect.Client[v1.ScheduleServiceListRequest, v1.ScheduleServiceListResponse]
-	runs     *connect.Client[v1.ScheduleServiceRunsRequest, v1.ScheduleServiceRunsResponse]
-	preview  *connect.Client[v1.ScheduleServicePreviewRequest, v1.ScheduleServicePreviewResponse]
-	calendar *connect.Client[v1.ScheduleServiceCalendarRequest, v1.ScheduleServiceCalendarResponse]
-	trigger  *connect.Client[v1.ScheduleServiceTriggerRequest, v1.ScheduleServiceTriggerResponse]
-	pause    *connect.Client[v1.ScheduleServicePauseRequest, v1.ScheduleServicePauseResponse]
-	resume   *connect.Client[v1.ScheduleServiceResumeRequest, v1.ScheduleServiceResumeResponse]
-	delete   *connect.Client[v1.ScheduleServiceDeleteRequest, v1.ScheduleServiceDeleteResponse]
-	backfill *connect.Client[v1.ScheduleServiceBackfillRequest, v1.ScheduleServiceBackfillResponse]
+	put          *connect.Client[v1.ScheduleServicePutRequest, v1.ScheduleServicePutResponse]
+	apply        *connect.Client[v1.ScheduleServiceApplyRequest, v1.ScheduleServiceApplyResponse]
+	get          *connect.Client[v1.ScheduleServiceGetRequest, v1.ScheduleServiceGetResponse]
+	list         *connect.Client[v1.ScheduleServiceListRequest, v1.ScheduleServiceListResponse]
+	runs         *connect.Client[v1.ScheduleServiceRunsRequest, v1.ScheduleServiceRunsResponse]
+	preview      *connect.Client[v1.ScheduleServicePreviewRequest, v1.ScheduleServicePreviewResponse]
+	calendar     *connect.Client[v1.ScheduleServiceCalendarRequest, v1.ScheduleServiceCalendarResponse]
+	trigger      *connect.Client[v1.ScheduleServiceTriggerRequest, v1.ScheduleServiceTriggerResponse]
+	pause        *connect.Client[v1.ScheduleServicePauseRequest, v1.ScheduleServicePauseResponse]
+	resume       *connect.Client[v1.ScheduleServiceResumeRequest, v1.ScheduleServiceResumeResponse]
+	delete       *connect.Client[v1.ScheduleServiceDeleteRequest, v1.ScheduleServiceDeleteResponse]
+	backfill     *connect.Client[v1.ScheduleServiceBackfillRequest, v1.ScheduleServiceBackfillResponse]
+	stopBackfill *connect.Client[v1.ScheduleServiceStopBackfillRequest, v1.ScheduleServiceStopBackfillResponse]
 }
 
 // Put calls heddle.v1.ScheduleService.Put.
@@ -257,6 +270,11 @@ func (c *scheduleServiceClient) Backfill(ctx context.Context, req *connect.Reque
 	return c.backfill.CallUnary(ctx, req)
 }
 
+// StopBackfill calls heddle.v1.ScheduleService.StopBackfill.
+func (c *scheduleServiceClient) StopBackfill(ctx context.Context, req *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error) {
+	return c.stopBackfill.CallUnary(ctx, req)
+}
+
 // ScheduleServiceHandler is an implementation of the heddle.v1.ScheduleService service.
 type ScheduleServiceHandler interface {
 	// Put creates a schedule or changes it. All fields are replaced. A change
@@ -282,8 +300,11 @@ type ScheduleServiceHandler interface {
 	Resume(context.Context, *connect.Request[v1.ScheduleServiceResumeRequest]) (*connect.Response[v1.ScheduleServiceResumeResponse], error)
 	// Delete removes a schedule and what is known of its times. Its runs go on.
 	Delete(context.Context, *connect.Request[v1.ScheduleServiceDeleteRequest]) (*connect.Response[v1.ScheduleServiceDeleteResponse], error)
-	// Backfill starts past times that did not run, the oldest first.
+	// Backfill starts past times that did not run, the oldest first. It refuses several times
+	// if one of them is the nearest to a run that an earlier expression or zone has started.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
+	// StopBackfill removes the backfilled times that have not started. Runs that have started continue.
+	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 
 // NewScheduleServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -370,6 +391,12 @@ func NewScheduleServiceHandler(svc ScheduleServiceHandler, opts ...connect.Handl
 		connect.WithSchema(scheduleServiceMethods.ByName("Backfill")),
 		connect.WithHandlerOptions(opts...),
 	)
+	scheduleServiceStopBackfillHandler := connect.NewUnaryHandler(
+		ScheduleServiceStopBackfillProcedure,
+		svc.StopBackfill,
+		connect.WithSchema(scheduleServiceMethods.ByName("StopBackfill")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.ScheduleService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case ScheduleServicePutProcedure:
@@ -396,6 +423,8 @@ func NewScheduleServiceHandler(svc ScheduleServiceHandler, opts ...connect.Handl
 			scheduleServiceDeleteHandler.ServeHTTP(w, r)
 		case ScheduleServiceBackfillProcedure:
 			scheduleServiceBackfillHandler.ServeHTTP(w, r)
+		case ScheduleServiceStopBackfillProcedure:
+			scheduleServiceStopBackfillHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -451,4 +480,8 @@ func (UnimplementedScheduleServiceHandler) Delete(context.Context, *connect.Requ
 
 func (UnimplementedScheduleServiceHandler) Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.ScheduleService.Backfill is not implemented"))
+}
+
+func (UnimplementedScheduleServiceHandler) StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.ScheduleService.StopBackfill is not implemented"))
 }

@@ -1,0 +1,160 @@
+package schedule
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/recur"
+)
+
+const (
+	// maxBackfillTimes limits how many past times one Backfill starts.
+	maxBackfillTimes = 10_000
+	// maxListedRanges limits how many safe ranges the refusal of a backfill lists.
+	maxListedRanges = 5
+)
+
+// Backfill starts the past times in a period that did not run. It returns how many there are.
+func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time, req *heddlev1.ScheduleServiceBackfillRequest) (timeCount int, result *TickResult, err error) {
+	asked := recur.InTurn
+	switch req.GetOverlap() {
+	case heddlev1.Overlap_OVERLAP_UNSPECIFIED, heddlev1.Overlap_OVERLAP_QUEUE:
+	case heddlev1.Overlap_OVERLAP_ALLOW:
+		asked = recur.Beside
+	default:
+		return 0, nil, wire.Invalid("overlap", "past times run one after the other (queue) or beside each other (allow)")
+	}
+	from, err := wire.Timestamp("from", req.GetFrom())
+	if err != nil {
+		return 0, nil, err
+	}
+	to, err := wire.Timestamp("to", req.GetTo())
+	if err != nil {
+		return 0, nil, err
+	}
+	if from.IsZero() {
+		return 0, nil, wire.Invalid("from", "is missing; say from when on")
+	}
+	if to.IsZero() || to.After(now) {
+		to = now
+	}
+	if !from.Before(to) {
+		return 0, nil, wire.Invalid("from", "%s is not before %s; only past times can be started", from.Format(time.RFC3339), to.Format(time.RFC3339))
+	}
+	result, err = k.runChange(ctx, reign, now, func(c *change) error {
+		times, row, err := c.missingTimes(ctx, req.GetName(), from, to)
+		timeCount = len(times)
+		if err != nil || timeCount == 0 || req.GetDryRun() {
+			return err
+		}
+		if err := c.addWaitingTimes(ctx, row.ID, asked, times...); err != nil {
+			return err
+		}
+		if err := c.q.WakeSchedule(ctx, db.WakeScheduleParams{ID: row.ID, Now: tables.TimeParam(now)}); err != nil {
+			return err
+		}
+		return c.audit(ctx, "backfill schedule", row.Name, fmt.Sprintf("%d times from %s to %s", timeCount, from.Format(time.RFC3339), to.Format(time.RFC3339)))
+	})
+	return timeCount, result, err
+}
+
+// missingTimes locks a schedule, and returns its times in [from, to) that have not started, have not joined a run and
+// are not waiting.
+func (c *change) missingTimes(ctx context.Context, name string, from, to time.Time) ([]time.Time, *db.Schedule, error) {
+	row, err := c.lock(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	if knownFrom := row.KeptFrom; knownFrom.Valid && from.Before(knownFrom.Time) {
+		return nil, nil, wire.Invalid("from", "%s is too long ago: what became of times before %s is no longer known", from.Format(time.RFC3339), knownFrom.Time.Format(time.RFC3339))
+	}
+	if !row.PausedAt.Valid {
+		if err := c.decideUpToNow(ctx, []db.Schedule{*row}); err != nil {
+			return nil, nil, err
+		}
+	}
+	schedule := toScheduleRow(row)
+	rules, err := schedule.parseRules()
+	if err != nil {
+		return nil, nil, err
+	}
+	first, last := rules.Surrounding(from, to) // a run just outside the range can be the nearest to a time inside it
+	rows, err := c.q.FatesOfTimes(ctx, db.FatesOfTimesParams{Schedule: row.ID, First: tables.TimeParam(first), Last: tables.TimeParam(last)})
+	if err != nil {
+		return nil, nil, err
+	}
+	ran := make([]time.Time, len(rows))
+	ranOrWaits := make(map[int64]bool, len(rows))
+	for i, t := range rows {
+		ran[i] = t.Time
+		ranOrWaits[t.Time.Unix()] = true
+	}
+	var times []time.Time
+	for at := rules.Next(from.Add(-time.Nanosecond)); !at.IsZero() && at.Before(to); at = rules.Next(at) {
+		if ranOrWaits[at.Unix()] {
+			continue
+		}
+		if len(times) == maxBackfillTimes {
+			return nil, nil, wire.Invalid("from", "more than %d times did not run since %s; start them in parts", maxBackfillTimes, from.Format(time.RFC3339))
+		}
+		times = append(times, at)
+	}
+	return times, row, checkNoRunIsRepeated(rules, times, rules.ReplacedTimes(ran))
+}
+
+// checkNoRunIsRepeated refuses a backfill of several times if one of them is the nearest to a run that an earlier
+// expression has started. Such a time would repeat that run under other idempotency keys. A single time is let through,
+// so that people can overrule this check. replaced is from recur.Rules.ReplacedTimes.
+func checkNoRunIsRepeated(rules *recur.Rules, times []time.Time, replaced map[int64]time.Time) error {
+	isReplaced := func(at time.Time) bool { return !replaced[at.Unix()].IsZero() }
+	first := slices.IndexFunc(times, isReplaced)
+	if first < 0 || len(times) == 1 {
+		return nil
+	}
+	format := func(at time.Time) string { return at.In(rules.Zone).Format(time.RFC3339) }
+	var ranges []string
+	for rest := times; len(rest) > 0; {
+		safe := slices.IndexFunc(rest, isReplaced)
+		if safe < 0 {
+			safe = len(rest)
+		}
+		if safe > 0 {
+			ranges = append(ranges, fmt.Sprintf("from %s to %s", format(rest[0]), format(rest[safe-1].Add(time.Second))))
+		}
+		rest = rest[min(safe+1, len(rest)):]
+	}
+	advice := "every time in this range is like that"
+	switch {
+	case len(ranges) > maxListedRanges:
+		advice = fmt.Sprintf("it is safe to backfill %s, and %d later ranges", strings.Join(ranges[:maxListedRanges], ", "), len(ranges)-maxListedRanges)
+	case len(ranges) > 0:
+		advice = "it is safe to backfill " + strings.Join(ranges, ", and ")
+	}
+	return fmt.Errorf("%w: the time %s would repeat the run for %s, which was started before the schedule's expression or zone was changed; "+
+		"%s; to start such a time anyway, backfill it alone", model.ErrRefused, format(times[first]), format(replaced[times[first].Unix()]), advice)
+}
+
+// StopBackfill removes the backfilled times that have not started, and returns how many there were. Runs that have started continue.
+func (k *Keeper) StopBackfill(ctx context.Context, reign model.Reign, now time.Time, name string) (timeCount int, result *TickResult, err error) {
+	result, err = k.runChange(ctx, reign, now, func(c *change) error {
+		row, err := c.lock(ctx, name)
+		if err != nil {
+			return err
+		}
+		removed, err := c.q.RemoveBackfillTimes(ctx, row.ID)
+		timeCount = int(removed)
+		if err != nil {
+			return err
+		}
+		return c.audit(ctx, "stop backfill", name, fmt.Sprintf("%d times removed", removed))
+	})
+	return timeCount, result, err
+}
