@@ -58,7 +58,7 @@ SELECT f.schedule, f.run::uuid AS run FROM unnest(@ids::int8[]) i(id)
 -- name: WaitingFires :many
 -- What waits; and what has a fate although it is still to come, because the clock
 -- was set back.
-SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits
+SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits, coalesce(f.reason, '')::text AS reason
   FROM schedule_fires f JOIN schedules s ON s.id = f.schedule
  WHERE f.schedule = ANY(@ids::int8[]) AND f.times > 0 AND (f.fate = 2 OR f.fire_at > s.decided_to)
  ORDER BY f.schedule, f.fire_at;
@@ -93,9 +93,9 @@ SELECT @schedule, unnest(@fire_ats::timestamptz[]), @now::timestamptz, 1, 2, @fi
 ON CONFLICT (schedule, fire_at, times) DO UPDATE SET fate = 2, filled = excluded.filled, run = NULL, reason = excluded.reason
  WHERE schedule_fires.fate IN (3, 5, 6);
 
--- name: RemoveBackfillTimes :execrows
--- Removes the times of a backfill that have not started.
-DELETE FROM schedule_fires WHERE schedule = @schedule AND fate = 2 AND filled > 0;
+-- name: MissBackfillTimes :execrows
+-- The times of a backfill that have not started no longer wait, and count as missed.
+UPDATE schedule_fires SET fate = 5, filled = 0, reason = 'its backfill was stopped' WHERE schedule = @schedule AND fate = 2 AND filled > 0;
 
 -- name: FatesOfTimes :many
 -- Which of a schedule's times ran, wait, or joined another run.

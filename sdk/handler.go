@@ -118,9 +118,10 @@ func Progress(ctx context.Context, done, total int64, note string) {
 //
 // Then takes as many jobs without edges as [Client.Submit], and adds all of them or
 // none. Sequences ([Group.AddSeq]) need little memory. They are read after the handler has
-// returned, so open and close files and queries inside the sequence. If the nodes have more than about 3 MiB, the jobs without edges join
-// their batches in the background, after the other nodes. No batch ends before it has
-// all of them. The other nodes and the edges must fit into one request, 4 MiB by default.
+// returned, so open and close files and queries inside the sequence. If the nodes have
+// more than about 3 MiB, the jobs without edges join their batches in the background, after
+// the other nodes. No batch ends before it has all of them. The other nodes and the edges
+// must fit into one request, 4 MiB by default.
 //
 // An error from a sequence fails only the attempt. A mistake in the graph fails the job
 // permanently, because another attempt would make the same one. So does Then inside

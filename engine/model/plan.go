@@ -51,6 +51,8 @@ type Plan struct {
 
 	// ReadersOfZero are the continuations, flows and other runs that can read the result of a job which is dismissed without one.
 	ReadersOfZero Names
+	// DismissedProducers counts the dismissed jobs that were to fill their batches.
+	DismissedProducers int64
 	// StillStarting are the continuations that a cancel of a part of their run would not stop.
 	StillStarting Names
 
@@ -161,6 +163,7 @@ func (p *Plan) Notes() []string {
 	noteCount(p.UndoneFlows, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
 	noteCount(p.UndoingFlows, "flow", "%s would go on undoing the work, and then end without success.")
 	notes = append(notes, p.Retry.Notes()...)
+	noteCount(p.DismissedProducers, "producer", "%s would not add the jobs that are still missing, so the batch could succeed without them. To add them, retry instead.")
 	if len(p.ReadersOfZero) > 0 {
 		notes = append(notes, fmt.Sprintf("No result is given, so these get a zero value if they read it: %s. To give one, dismiss a single job with --result.", p.ReadersOfZero))
 	}

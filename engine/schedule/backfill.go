@@ -131,25 +131,26 @@ func checkNoRunIsRepeated(rules *recur.Rules, times []time.Time, replaced map[in
 		}
 		rest = rest[min(safe+1, len(rest)):]
 	}
-	advice := "every time in this range is like that"
+	advice := "no time in this range is safe"
 	switch {
 	case len(ranges) > maxListedRanges:
 		advice = fmt.Sprintf("it is safe to backfill %s, and %d later ranges", strings.Join(ranges[:maxListedRanges], ", "), len(ranges)-maxListedRanges)
 	case len(ranges) > 0:
 		advice = "it is safe to backfill " + strings.Join(ranges, ", and ")
 	}
-	return fmt.Errorf("%w: the time %s would repeat the run for %s, which was started before the schedule's expression or zone was changed; "+
-		"%s; to start such a time anyway, backfill it alone", model.ErrRefused, format(times[first]), format(replaced[times[first].Unix()]), advice)
+	return fmt.Errorf("%w: the time %s would repeat the time %s of the schedule's earlier expression or zone; "+
+		"%s; to start such a time anyway, backfill a range that contains only that time", model.ErrRefused, format(times[first]), format(replaced[times[first].Unix()]), advice)
 }
 
-// StopBackfill removes the backfilled times that have not started, and returns how many there were. Runs that have started continue.
+// StopBackfill takes the backfilled times that have not started out of the queue, and returns how many there were.
+// They get the fate missed. Runs that have started continue.
 func (k *Keeper) StopBackfill(ctx context.Context, reign model.Reign, now time.Time, name string) (timeCount int, result *TickResult, err error) {
 	result, err = k.runChange(ctx, reign, now, func(c *change) error {
 		row, err := c.lock(ctx, name)
 		if err != nil {
 			return err
 		}
-		removed, err := c.q.RemoveBackfillTimes(ctx, row.ID)
+		removed, err := c.q.MissBackfillTimes(ctx, row.ID)
 		timeCount = int(removed)
 		if err != nil {
 			return err

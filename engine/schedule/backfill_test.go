@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // backfill backfills the schedule "s", and returns how many times are to start.
@@ -52,7 +53,7 @@ func TestStopBackfillRemovesOnlyItsWaitingTimes(t *testing.T) {
 		t.Errorf("%d times were removed, want 2", removed)
 	}
 	l.runUntilIdle()
-	l.want("s", "01:00 started, 04:00 started")
+	l.want("s", "01:00 started, 02:00 missed, 03:00 missed, 04:00 started")
 	l.mustBackfill(clock(1, 0), l.now, 0, 2)
 }
 
@@ -102,9 +103,13 @@ func TestBackfillWithAUniqueKey(t *testing.T) {
 			l.mustBackfill(clock(0, 0), l.now, 0, 3)
 			l.at(l.now)
 			l.at(clock(3, 0))
-			l.want("s", "00:00 started, 01:00 waiting, 02:00 waiting, 03:00 waiting")
+			l.at(clock(4, 0))
+			if _, _, err := l.Trigger(l.ctx, l.reign, l.now, "s", uid.New()); !errors.Is(err, model.ErrRefused) {
+				t.Errorf("a trigger during the backfill has returned %v, want a refusal", err)
+			}
+			l.want("s", "00:00 started, 01:00 waiting, 02:00 waiting, 03:00 waiting, 04:00 waiting")
 			l.runUntilIdle()
-			l.want("s", "00:00 started, 01:00 started, 02:00 started, 03:00 started")
+			l.want("s", "00:00 started, 01:00 started, 02:00 started, 03:00 started, 04:00 started")
 		})
 	}
 }

@@ -1,8 +1,10 @@
 package schedule
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,8 +29,8 @@ type runToStart struct {
 	lastRan time.Time
 	// startBy is when the first job must have begun. If it is zero, there is no limit.
 	startBy time.Time
-	// waitsForKey is true if the time must not join or replace the holder of its unique key. That is so for a backfilled
-	// time, and for any other while a backfilled run is open.
+	// waitsForKey is true if the time waits for a unique key that is taken, whatever its conflict policy says. That is so for
+	// a backfilled time, and for a live one that has come during a backfilled run. Several of those then run in turn.
 	waitsForKey bool
 }
 
@@ -44,7 +46,8 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 			case t.createErr != nil:
 				markFailed(f, t.createErr)
 			default:
-				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules, waitsForKey: isBackfilling || f.Asked != recur.ByClock})
+				waitsForKey := f.Asked != recur.ByClock || isBackfilling || d.row.waitingForKey[f.At.Unix()]
+				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules, waitsForKey: waitsForKey})
 			}
 		}
 	}
@@ -53,22 +56,26 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 	}
 	var subs []model.Submission
 	var startOfSub []*runToStart
+	keysToExpire := map[db.ExpireKeyOfEndedRunParams]bool{}
 	for _, start := range starts {
 		sub, err := t.keeper.submissionWithStableKeys(start)
 		if err != nil {
 			markFailed(start.Fire, err)
 			continue
 		}
-		if sub.Unique != nil {
-			if err := t.prepareKey(ctx, db.New(tx), start, sub.Unique); err != nil {
-				return err
-			}
+		if sub.Unique != nil && t.prepareKey(start, sub.Unique) {
+			keysToExpire[db.ExpireKeyOfEndedRunParams{Key: sub.Unique.Key, Schedule: start.row.id}] = true
 		}
 		subs = append(subs, sub)
 		startOfSub = append(startOfSub, start)
 	}
 	if len(subs) == 0 {
 		return nil
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(keysToExpire), func(a, b db.ExpireKeyOfEndedRunParams) int { return cmp.Compare(a.Key, b.Key) }) {
+		if err := db.New(tx).ExpireKeyOfEndedRun(ctx, key); err != nil {
+			return err
+		}
 	}
 	creation, err := t.keeper.store.CreateWithin(ctx, tx, subs)
 	if err != nil {
@@ -81,22 +88,21 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 	return recordCreation(ctx, db.New(tx), creation, startOfSub)
 }
 
-// prepareKey sets how the run for a time takes and holds its unique key.
-func (t *tick) prepareKey(ctx context.Context, q *db.Queries, start *runToStart, key *model.Unique) error {
+// prepareKey sets how the run for a time takes and holds its unique key. It reports whether the run
+// may take the key from an ended run of its schedule.
+func (t *tick) prepareKey(start *runToStart, key *model.Unique) (takesFromEndedRun bool) {
 	if start.waitsForKey {
 		key.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE // recordCreation turns the refusal into a wait
 	}
 	if start.Asked == recur.ByClock {
 		key.HoldFor = start.rules.KeyHoldTime(start.At, t.now, key.HoldFor)
-		return nil
+		return false
 	}
 	// UniqueFor would keep a backfill waiting, and make the next time of the clock join a run for the past.
 	// So a backfilled run takes the key from an ended run of its schedule, and holds it only until its own end.
-	if key.HoldFor == 0 {
-		return nil
-	}
+	takesFromEndedRun = key.HoldFor > 0
 	key.HoldFor = 0
-	return q.ExpireKeyOfEndedRun(ctx, db.ExpireKeyOfEndedRunParams{Key: key.Key, Schedule: start.row.id})
+	return takesFromEndedRun
 }
 
 // countKeyHoldsFromTick makes the new runs hold their unique keys from the time of the tick. The store counts from the start

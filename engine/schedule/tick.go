@@ -42,6 +42,8 @@ type scheduleRow struct {
 	spec, work []byte
 	// runs lists the runs of the schedule that may still be open.
 	runs []uid.Workflow
+	// waitingForKey has the times, in Unix seconds, that are waiting because another run has held their unique key.
+	waitingForKey map[int64]bool
 	// fault says why the schedule cannot be decided, such as that its spec cannot be decoded.
 	fault error
 }
@@ -182,6 +184,7 @@ func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []scheduleRow)
 	situations := make([]*recur.Situation, len(due))
 	for i := range due {
 		schedule := &due[i]
+		schedule.waitingForKey = map[int64]bool{}
 		situation := &recur.Situation{DecidedTo: schedule.decidedTo, Now: t.now}
 		// Only a damaged row is that old. Counting its times day by day from the year 1 can outlast the transaction.
 		if unixEpoch := time.Unix(0, 0).UTC(); situation.DecidedTo.Before(unixEpoch) {
@@ -207,6 +210,9 @@ func (t *tick) readSituations(ctx context.Context, tx pgx.Tx, due []scheduleRow)
 	}
 	for _, f := range fires {
 		situation := situations[indexByID[f.Schedule]]
+		if f.Waits && f.Reason == reasonKeyTaken {
+			due[indexByID[f.Schedule]].waitingForKey[f.FireAt.Time.Unix()] = true
+		}
 		if f.Waits {
 			situation.Waits = append(situation.Waits, recur.Wait{At: f.FireAt.Time, Asked: recur.Asked(f.Filled)})
 		} else {

@@ -52,6 +52,9 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		}
 		fire := recur.Fire{At: now, Fate: heddlev1.Fate_FATE_STARTED, Run: created.Run} // Times is 0, which marks a triggered run
 		if created.Joined {
+			if err := c.checkIsNotBackfilled(ctx, name, created.Run); err != nil {
+				return err
+			}
 			fire.Fate = heddlev1.Fate_FATE_JOINED
 			fire.Reason = reasonKeyTaken
 		}
@@ -69,4 +72,14 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		return c.audit(ctx, "trigger schedule", name, "")
 	})
 	return run, result, err
+}
+
+// checkIsNotBackfilled refuses a trigger that would join a backfilled run, because that run does the work of a past time.
+func (c *change) checkIsNotBackfilled(ctx context.Context, name string, holder uid.Workflow) error {
+	open, err := c.q.RunsThatGoOn(ctx, []uid.Workflow{holder})
+	if err != nil || len(open) == 0 || recur.Asked(open[0].Filled) == recur.ByClock {
+		return err
+	}
+	return fmt.Errorf("%w: the backfilled run %s holds the unique key of schedule %q; trigger it again when the backfill has ended, or stop the backfill",
+		model.ErrRefused, holder, name)
 }

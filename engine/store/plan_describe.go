@@ -119,6 +119,11 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 		for i := range g.decision.Changes {
 			d.describeChange(g, &g.decision.Changes[i])
 		}
+		for _, event := range g.events {
+			if event.Kind == dag.Dismiss && g.rows[event.Node].before.Producer {
+				d.tx.plan.DismissedProducers++
+			}
+		}
 	}
 	for _, read := range []func(context.Context) error{
 		d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps, d.readReadersOfZero, d.readStillStarting,

@@ -65,5 +65,7 @@ func (r *Rules) StandInLimit(waiter *Rules, at time.Time) time.Time {
 func (r *Rules) isOnlyOfNewExpression(latest time.Time, p Progress) bool {
 	ranOnOldTime := !p.RanByTrigger && !r.Next(p.Ran.Add(-time.Second)).Equal(p.Ran)
 	isFirstSince := r.Next(p.Ran).Equal(latest)
-	return ranOnOldTime && isFirstSince && !latest.After(p.ChangedAt) && !p.Lost.After(p.Ran) && !p.IsPaused
+	_, isReplaced := r.ReplacedTimes([]time.Time{p.Ran})[latest.Unix()]
+	isLastBeforeChange := r.Last(latest, p.ChangedAt).IsZero()
+	return ranOnOldTime && isFirstSince && (isReplaced || isLastBeforeChange) && !latest.After(p.ChangedAt) && !p.Lost.After(p.Ran) && !p.IsPaused
 }

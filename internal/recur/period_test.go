@@ -24,6 +24,8 @@ func TestPeriodOfATimeWithoutFate(t *testing.T) {
 		"a trigger before a pause":         {2, -1000, PeriodLost},
 		"a change of the work in a pause":  {-21, 4, PeriodLost},
 		"a change of the time after a day": {-22, 4, PeriodLost},
+		"a later change from 02:00":        {2, 100, PeriodRan},
+		"a later change from 04:00":        {-20, 100, PeriodLost},
 	} {
 		if got, _ := rules.PeriodAt(hour(6), Progress{Ran: hour(c.ran), ChangedAt: hour(c.changed), DecidedTo: hour(5)}); got != c.want {
 			t.Errorf("%s: the period is %d, want %d", name, got, c.want)

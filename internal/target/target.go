@@ -96,7 +96,7 @@ func OfEarlierPeriod(t *heddlev1.Target) string {
 
 // OfLostPeriod is the error of a scheduled wait whose target's schedule has let a time pass without a run.
 func OfLostPeriod(t *heddlev1.Target, lost time.Time) string {
-	return fmt.Sprintf("%s is from an earlier period, because its schedule has skipped or missed the time %s, or could not start it; "+
+	return fmt.Sprintf("%s is from another period, because its schedule has skipped or missed the time %s, or could not start it; "+
 		"backfill or trigger that schedule, and retry this wait", describeRun(t), lost.UTC().Format(time.RFC3339))
 }
 

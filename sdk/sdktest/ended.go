@@ -173,19 +173,21 @@ func (r *Run) followPeriod(w *runWait, path string) {
 	}
 	var ownPeriod, standIn timedRun
 	limit := other.rules.StandInLimit(own.rules, ownTime)
-	for _, candidate := range candidates {
+	for i, candidate := range candidates {
+		// The limit comes from today's expression, so a time from before a change needs another one up to the limit.
+		isFollowed := candidate.at.After(other.changedAt) || i+1 < len(candidates) && !candidates[i+1].at.After(limit)
 		if !candidate.at.After(ownTime) {
 			ownPeriod = candidate
-		} else if candidate.at.Before(limit) {
+		} else if candidate.at.Before(limit) && isFollowed || candidate.at.Equal(other.rules.OnCreate()) {
 			standIn = candidate
 		}
 	}
 	progress := other.progressAt(ownTime)
 	progress.Ran = ownPeriod.at
 	w.period, w.periodTime = other.rules.PeriodAt(ownTime, progress)
+	needsStandIn := w.period == recur.PeriodLost || w.period == recur.PeriodRan && ownPeriod.run.hasFailedAt(path)
 	switch {
-	case standIn.run != nil && w.period == recur.PeriodLost,
-		standIn.run != nil && w.period == recur.PeriodRan && ownPeriod.run.hasFailedAt(path) && !standIn.run.hasFailedAt(path):
+	case needsStandIn && standIn.run != nil && !standIn.run.hasFailedAt(path):
 		w.period = recur.PeriodRan
 		w.found = standIn.run
 	case w.period == recur.PeriodRan:

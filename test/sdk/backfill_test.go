@@ -35,10 +35,14 @@ func beginYears(host *scene, importCron string, failingTime time.Time) *yearlySc
 			return at.UTC().Format(time.DateOnly), nil
 		})
 	})
-	s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name, Cron: importCron, Work: s.load.Job(heddle.None{}, heddle.JobOptions{Unique: s.name})}))
+	s.putImports(importCron)
 	s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name + "-report", Cron: "0 3 1 1 *", Work: workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey(s.name, asOther))}))
 	s.backfill(s.name, yearsAgo(4), yearsAgo(1))
 	return s
+}
+
+func (s *yearlyScene) putImports(cron string) {
+	s.ok(s.c.PutSchedule(s.ctx, heddle.Schedule{Name: s.name, Cron: cron, Work: s.load.Job(heddle.None{}, heddle.JobOptions{Unique: s.name})}))
 }
 
 // backfill backfills a schedule, and waits until all of its runs have ended.
@@ -81,6 +85,11 @@ func TestABackfilledWaitTakesTheRunForItsOwnTime(t *testing.T) {
 		"a later time of the same period stands in": func(host *scene) {
 			beginYears(host, "0 0 1 1,7 *", failingTime).wantReports("failed", date(4, time.January), date(3, time.July), date(2, time.January))
 		},
+		"the next period does not stand in after the schedule has moved": func(host *scene) {
+			s := beginYears(host, "@yearly", failingTime)
+			s.putImports("30 0 1 1 *")
+			s.wantReports("failed", date(4, time.January), "failed", date(2, time.January))
+		},
 		"a trigger stands in": func(host *scene) {
 			s := beginYears(host, "@yearly", failingTime)
 			triggered := must(s.c.TriggerSchedule(s.ctx, s.name))
@@ -122,7 +131,7 @@ func TestALateWaitTakesTheRunForItsOwnTimeInSdktest(t *testing.T) {
 			return fmt.Sprintf("day %d %s", at.Sub(start)/(24*time.Hour)+1, at.UTC().Format("15:04")), nil
 		})
 		w := heddle.NewWorkflow("report")
-		w.Add(heddle.EndedKey("load", asOther)).After(w.Add(heddle.Sleep(30 * time.Hour)))
+		w.Add(heddle.EndedKey("load", asOther)).After(w.Sleep(30 * time.Hour))
 		reports := e.PutSchedule(heddle.Schedule{Name: "report", Cron: "0 3 * * *", Overlap: heddle.OverlapAllow, Work: w})
 		e.PutSchedule(heddle.Schedule{Name: "load", Cron: cron, Work: load.Job(heddle.None{}, heddle.JobOptions{Unique: "load"})})
 		e.Advance(58 * time.Hour)

@@ -312,6 +312,13 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 				s.t.Errorf("the dry run says %s", said)
 			}
 		},
+		"the dismissal of a producer names the missing jobs": func(s *scene) {
+			w := heddle.NewWorkflow("import")
+			w.Batch("files").AddFrom(s.job.Job("", heddle.JobOptions{Name: "list"}))
+			run := s.submit(w)
+			s.ok(run.Cancel(s.ctx, "files/list"))
+			s.planSays(&heddlev1.DismissRequest{WorkflowId: run.ID(), Path: "files/list"}, "1 producer would not add the jobs that are still missing")
+		},
 		"a retry takes back a cancel": func(s *scene) {
 			run := s.submit(s.job.Job("a"))
 			s.ok(run.Cancel(s.ctx))

@@ -112,7 +112,7 @@ func takeStandIns(ctx context.Context, q *db.Queries, waits []scheduledWait, wit
 	}
 	states, err := readOtherRuns(ctx, q, runOf, withResults)
 	for w, state := range states {
-		if !state.hasFailed() || !w.Other.hasFailed() { // of two failures, the wait reports that of its own period
+		if !state.hasFailed() { // a wait stays with its run, so a repair of its own period would no longer reach it
 			w.Other = state
 		}
 	}

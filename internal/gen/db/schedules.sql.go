@@ -885,6 +885,19 @@ func (q *Queries) LockSchedulesOf(ctx context.Context, arg LockSchedulesOfParams
 	return items, nil
 }
 
+const missBackfillTimes = `-- name: MissBackfillTimes :execrows
+UPDATE schedule_fires SET fate = 5, filled = 0, reason = 'its backfill was stopped' WHERE schedule = $1 AND fate = 2 AND filled > 0
+`
+
+// The times of a backfill that have not started no longer wait, and count as missed.
+func (q *Queries) MissBackfillTimes(ctx context.Context, schedule int64) (int64, error) {
+	result, err := q.db.Exec(ctx, missBackfillTimes, schedule)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected(), nil
+}
+
 const missLateRun = `-- name: MissLateRun :exec
 UPDATE schedule_fires f SET fate = 5, reason = t.reason FROM timely_runs t WHERE t.run = $1 AND f.run = t.run AND f.fate = 1
 `
@@ -955,19 +968,6 @@ type RejoinScheduleParams struct {
 func (q *Queries) RejoinSchedule(ctx context.Context, arg RejoinScheduleParams) error {
 	_, err := q.db.Exec(ctx, rejoinSchedule, arg.Run, arg.Schedule)
 	return err
-}
-
-const removeBackfillTimes = `-- name: RemoveBackfillTimes :execrows
-DELETE FROM schedule_fires WHERE schedule = $1 AND fate = 2 AND filled > 0
-`
-
-// Removes the times of a backfill that have not started.
-func (q *Queries) RemoveBackfillTimes(ctx context.Context, schedule int64) (int64, error) {
-	result, err := q.db.Exec(ctx, removeBackfillTimes, schedule)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected(), nil
 }
 
 const removeSchedules = `-- name: RemoveSchedules :exec
@@ -1504,7 +1504,7 @@ func (q *Queries) TimelyRuns(ctx context.Context, arg TimelyRunsParams) ([]Timel
 }
 
 const waitingFires = `-- name: WaitingFires :many
-SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits
+SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits, coalesce(f.reason, '')::text AS reason
   FROM schedule_fires f JOIN schedules s ON s.id = f.schedule
  WHERE f.schedule = ANY($1::int8[]) AND f.times > 0 AND (f.fate = 2 OR f.fire_at > s.decided_to)
  ORDER BY f.schedule, f.fire_at
@@ -1515,6 +1515,7 @@ type WaitingFiresRow struct {
 	FireAt   pgtype.Timestamptz
 	Filled   int16
 	Waits    bool
+	Reason   string
 }
 
 // What waits; and what has a fate although it is still to come, because the clock
@@ -1533,6 +1534,7 @@ func (q *Queries) WaitingFires(ctx context.Context, ids []int64) ([]WaitingFires
 			&i.FireAt,
 			&i.Filled,
 			&i.Waits,
+			&i.Reason,
 		); err != nil {
 			return nil, err
 		}

@@ -24,7 +24,9 @@ var asked = sync.OnceValue(func() string { return os.Getenv(Env) })
 
 // All reports whether everything runs. A test program that is started as a node or a worker never parses its flags,
 // and testing.Short would panic there.
-func All() bool { return (asked() == "all" || asked() == "bars") && (!flag.Parsed() || !testing.Short()) }
+func All() bool {
+	return (asked() == "all" || asked() == "bars") && (!flag.Parsed() || !testing.Short())
+}
 
 // Most is the longest that something may take. How fast the product is can only be
 // told on a machine that does nothing else; elsewhere, patience is all that is asked.
