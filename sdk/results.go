@@ -148,8 +148,8 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 		return fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
 		outcome := Outcome(found.GetOutcome())
-		if path == "" && outcome == Skipped {
-			// The job is from SubmitAfter, and its wait says why. If that cannot be read, the outcome has to do.
+		if path == "" && outcome == Skipped && found.GetError() == "" {
+			// The job has not skipped itself. It is from SubmitAfter, and its wait says why. If that cannot be read, the outcome has to do.
 			_ = from.results(ctx, target.ShortFormName, "", first)
 		}
 		why := found.GetError()

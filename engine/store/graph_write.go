@@ -105,7 +105,8 @@ func (w *decisionWriter) noteEndOrRevivalOfRun(g *graph, change *dag.Change, row
 		// The success of a flow is announced only together with its result. A graph has none.
 		hasResult := g.flowResult != nil
 		isFlow := row.flags&tables.FlagFlow != 0
-		if root.Outcome == dag.Succeeded && (hasResult || !isFlow) {
+		mayCountAsSkipped := root.NumSelfSkipped > 0 // see Views.workflowState
+		if root.Outcome == dag.Succeeded && !mayCountAsSkipped && (hasResult || !isFlow) {
 			w.effects.Succeeded = append(w.effects.Succeeded, model.Success{Run: g.id, HasResult: hasResult, Result: g.flowResult})
 		}
 	}
