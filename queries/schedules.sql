@@ -94,8 +94,8 @@ ON CONFLICT (schedule, fire_at, times) DO UPDATE SET fate = 2, filled = excluded
  WHERE schedule_fires.fate IN (3, 5, 6);
 
 -- name: MissBackfillTimes :execrows
--- The times of a backfill that have not started no longer wait, and count as missed.
-UPDATE schedule_fires SET fate = 5, filled = 0, reason = 'its backfill was stopped' WHERE schedule = @schedule AND fate = 2 AND filled > 0;
+-- The times of a backfill that have not started no longer wait, and count as missed. filled tells them from other missed times.
+UPDATE schedule_fires SET fate = 5, reason = 'its backfill was stopped' WHERE schedule = @schedule AND fate = 2 AND filled > 0;
 
 -- name: FatesOfTimes :many
 -- Which of a schedule's times ran, wait, or joined another run.

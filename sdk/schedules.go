@@ -73,7 +73,7 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 }
 
 // TriggerSchedule starts a run now, even if another one still goes on or the schedule
-// is paused.
+// is paused. It returns ErrRefused while a backfilled run holds the unique key of the work.
 func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error) {
 	id := uid.New()
 	res, err := callScheduleService(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
@@ -127,7 +127,7 @@ func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, 
 }
 
 // StopBackfill removes the times of [Client.Backfill] that have not started, and returns how
-// many there were. Runs that have started continue; a later Backfill can start the removed times.
+// many there were. They count as missed, and a later Backfill can start them. Runs that have started continue.
 func (c *Client) StopBackfill(ctx context.Context, name string) (int, error) {
 	res, err := callScheduleService(ctx, c, "stop the backfill of schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceStopBackfillResponse], error) {
 		res, err := rpc.API(e).Schedules.StopBackfill(ctx, connect.NewRequest(&heddlev1.ScheduleServiceStopBackfillRequest{Name: name}))

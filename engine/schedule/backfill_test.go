@@ -90,7 +90,7 @@ func TestLiveAndBackfilledTimesLeaveEachOtherAlone(t *testing.T) {
 }
 
 func TestBackfillWithAUniqueKey(t *testing.T) {
-	for _, uniqueFor := range []time.Duration{0, time.Hour} {
+	for uniqueFor, lastFate := range map[time.Duration]string{0: "started", time.Hour: "started", 24 * time.Hour: "joined"} {
 		t.Run(uniqueFor.String(), func(t *testing.T) {
 			l := lead(t)
 			l.now = clock(2, 30)
@@ -109,7 +109,7 @@ func TestBackfillWithAUniqueKey(t *testing.T) {
 			}
 			l.want("s", "00:00 started, 01:00 waiting, 02:00 waiting, 03:00 waiting, 04:00 waiting")
 			l.runUntilIdle()
-			l.want("s", "00:00 started, 01:00 started, 02:00 started, 03:00 started, 04:00 started")
+			l.want("s", "00:00 started, 01:00 started, 02:00 started, 03:00 started, 04:00 "+lastFate)
 		})
 	}
 }

@@ -30,7 +30,7 @@ type runToStart struct {
 	// startBy is when the first job must have begun. If it is zero, there is no limit.
 	startBy time.Time
 	// waitsForKey is true if the time waits for a unique key that is taken, whatever its conflict policy says. That is so for
-	// a backfilled time, and for a live one that has come during a backfilled run. Several of those then run in turn.
+	// a backfilled time, and for a live one while a backfilled run is open.
 	waitsForKey bool
 }
 
@@ -46,7 +46,7 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 			case t.createErr != nil:
 				markFailed(f, t.createErr)
 			default:
-				waitsForKey := f.Asked != recur.ByClock || isBackfilling || d.row.waitingForKey[f.At.Unix()]
+				waitsForKey := f.Asked != recur.ByClock || isBackfilling
 				starts = append(starts, &runToStart{Fire: f, row: d.row, rules: d.situation.Rules, waitsForKey: waitsForKey})
 			}
 		}
@@ -91,6 +91,10 @@ func (t *tick) createRuns(ctx context.Context, tx pgx.Tx, decided []decidedSched
 // prepareKey sets how the run for a time takes and holds its unique key. It reports whether the run
 // may take the key from an ended run of its schedule.
 func (t *tick) prepareKey(start *runToStart, key *model.Unique) (takesFromEndedRun bool) {
+	// Live times that have waited for a backfilled run start in turn, unless UniqueFor would have made them join each other anyway.
+	if start.row.waitingForKey[start.At.Unix()] && !start.rules.KeyStopsATime(start.At, key.HoldFor) {
+		start.waitsForKey = true
+	}
 	if start.waitsForKey {
 		key.Conflict = heddlev1.OnConflict_ON_CONFLICT_REFUSE // recordCreation turns the refusal into a wait
 	}

@@ -204,7 +204,8 @@ func protoTimeOrNil(t pgtype.Timestamptz) *timestamppb.Timestamp {
 func fireToProto(f *db.ScheduleFire, states map[uid.Workflow]heddlev1.State) *heddlev1.Fire {
 	out := &heddlev1.Fire{
 		At: protoTimeOrNil(f.FireAt), Fate: heddlev1.Fate(f.Fate), DecidedAt: protoTimeOrNil(f.DecidedAt), Since: protoTimeOrNil(f.Since),
-		Times: int64(max(f.Times, 1)), Triggered: f.Times == 0, Backfilled: recur.Asked(f.Filled) != recur.ByClock,
+		Times: int64(max(f.Times, 1)), Triggered: f.Times == 0,
+		Backfilled: recur.Asked(f.Filled) != recur.ByClock && heddlev1.Fate(f.Fate) != heddlev1.Fate_FATE_MISSED,
 	}
 	if f.Run != nil {
 		out.WorkflowId = f.Run.String()

@@ -80,6 +80,6 @@ func (c *change) checkIsNotBackfilled(ctx context.Context, name string, holder u
 	if err != nil || len(open) == 0 || recur.Asked(open[0].Filled) == recur.ByClock {
 		return err
 	}
-	return fmt.Errorf("%w: the backfilled run %s holds the unique key of schedule %q; trigger it again when the backfill has ended, or stop the backfill",
+	return fmt.Errorf("%w: the backfilled run %s holds the unique key of schedule %q; trigger it again when the backfill has ended, or stop the backfill and cancel that run",
 		model.ErrRefused, holder, name)
 }

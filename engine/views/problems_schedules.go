@@ -129,6 +129,7 @@ func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Work
 		fate := heddlev1.Fate(f.Fate)
 		switch {
 		case fate == heddlev1.Fate_FATE_WAITING:
+		case fate == heddlev1.Fate_FATE_MISSED && f.Filled != 0: // somebody has stopped its backfill
 		case fate == heddlev1.Fate_FATE_SKIPPED, fate == heddlev1.Fate_FATE_MISSED:
 			skips.add(f)
 		case fate == heddlev1.Fate_FATE_FAILED, state == heddlev1.State_STATE_FAILED:

@@ -139,12 +139,12 @@ func TestBeginningOfAProblem(t *testing.T) {
 }
 
 // The times of a schedule are letters, the newest first: its run is ok, bad or running; or the
-// time was skipped, missed, waits, or could not start (x).
+// time was skipped, missed, waits, could not start (x), or its backfill was stopped (c).
 func TestJudgeSchedule(t *testing.T) {
-	fates := map[rune]heddlev1.Fate{'s': heddlev1.Fate_FATE_SKIPPED, 'm': heddlev1.Fate_FATE_MISSED, 'w': heddlev1.Fate_FATE_WAITING, 'x': heddlev1.Fate_FATE_FAILED}
+	fates := map[rune]heddlev1.Fate{'s': heddlev1.Fate_FATE_SKIPPED, 'm': heddlev1.Fate_FATE_MISSED, 'w': heddlev1.Fate_FATE_WAITING, 'x': heddlev1.Fate_FATE_FAILED, 'c': heddlev1.Fate_FATE_MISSED}
 	ends := map[rune]heddlev1.State{'o': heddlev1.State_STATE_SUCCEEDED, 'b': heddlev1.State_STATE_FAILED, 'r': heddlev1.State_STATE_RUNNING}
 	for letters, want := range map[string]string{
-		"": "", "ob": "", "sr": "", "sos": "", "rss": "", "rob": "",
+		"": "", "ob": "", "sr": "", "sos": "", "rss": "", "rob": "", "ccco": "",
 		"bo": "fails 1", "rbbo": "fails 2", "srbo": "fails 1", "xb": "fails 2", "bbbbb": "fails 5+", "ssr": "keeps skipping 2", "wsmsb": "keeps skipping 3",
 	} {
 		var fires []db.ScheduleFire
@@ -152,6 +152,9 @@ func TestJudgeSchedule(t *testing.T) {
 		for i, letter := range letters {
 			run := uid.Workflow{byte(i)}
 			f := db.ScheduleFire{FireAt: tables.TimeParam(time.Unix(int64(100-i), 0)), Times: 1, Fate: int16(fates[letter])}
+			if letter == 'c' {
+				f.Filled = 1
+			}
 			if state, ran := ends[letter]; ran {
 				f.Fate, f.Run, states[run] = int16(heddlev1.Fate_FATE_STARTED), &run, state
 			}

@@ -34,8 +34,8 @@ func (r *Rules) firstTimeWithFreeKey(at time.Time, uniqueFor time.Duration) time
 	return r.Next(at.Add(uniqueFor - time.Nanosecond))
 }
 
-// keyStopsATime reports whether the key of a coming run would keep the time after it from starting a run.
-func (r *Rules) keyStopsATime(now time.Time, uniqueFor time.Duration) bool {
+// KeyStopsATime reports whether the key of a coming run would keep the time after it from starting a run.
+func (r *Rules) KeyStopsATime(now time.Time, uniqueFor time.Duration) bool {
 	at := r.Next(now)
 	for n := 0; n < gapsSeen && !at.IsZero(); n++ {
 		next := r.Next(at)

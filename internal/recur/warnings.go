@@ -107,7 +107,7 @@ func (w *warner) key(work *heddlev1.Submission, now time.Time) {
 	}
 	held := work.GetUniqueFor().AsDuration()
 	switch {
-	case held > w.shortest && w.keyStopsATime(now, held):
+	case held > w.shortest && w.KeyStopsATime(now, held):
 		w.warn("work.unique_for", "a run holds its key for %s, but the next time can come after %s, and then starts no run; make it shorter, or leave it out", text(held), text(w.shortest))
 	case w.overlap == heddlev1.Overlap_OVERLAP_ALLOW:
 		w.warn("work.unique", "the key %q keeps runs from going beside each other, although the overlap is allow: a time that finds it taken starts no run; leave the key out, or use the overlap queue", work.GetUnique())

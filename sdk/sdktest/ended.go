@@ -176,9 +176,10 @@ func (r *Run) followPeriod(w *runWait, path string) {
 	for i, candidate := range candidates {
 		// The limit comes from today's expression, so a time from before a change needs another one up to the limit.
 		isFollowed := candidate.at.After(other.changedAt) || i+1 < len(candidates) && !candidates[i+1].at.After(limit)
+		wasPutTogether := candidate.at.Equal(other.rules.OnCreate()) && candidate.at.Sub(ownTime) <= time.Minute
 		if !candidate.at.After(ownTime) {
 			ownPeriod = candidate
-		} else if candidate.at.Before(limit) && isFollowed || candidate.at.Equal(other.rules.OnCreate()) {
+		} else if candidate.at.Before(limit) && isFollowed || wasPutTogether {
 			standIn = candidate
 		}
 	}

@@ -596,8 +596,9 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
   JOIN schedules s ON s.id = r.schedule
  CROSS JOIN LATERAL (SELECT f.run FROM schedule_fires f
                       WHERE f.schedule = s.id AND f.fate IN (1, 4) AND f.fire_at > r.own_time
-                        AND (f.fate = 1 AND (f.times = 0 OR f.filled = 0 AND f.fire_at = date_trunc('second', s.created_at))
-                             OR f.times > 0 AND f.fire_at < r.limit_time AND (f.fire_at > s.changed_at OR EXISTS (
+                        AND (f.times = 0
+                             OR f.filled = 0 AND f.fire_at = date_trunc('second', s.created_at) AND f.fire_at <= r.own_time + interval '1 minute'
+                             OR f.fire_at < r.limit_time AND (f.fire_at > s.changed_at OR EXISTS (
                                  SELECT FROM schedule_fires n
                                   WHERE n.schedule = s.id AND n.times > 0 AND n.fire_at > f.fire_at AND coalesce(n.since, n.fire_at) <= r.limit_time)))
                         AND EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
@@ -618,8 +619,8 @@ type StandInRunsRow struct {
 }
 
 // For each of some waits, the newest run with the key that may stand in after own_time. A wait that has none has no row. ord counts from 1.
-// That is a triggered run, the first run of run_on_create, or the run for a time before limit_time. Since limit_time comes from today's
-// expression, a time from before the schedule's last change counts only if another one up to limit_time has a fate.
+// That is a triggered run, the run of run_on_create if the schedules were put together, or the run for a time before limit_time.
+// Since limit_time comes from today's expression, a time from before the schedule's last change counts only if another one up to limit_time has a fate.
 func (q *Queries) StandInRuns(ctx context.Context, arg StandInRunsParams) ([]StandInRunsRow, error) {
 	rows, err := q.db.Query(ctx, standInRuns,
 		arg.Schedules,

@@ -886,10 +886,10 @@ func (q *Queries) LockSchedulesOf(ctx context.Context, arg LockSchedulesOfParams
 }
 
 const missBackfillTimes = `-- name: MissBackfillTimes :execrows
-UPDATE schedule_fires SET fate = 5, filled = 0, reason = 'its backfill was stopped' WHERE schedule = $1 AND fate = 2 AND filled > 0
+UPDATE schedule_fires SET fate = 5, reason = 'its backfill was stopped' WHERE schedule = $1 AND fate = 2 AND filled > 0
 `
 
-// The times of a backfill that have not started no longer wait, and count as missed.
+// The times of a backfill that have not started no longer wait, and count as missed. filled tells them from other missed times.
 func (q *Queries) MissBackfillTimes(ctx context.Context, schedule int64) (int64, error) {
 	result, err := q.db.Exec(ctx, missBackfillTimes, schedule)
 	if err != nil {

@@ -82,7 +82,8 @@ type ScheduleServiceClient interface {
 	Preview(context.Context, *connect.Request[v1.ScheduleServicePreviewRequest]) (*connect.Response[v1.ScheduleServicePreviewResponse], error)
 	// Calendar returns the coming times of all schedules.
 	Calendar(context.Context, *connect.Request[v1.ScheduleServiceCalendarRequest]) (*connect.Response[v1.ScheduleServiceCalendarResponse], error)
-	// Trigger starts a run now, even beside another run and in a pause.
+	// Trigger starts a run now, even beside another run and in a pause. It is refused
+	// while a backfilled run holds the unique key of the work.
 	Trigger(context.Context, *connect.Request[v1.ScheduleServiceTriggerRequest]) (*connect.Response[v1.ScheduleServiceTriggerResponse], error)
 	// Pause lets the times pass. They have no fate and are not missed.
 	Pause(context.Context, *connect.Request[v1.ScheduleServicePauseRequest]) (*connect.Response[v1.ScheduleServicePauseResponse], error)
@@ -92,7 +93,8 @@ type ScheduleServiceClient interface {
 	// Backfill starts past times that did not run, the oldest first. It refuses several times
 	// if one of them is the nearest to a run that an earlier expression or zone has started.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
-	// StopBackfill removes the backfilled times that have not started. Runs that have started continue.
+	// StopBackfill removes the backfilled times that have not started. They count as missed.
+	// Runs that have started continue.
 	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 
@@ -293,7 +295,8 @@ type ScheduleServiceHandler interface {
 	Preview(context.Context, *connect.Request[v1.ScheduleServicePreviewRequest]) (*connect.Response[v1.ScheduleServicePreviewResponse], error)
 	// Calendar returns the coming times of all schedules.
 	Calendar(context.Context, *connect.Request[v1.ScheduleServiceCalendarRequest]) (*connect.Response[v1.ScheduleServiceCalendarResponse], error)
-	// Trigger starts a run now, even beside another run and in a pause.
+	// Trigger starts a run now, even beside another run and in a pause. It is refused
+	// while a backfilled run holds the unique key of the work.
 	Trigger(context.Context, *connect.Request[v1.ScheduleServiceTriggerRequest]) (*connect.Response[v1.ScheduleServiceTriggerResponse], error)
 	// Pause lets the times pass. They have no fate and are not missed.
 	Pause(context.Context, *connect.Request[v1.ScheduleServicePauseRequest]) (*connect.Response[v1.ScheduleServicePauseResponse], error)
@@ -303,7 +306,8 @@ type ScheduleServiceHandler interface {
 	// Backfill starts past times that did not run, the oldest first. It refuses several times
 	// if one of them is the nearest to a run that an earlier expression or zone has started.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
-	// StopBackfill removes the backfilled times that have not started. Runs that have started continue.
+	// StopBackfill removes the backfilled times that have not started. They count as missed.
+	// Runs that have started continue.
 	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 

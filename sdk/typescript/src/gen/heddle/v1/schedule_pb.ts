@@ -1250,7 +1250,8 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceCalendarResponseSchema;
   },
   /**
-   * Trigger starts a run now, even beside another run and in a pause.
+   * Trigger starts a run now, even beside another run and in a pause. It is refused
+   * while a backfilled run holds the unique key of the work.
    *
    * @generated from rpc heddle.v1.ScheduleService.Trigger
    */
@@ -1299,7 +1300,8 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceBackfillResponseSchema;
   },
   /**
-   * StopBackfill removes the backfilled times that have not started. Runs that have started continue.
+   * StopBackfill removes the backfilled times that have not started. They count as missed.
+   * Runs that have started continue.
    *
    * @generated from rpc heddle.v1.ScheduleService.StopBackfill
    */
