@@ -160,7 +160,7 @@ func (d *decider) memberAround(id, batch ID) (member nodeIndex, found bool) {
 	return 0, false
 }
 
-// resume takes back the stop of a node. Of a batch, reopenMembers then resumes what is inside.
+// resume undoes the stop of a node. For a batch, reopenMembers then resumes its members.
 func (d *decider) resume(node nodeIndex) {
 	n := &d.nodes[node]
 	if n.IsBatch {

@@ -98,7 +98,7 @@ func TestHandleManyCallsWhenFullOrDue(t *testing.T) {
 		for row := range int32(4) {
 			m.addRow(row + 1)
 		}
-		time.Sleep(6 * time.Second)
+		time.Sleep(6 * time.Second) // simulated time
 		m.addRow(5)
 		m.want("0s [1 2 3], 10s [4 5]", slices.Repeat([]string{"SUCCEEDED"}, 5)...)
 	})
@@ -180,7 +180,7 @@ func TestHandleManyAndCancels(t *testing.T) {
 	})
 	t.Run("one job during the call", func(t *testing.T) {
 		slow := func(ctx context.Context, items rowItems) error {
-			time.Sleep(5 * time.Second)
+			time.Sleep(5 * time.Second) // simulated time
 			if !errors.Is(context.Cause(items[0].Context), ErrCancelled) {
 				t.Error("the context of the cancelled job has not ended")
 			}

@@ -31,7 +31,7 @@ func (l *leader) mustBackfill(from, to time.Time, overlap heddlev1.Overlap, want
 	}
 }
 
-// runUntilIdle ends the open runs and lets the next ones start, until none is left. The clock stands still.
+// runUntilIdle ends the open runs and lets the next ones start, until none is left. It does not advance the clock.
 func (l *leader) runUntilIdle() {
 	l.t.Helper()
 	for l.at(l.now); len(l.runs) > 0; l.at(l.now) {

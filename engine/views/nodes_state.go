@@ -140,7 +140,7 @@ func (v *Views) workflowState(ctx context.Context, id uid.Workflow) (*heddlev1.W
 		}
 		hasSkippedItself := len(rows) > 0 && rows[0].Flags&tables.FlagSelfSkipped != 0
 		if hasSkippedItself && out.State == heddlev1.State_STATE_SUCCEEDED {
-			return job, nil // the run stands for the job, so it must not pass for a success
+			return job, nil // the run represents this job, so it must not be reported as succeeded
 		}
 		if !hasSkippedItself && !wasLone(&w) { // the wait before it says why
 			job, err = v.NodeState(ctx, id, 2)
