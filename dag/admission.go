@@ -115,8 +115,8 @@ func (d *decider) queueInsideQueued(node nodeIndex) {
 	if d.nodes[node].State != Released || d.hasMark(node, markDismissing) || faulty(faultPlaceInQueuedBatch) {
 		return
 	}
-	for id := d.nodes[node].Batch; id != NoBatch; {
-		batch, loaded := d.require(id)
+	for inner := node; d.nodes[inner].Batch != NoBatch && !d.nodes[inner].isDetached(); {
+		batch, loaded := d.require(d.nodes[inner].Batch)
 		if !loaded {
 			return
 		}
@@ -124,7 +124,7 @@ func (d *decider) queueInsideQueued(node nodeIndex) {
 			d.setQueued(node, true)
 			return
 		}
-		id = d.nodes[batch].Batch
+		inner = batch
 	}
 }
 

@@ -25,6 +25,8 @@ var properties = []struct {
 	{"ends", endsInEveryOrder}, {"waits", endsAfterWaits}, {"mended", mends}, {"cycles", cyclesAreExact},
 	{"growth", grows}, {"together", togetherIsInTurn},
 	{"sound batches", failFastSparesSoundBatches}, {"repairs", repairsFinishTheWork}, {"arrivals", survivesArrivals},
+	{"rerun model", rerunFollowsModel}, {"resets in steps", resetsAgreeInSteps}, {"commands among resets", survivesCommandsAmongResets},
+	{"rerun", rerunIsCleanRun}, {"flow repairs", flowRepairsHold},
 }
 
 // TestPropertiesOnSeeds draws evenly, unlike rapid, which prefers small graphs.

@@ -4,12 +4,13 @@ package dag
 const withoutForce = false
 
 // applyCancel cancels a node with everything inside it. A node that has ended stays as it is,
-// except that it gives up a hold on its failure.
+// except that it gives up a hold on its failure, and that the repairs inside it are cancelled.
 func (d *decider) applyCancel(e *Event) {
 	node, loaded := d.require(e.Node)
 	if !loaded {
 		return
 	}
+	d.cancelRepairsIn(node, e.Force)
 	if d.nodes[node].State == Ended {
 		d.giveUpHold(node)
 		return
@@ -70,7 +71,7 @@ func (d *decider) beginCancelOfBatch(batch nodeIndex, force bool) {
 		d.setQueued(batch, false) // it only waits for its members to end
 	}
 	d.enqueue(batch)
-	if n.unendedMembers() == 0 {
+	if !n.isWaitingForMembers() {
 		n.Cascade = NoCascade
 		return
 	}

@@ -1,8 +1,14 @@
 package dag
 
-// unendedMembers returns how many direct members of a batch have not ended, including those that have yet to join it.
-func (n *Node) unendedMembers() int32 {
-	return n.Total + n.Incoming - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
+// openMembers returns how many direct members of a batch have not ended.
+func (n *Node) openMembers() int32 {
+	return n.Total - n.NumSucceeded - n.NumFailed - n.NumCancelled - n.NumSkipped
+}
+
+// isWaitingForMembers reports whether a batch cannot end yet: members are open, have yet to join it or to be reset,
+// or it is the root and repairs are under way.
+func (n *Node) isWaitingForMembers() bool {
+	return n.openMembers()+n.Incoming+n.NumRepairs > 0 || n.PendingReset.Exists() && !faulty(faultEndsBeforeReset)
 }
 
 // countMember counts a new member of a batch or flow.
@@ -15,10 +21,13 @@ func (n *Node) countMember(member *Node) {
 
 // countEnd counts the end of a member in its batch if delta is 1, and takes that back if it is -1.
 func (n *Node) countEnd(member *Node, delta int32) {
-	if member.SelfSkipped && (delta > 0 || !faulty(faultSelfSkipStays)) {
+	if member.Replaced && member.Outcome == Skipped {
+		n.NumReplacedSkipped += delta
+	}
+	if member.SelfSkipped && !member.Replaced && (delta > 0 || !faulty(faultSelfSkipStays)) {
 		n.NumSelfSkipped += delta
 	}
-	if member.Producer {
+	if member.Producer && !member.Replaced {
 		n.Producers.countEnd(member.Outcome, delta)
 	}
 	switch member.Outcome {
@@ -43,12 +52,15 @@ func (p *ProducerCounts) countEnd(outcome Outcome, delta int32) {
 	}
 }
 
-// items returns how many direct members of a batch are not producers.
+// items returns how many direct members of a batch are neither producers nor replaced.
 func (n *Node) items() int32 {
 	if faulty(faultProducerInPercentage) {
 		return n.Total
 	}
-	return n.Total - n.Producers.Total
+	if faulty(faultReplacedInPercentage) {
+		return n.Total - n.Producers.Total
+	}
+	return n.Total - n.Producers.Total - n.NumReplaced
 }
 
 // hasTooManyFailures reports whether a producer of a batch has failed, or more items than it tolerates.
@@ -76,7 +88,7 @@ func (n *Node) batchOutcome(cancelled bool) Outcome {
 		// Members that were left out, or have skipped themselves, do not make their batch skipped. The root
 		// needs no mark for that, since nothing else can skip all of its members.
 		return Succeeded
-	case n.Total > 0 && n.NumSkipped == n.Total && !faulty(faultAllSkippedSucceeds):
+	case n.Total > n.NumReplaced && n.NumSkipped-n.NumReplacedSkipped == n.Total-n.NumReplaced && !faulty(faultAllSkippedSucceeds):
 		return Skipped
 	}
 	return Succeeded

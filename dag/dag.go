@@ -125,6 +125,12 @@ type Node struct {
 	// Queued says that the node is ready, but waits for a place: its own, or that of a batch or flow around it.
 	// It is still Blocked, unless it had been released before a retry.
 	Queued bool
+	// Replaced says that a job added the node, and has since begun again with other inputs. The node never runs
+	// again, and has no influence on the outcome of its batch.
+	Replaced bool
+	// Answer is the outcome that a flow keeps for this batch, which somebody has repaired since. While it is
+	// not None, the batch is detached: it counts in NumRepairs of the root, and not in its flow.
+	Answer Outcome
 	// Life rises each time a retry resets the node.
 	Life int32
 
@@ -158,6 +164,11 @@ type Node struct {
 	NumStopped     int32 // the members with Stopped
 	NumQueued      int32 // the members with Queued
 	NumPlaced      int32 // the members that have a place under Concurrency
+	// NumReplaced counts the members with Replaced, and NumReplacedSkipped those among them that were skipped.
+	// Producers and NumSelfSkipped omit these members.
+	NumReplaced, NumReplacedSkipped int32
+	// NumRepairs is, for the root, how many batches with an Answer have not ended.
+	NumRepairs int32
 	// QueuedFrom is a lower bound of the numbers of the queued members. It is 0 if there are none.
 	QueuedFrom ID
 	// Incoming is how many accepted jobs have yet to join the batch; see Event.Incoming. Total does not include them.
@@ -166,6 +177,8 @@ type Node struct {
 	Tolerance Tolerance
 	// Cascade is what the batch has yet to pass on to its members.
 	Cascade Cascade
+	// PendingReset is the part of a retry or a rerun that has yet to reach the members of the batch.
+	PendingReset PendingReset
 }
 
 // ProducerCounts counts the producers among the direct members of a batch.

@@ -42,7 +42,7 @@ func (r *Region) Decide(events ...Event) (Decision, error) {
 	if !d.missing.Empty() {
 		return Decision{Missing: d.missing}, nil
 	}
-	return Decision{Changes: d.changes(), Dropped: d.droppedEvents}, nil
+	return Decision{Changes: d.changes(), Dropped: d.droppedEvents, Repairs: d.repairs}, nil
 }
 
 // apply makes the direct changes of an event, and queues the nodes that they may affect.
@@ -54,6 +54,14 @@ func (d *decider) apply(eventIndex int, e *Event) error {
 		d.applyCancel(e)
 	case Retry:
 		return d.applyRetry(e)
+	case Rerun:
+		return d.applyRerun(e)
+	case ResetStep:
+		d.advanceReset(e)
+	case StopRepairs:
+		d.applyStopRepairs(e)
+	case Attach:
+		d.applyAttach(e)
 	case Dismiss:
 		return d.applyDismiss(e)
 	case GiveUp:
@@ -163,7 +171,8 @@ func (d *decider) changes() []Change {
 	if !slices.IsSortedFunc(d.edited, byID) {
 		slices.SortFunc(d.edited, byID)
 	}
-	const changeFlags = markReleased | markEnded | markReset | markCancelRequest | markCascadeStarted | markWoken | markPlaced
+	const changeFlags = markReleased | markEnded | markReset | markCancelRequest | markCascadeStarted | markWoken | markPlaced | markRerun |
+		markRetriesLater | markRestartsLater
 	changes := make([]Change, 0, len(d.edited))
 	for _, node := range d.edited {
 		n := &d.nodes[node]
@@ -191,6 +200,11 @@ func (d *decider) changes() []Change {
 			Told:     marks&markCancelRequest != 0,
 			Woken:    marks&markWoken != 0 && n.State == Released && !n.Parked,
 			Cascade:  marks&markCascadeStarted != 0,
+			Rerun:    marks&markRerun != 0,
+			Fresh:    marks&markFresh != 0,
+
+			RetriesLater:  marks&markRetriesLater != 0,
+			RestartsLater: marks&markRestartsLater != 0,
 		})
 	}
 	return changes

@@ -7,7 +7,7 @@ import "iter"
 type nodeIndex int32
 
 // mark is a set of flags that one decision keeps about a node.
-type mark uint32
+type mark uint64
 
 const (
 	// These marks end up in the fields of the node's Change.
@@ -19,6 +19,10 @@ const (
 	markWoken                           // Change.Woken
 	markCascadeStarted                  // Change.Cascade
 	markPlaced                          // Change.Placed
+	markRerun                           // Change.Rerun
+	markFresh                           // Change.Fresh
+	markRetriesLater                    // Change.RetriesLater
+	markRestartsLater                   // Change.RestartsLater
 
 	// These marks keep a node from entering a list of the decider twice.
 	markEdited    // decider.edited
@@ -43,7 +47,13 @@ const (
 	// markParentsResumed says that resumeWithParents has visited the node.
 	markParentsResumed
 
+	// markResetsLater says that the decision leaves the independent members of the batch to ResetStep events.
+	markResetsLater
+	// markInResetStep says that the present event is a ResetStep of the batch.
+	markInResetStep
+
 	// These marks keep a node from entering a list of decider.missing twice.
+	markConnectedMissing
 	markOutMissing
 	markInMissing
 	markMembersMissing
@@ -83,6 +93,11 @@ type decider struct {
 	toRecount  []nodeIndex // need their Need and Slack counted from the edges
 	repaired   []nodeIndex // have failed fast, and may no longer have a reason to
 	resetFlows []nodeIndex // were reset; reopenCalls looks at their calls
+
+	retriedLater  []nodeIndex         // the batches whose failed members ResetStep events will reset
+	reserved      map[nodeIndex]int32 // how many members of each batch count against Region.ResetLimit
+	totalReserved int64
+	repairs       []ID // Decision.Repairs
 
 	missing       Missing
 	missingNodes  map[ID]struct{} // missing.Nodes as a set

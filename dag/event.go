@@ -11,6 +11,7 @@ const (
 	Cancel
 	// Retry takes the outcome of Node back. With Downstream, it also takes back what ran after
 	// Node, and Node may be a wait that has succeeded. With Force, Node may be a flow that has succeeded.
+	// The failed jobs in Members are reset at once, even if their batch is large. See also Event.Repair.
 	Retry
 	// Dismiss declares the failed or cancelled job Node succeeded.
 	Dismiss
@@ -26,9 +27,8 @@ const (
 	// Settle starts or ends Node if it is ready for that, such as an empty batch that was
 	// released at submit, or a blocked node whose counters allow its release. Consecutive Settle events count as one.
 	Settle
-	// Drop skips the jobs and waits in Members that are no longer wanted, also those
-	// that have failed or were cancelled. What has succeeded or is running stays, and so
-	// does what lies in a cancelled batch. Only a Retry with Downstream brings them back.
+	// Drop marks the nodes in Members as Replaced, and skips those that have not succeeded. It
+	// passes over running jobs, and over what lies in a cancelled batch.
 	Drop
 	// Call adds the nodes New, with their Edges, for the running flow Flow. Node is that flow, or a
 	// batch that it is filling.
@@ -48,6 +48,18 @@ const (
 	// Arrive adds the jobs New to the batch Node, for which an Append has announced them in Incoming. It is never
 	// refused. If the batch was cancelled, stopped or skipped meanwhile, so are the jobs.
 	Arrive
+	// Rerun repeats Node, which has run, with everything inside and after it. Replaced has the nodes
+	// that the affected jobs have added.
+	Rerun
+	// ResetStep advances the PendingReset of the batch Node over Members, which are independent and in
+	// ascending order. Replaced has those of them that are to be dropped. The caller omits the members
+	// that have only failed since the retry.
+	ResetStep
+	// StopRepairs cancels the repairs inside the flow Node. It uses cascades, so the caller need not
+	// know which jobs are running.
+	StopRepairs
+	// Attach makes the flow Node read the current outcomes of the repaired batches in Members.
+	Attach
 )
 
 // Event is something that happened to a graph.
@@ -65,6 +77,14 @@ type Event struct {
 	Flow ID
 	// Downstream makes a Retry take back what ran after Node too.
 	Downstream bool
+	// Repair lets a Retry take back failures in a batch of a flow, although the flow may have acted on them.
+	// The flow then keeps its answer; see Node.Answer.
+	Repair bool
+	// Replaced are the nodes that a Rerun or a ResetStep drops.
+	Replaced []ID
+	// WithReplaced are the batches that have more independent members to drop than the event lists. ResetStep events
+	// bring those. It is for a Rerun, and for a Drop together with the Retry before it.
+	WithReplaced []ID
 	// New are the nodes of an Append, Arrive or Call, in depth-first order, and numbered from the
 	// workflow's next number. Graph.Grow makes them.
 	New []Node
@@ -76,9 +96,9 @@ type Event struct {
 	// Incoming is how many more jobs an Append announces for the batch Node. A new batch announces its own in
 	// Node.Incoming. Until they have all arrived, their batch neither ends nor fails fast.
 	Incoming int32
-	// Members are the nodes of a Step, Drop, Use or Park.
+	// Members are the nodes of a Step, ResetStep, Retry, Drop, Use, Park or Attach.
 	Members []ID
-	// Last says that no members are left after those of this Step.
+	// Last says that no members are left after those of this Step or ResetStep.
 	Last bool
 }
 
@@ -96,6 +116,9 @@ type Decision struct {
 	// Dropped are the positions of the Append and Call events whose nodes were not added,
 	// because the batch that they were to go into is cancelled.
 	Dropped []int
+	// Repairs are the batches of flows that a Retry has repaired. The caller must refuse the decision if a flow
+	// around one of them has begun to undo its work, or has forgotten the call.
+	Repairs []ID
 }
 
 // Change is what a Decision does to one node.
@@ -120,6 +143,12 @@ type Change struct {
 	// Cascade says that the decision has started Node.Cascade. Its cursor begins at the first
 	// member, even if a cascade of that kind was pending.
 	Cascade bool
+	// Rerun says that a rerun has reached the job, which therefore gets a new idempotency key.
+	Rerun bool
+	// Fresh says that a ResetStep has reset the job for a Retry with Fresh.
+	Fresh bool
+	// RetriesLater and RestartsLater say that the decision has set Retry or Restart of the batch's PendingReset.
+	RetriesLater, RestartsLater bool
 }
 
 // OtherInputs reports whether a job that had been released may now get other results from its parents:
@@ -150,6 +179,10 @@ type Missing struct {
 	Troubled []ID
 	// Queued are batches that need Region.PutQueued, and Put for those members.
 	Queued []QueueRequest
+	// Connected are batches that need Region.PutConnected, and Put for those members.
+	Connected []ID
+	// Repairs says that the region needs Region.PutRepairs, and Put for those batches.
+	Repairs bool
 }
 
 // QueueRequest asks for the first Count queued members of a batch, in the order of their numbers.
@@ -160,5 +193,5 @@ type QueueRequest struct {
 
 // Empty reports whether nothing is missing.
 func (m Missing) Empty() bool {
-	return len(m.Nodes)+len(m.Out)+len(m.In)+len(m.Members)+len(m.Troubled)+len(m.Queued) == 0
+	return len(m.Nodes)+len(m.Out)+len(m.In)+len(m.Members)+len(m.Troubled)+len(m.Queued)+len(m.Connected) == 0 && !m.Repairs
 }

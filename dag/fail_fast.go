@@ -6,7 +6,7 @@ package dag
 
 // mustFailFast reports whether a batch is to stop its members now.
 func (n *Node) mustFailFast() bool {
-	hasAllMembers := n.Incoming == 0 && n.Cascade != CascadeResume
+	hasAllMembers := n.Incoming == 0 && n.Cascade != CascadeResume && !n.PendingReset.Exists()
 	return n.FailFast && n.State == Released && !n.FailedFast && !n.Cancelled && hasAllMembers && n.isCertainToFail()
 }
 
@@ -99,7 +99,7 @@ func (d *decider) liftStops() {
 		if n.State != Released || n.Cancelled {
 			continue
 		}
-		if n.FailedFast && n.isCertainToFail() {
+		if n.FailedFast && n.isCertainToFail() && n.PendingReset.Retry.isEmpty() {
 			if faulty(faultStopBarsRetries) {
 				d.startCascade(batch, CascadeStop)
 			}
@@ -134,7 +134,8 @@ func (d *decider) resumeWithParents(member nodeIndex) {
 		node := pop(&waiting)
 		follow(d.nodes[node].Batch)
 		if d.nodes[node].IsBatch {
-			for id := range concat(d.retryCandidatesOf(node)) {
+			members, _ := d.troubledMembersOf(node)
+			for id := range members {
 				follow(id)
 			}
 		}

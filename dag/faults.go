@@ -46,6 +46,13 @@ const (
 	faultSelfSkipSucceeds
 	faultSelfSkipSkipsBatch
 	faultSelfSkipStays
+	faultEndsBeforeReset
+	faultRerunBesideAdded
+	faultRerunKeepsKeys
+	faultReplacedInPercentage
+	faultRepairReopensFlow
+	faultRepairOutlivesCall
+	faultAnswerChanges
 	numFaults
 )
 

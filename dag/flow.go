@@ -151,7 +151,7 @@ func (d *decider) awaitedCall(flow nodeIndex, calls []ID) (awaits ID, alreadyEnd
 		if c.Batch != f.ID {
 			return 0, false, invalid("%s is not a call of flow %d", label(c), f.ID)
 		}
-		alreadyEnded = alreadyEnded || c.State == Ended
+		alreadyEnded = alreadyEnded || c.State == Ended || c.isDetached()
 		if awaits == 0 {
 			awaits = id
 		} else {
@@ -212,79 +212,4 @@ func (d *decider) beginCancelOfFlow(flow nodeIndex, force bool) {
 		d.enqueue(flow)
 	}
 	d.stackMembersForCancel(flow, force)
-}
-
-// checkNoFlowHasActedOn refuses to take back an outcome on which a flow may have acted: that of a
-// call, or of a node in a call that has ended. It allows it if the flow has ended because of that failure.
-//
-// The refusal is about the outermost flow that objects, since that flow would also refuse what a
-// refusal about an inner one advises.
-func (d *decider) checkNoFlowHasActedOn(node nodeIndex) error {
-	var refusal error
-	for inner := node; ; {
-		call, loaded := d.enclosingCall(inner)
-		if !loaded || !d.nodes[call].Call {
-			return refusal
-		}
-		c := &d.nodes[call]
-		if call != node && c.State != Ended {
-			return refusal // no flow has seen an outcome that depends on the node
-		}
-		flow, loaded := d.require(c.Batch)
-		if !loaded {
-			return refusal
-		}
-		if err := checkFlowHasNotActed(&d.nodes[flow], c, &d.nodes[node]); err != nil {
-			refusal = err
-		}
-		inner = flow
-	}
-}
-
-// checkFlowHasNotActed returns a refusal unless a flow has ended because of the failure or cancel
-// of this call. retried is the node that the command names: the call, or a node inside it.
-func checkFlowHasNotActed(flow, call, retried *Node) error {
-	beforeAdvice := ";"
-	if call.Outcome != Succeeded && (call.Flow || retried.Flow) {
-		beforeAdvice = "; if it has a mark, undo its work by hand and then dismiss the mark; otherwise"
-	}
-	if flow.State != Ended {
-		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
-			label(call), label(flow), beforeAdvice)
-	}
-	endedByThisCall := flow.failedOrCancelled() && flow.Released && !call.Used && call.Outcome != Succeeded
-	if !endedByThisCall {
-		fact := label(call) + " is a call of " + label(flow) + ", which has gone on after it" + beforeAdvice
-		return &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: fact}
-	}
-	return nil
-}
-
-// reopenCalls takes back the failed and cancelled calls of the flows that a retry has reset,
-// except those on which they have acted.
-func (d *decider) reopenCalls() {
-	for len(d.resetFlows) > 0 {
-		flow := pop(&d.resetFlows)
-		if f := &d.nodes[flow]; f.State != Released || !f.Begun || f.Running {
-			continue // it waits for its parents again, has no calls, or is being dismissed
-		}
-		calls, _ := d.retryCandidatesOf(flow)
-		for _, id := range calls {
-			call, loaded := d.require(id)
-			if !loaded {
-				continue
-			}
-			c := &d.nodes[call]
-			if c.Used || c.Filling || !c.failedOrCancelled() {
-				continue
-			}
-			if c.IsBatch {
-				d.resetFailuresIn(call)
-			} else {
-				d.reset(call)
-			}
-		}
-		d.unskipPending()
-		d.reopenDependents()
-	}
 }

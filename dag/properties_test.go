@@ -3,6 +3,7 @@ package dag_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -46,7 +47,14 @@ func oneOf[T any](intn intn, choices ...T) T { return choices[intn(len(choices))
 func TestModel(t *testing.T) { check(t, followsModel) }
 
 func followsModel(intn intn) error {
-	g := dagtest.Random(intn, oneOf(intn, full, racing, stopping, everything))
+	return followsModelIn(intn, oneOf(intn, full, racing, stopping, everything), randomEvent)
+}
+
+// eventSource draws an event, or a job to start.
+type eventSource func(intn, *dagtest.Sim) (event dag.Event, start dag.ID)
+
+func followsModelIn(intn intn, shape dagtest.Shape, next eventSource) error {
+	g := dagtest.Random(intn, shape)
 	sim, err := dagtest.New(&g, 0)
 	if err != nil {
 		return err
@@ -54,7 +62,7 @@ func followsModel(intn intn) error {
 	m := newModel(&g)
 	var log []string
 	for range 4 + intn(24) {
-		event, start := randomEvent(intn, sim)
+		event, start := next(intn, sim)
 		log = append(log, fmt.Sprintf("%+v", event))
 		if start != 0 {
 			if err := sim.Start(start); err != nil {
@@ -148,8 +156,10 @@ func anyEnd(intn intn) dag.Outcome {
 // events: once the cascades are through, both are the same.
 func TestCascades(t *testing.T) { check(t, cascadesAgree) }
 
-func cascadesAgree(intn intn) error {
-	g := dagtest.Random(intn, full)
+func cascadesAgree(intn intn) error { return cascadesAgreeIn(intn, full, randomEvent) }
+
+func cascadesAgreeIn(intn intn, shape dagtest.Shape, next eventSource) error {
+	g := dagtest.Random(intn, shape)
 	whole, err := dagtest.New(&g, 0)
 	if err != nil {
 		return err
@@ -168,8 +178,8 @@ func cascadesAgree(intn intn) error {
 			}
 			continue
 		}
-		event, start := randomEvent(intn, slow)
-		if event.Kind == dag.Retry || event.Kind == dag.Dismiss || event.Kind == dag.Cancel || event.Kind == dag.LeaveOut {
+		event, start := next(intn, slow)
+		if slices.Contains([]dag.Kind{dag.Retry, dag.Rerun, dag.Dismiss, dag.Cancel, dag.LeaveOut}, event.Kind) {
 			// What has not yet ended can be cancelled, and what has not yet
 			// started can be retried: these depend on how far a cascade is.
 			// That has a property of its own.
@@ -220,7 +230,11 @@ func drain(sim *dagtest.Sim, log *[]string) error {
 func TestRetryDuringCascades(t *testing.T) { check(t, retriesAmongCascades) }
 
 func retriesAmongCascades(intn intn) error {
-	g := dagtest.Random(intn, oneOf(intn, quiet, racing, stopping))
+	return retriesAmongCascadesIn(intn, oneOf(intn, quiet, racing, stopping), randomEvent)
+}
+
+func retriesAmongCascadesIn(intn intn, shape dagtest.Shape, next eventSource) error {
+	g := dagtest.Random(intn, shape)
 	sim, err := dagtest.New(&g, 1)
 	if err != nil {
 		return err
@@ -233,7 +247,7 @@ func retriesAmongCascades(intn intn) error {
 			}
 			continue
 		}
-		event, start := randomEvent(intn, sim)
+		event, start := next(intn, sim)
 		if start != 0 {
 			err = sim.Start(start)
 		} else {

@@ -7,6 +7,13 @@ package dag
 type Region struct {
 	// CascadeLimit replaces the constant of that name when it is positive.
 	CascadeLimit int32
+	// ResetLimit is how many members of batches one decision may reset. Beyond that, batches get a PendingReset.
+	// If it is 0, there is no limit.
+	ResetLimit int32
+
+	connected  map[ID][]ID
+	repairs    []ID
+	hasRepairs bool
 
 	indexOf map[ID]nodeIndex // the position in slots
 	slots   []slot
@@ -110,6 +117,17 @@ func (r *Region) PutTroubled(batch ID, members []ID) {
 
 // PutQueued adds the numbers of the first queued members of batch, in ascending order. It replaces an earlier list.
 func (r *Region) PutQueued(batch ID, members []ID) { r.slotFor(batch).queued = members }
+
+// PutConnected adds the numbers of the direct members of batch that are not independent; see PendingReset.
+func (r *Region) PutConnected(batch ID, members []ID) {
+	if r.connected == nil {
+		r.connected = map[ID][]ID{}
+	}
+	r.connected[batch] = members
+}
+
+// PutRepairs adds the numbers of all batches that have an Answer, and have not ended.
+func (r *Region) PutRepairs(batches []ID) { r.repairs, r.hasRepairs = batches, true }
 
 // Node returns a node as it was put.
 func (r *Region) Node(id ID) (Node, bool) {

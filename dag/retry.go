@@ -11,13 +11,17 @@ func (d *decider) applyRetry(e *Event) error {
 	if err := d.checkNotInCancelledBatch(node); err != nil {
 		return err
 	}
-	if err := d.checkNoFlowHasActedOn(node); err != nil {
+	if err := d.checkNotAwaitingRestart(node); err != nil {
 		return err
 	}
-	d.resetFlows = d.resetFlows[:0]
+	if err := d.checkFlowsOrRepair(node, e.Repair); err != nil {
+		return err
+	}
+	d.resetFlows, d.retriedLater = d.resetFlows[:0], d.retriedLater[:0]
+	d.markResetLater(e.WithReplaced)
 	var err error
 	if d.nodes[node].IsBatch {
-		err = d.retryBatch(node)
+		err = d.retryBatch(node, e)
 	} else {
 		err = d.retryJob(node, e)
 	}
@@ -31,9 +35,7 @@ func (d *decider) applyRetry(e *Event) error {
 	}
 	d.unskipPending()
 	d.reopenDependents()
-	if !e.Fresh {
-		d.reopenCalls()
-	}
+	d.updateCallsOfResetFlows(e.Fresh)
 	return nil
 }
 
@@ -73,7 +75,10 @@ func (d *decider) applyDismiss(e *Event) error {
 	if err := checkFailedOrCancelled(n, "dismissed"); err != nil {
 		return err
 	}
-	if err := d.checkNoFlowHasActedOn(job); err != nil {
+	if err := d.checkNotAwaitingRestart(job); err != nil {
+		return err
+	}
+	if err := d.checkFlowsOrRepair(job, withoutRepair); err != nil {
 		return err
 	}
 	d.resetFlows = d.resetFlows[:0]
@@ -118,7 +123,7 @@ func (n *Node) skippedUnreleased() bool {
 
 // retryBatch resets what has failed or was cancelled in a batch. It returns a refusal if there is
 // nothing of the kind, or if the batch was skipped.
-func (d *decider) retryBatch(batch nodeIndex) error {
+func (d *decider) retryBatch(batch nodeIndex, e *Event) error {
 	inherited, loaded := d.inheritedOutcome(batch)
 	if !loaded {
 		return nil
@@ -129,15 +134,21 @@ func (d *decider) retryBatch(batch nodeIndex) error {
 	if wasSkipped || willBeSkipped {
 		return refused("%s was skipped; retry the nodes that it waited for", label(n))
 	}
-	if !d.resetFailuresIn(batch) {
+	if !d.resetFailuresIn(batch, e) {
 		return refused("nothing in %s failed or was cancelled", label(n))
+	}
+	for _, id := range e.Members {
+		job, loaded := d.require(id)
+		if loaded && d.nodes[job].failedOrCancelled() && d.isRetriedLater(job) {
+			d.reset(job)
+		}
 	}
 	return nil
 }
 
 // resetFailuresIn resets the failed and cancelled jobs in a batch, at any depth, and takes back
 // the cancels of the batch and of those in it. It reports whether it found any of these.
-func (d *decider) resetFailuresIn(top nodeIndex) (found bool) {
+func (d *decider) resetFailuresIn(top nodeIndex, retry *Event) (found bool) {
 	batches := []nodeIndex{top}
 	for len(batches) > 0 {
 		batch := pop(&batches)
@@ -152,7 +163,14 @@ func (d *decider) resetFailuresIn(top nodeIndex) (found bool) {
 			d.reset(batch)
 			found = true
 		}
-		for id := range concat(d.retryCandidatesOf(batch)) {
+		if retry.Downstream {
+			d.resetsLater(batch, b.Total) // the batch may restart too, and no member must be reset both now and later
+		}
+		members, later := d.troubledMembersOf(batch)
+		if later && d.retryLater(batch, retry.Fresh) {
+			found = true
+		}
+		for id := range members {
 			member, loaded := d.require(id)
 			if !loaded {
 				continue
@@ -237,6 +255,10 @@ func (d *decider) resetToBlocked(node nodeIndex) {
 // uncountEndInBatch takes back what countEndInBatch has counted.
 func (d *decider) uncountEndInBatch(member *Node) {
 	if member.Batch == NoBatch {
+		return
+	}
+	if member.isDetached() {
+		d.countRepair(1)
 		return
 	}
 	batch, loaded := d.require(member.Batch)

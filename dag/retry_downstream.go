@@ -1,15 +1,23 @@
 package dag
 
+import "slices"
+
 // resetDownstream blocks every released node again that may have started because of a node in
 // d.reopened. It returns a refusal if one of them is still running or being started.
 func (d *decider) resetDownstream() error {
-	downstream := d.downstreamNodes()
+	downstream := d.downstreamNodes(nil, slices.Concat(d.reopened, d.retriedLater))
 	for _, node := range downstream {
 		if !d.nodes[node].restartsWithDownstream() {
 			continue
 		}
-		if err := d.checkCanRestart(node); err != nil {
+		if err := d.checkCanRestart(node, "a retry with downstream"); err != nil {
 			return err
+		}
+		if err := d.checkNotInCancelledBatch(node); err != nil {
+			return err
+		}
+		if d.hasMark(node, markResetsLater) && d.nodes[node].Cancelled { // its members would object
+			return refused("%s was cancelled; retry it instead", label(&d.nodes[node]))
 		}
 	}
 	if faulty(faultDownstreamNotReset) {
@@ -20,16 +28,22 @@ func (d *decider) resetDownstream() error {
 		if n.State == Blocked && n.Queued {
 			d.scheduleRecount(node) // its batch may be blocked again
 		}
-		if !n.restartsWithDownstream() {
-			continue
+		if n.restartsWithDownstream() {
+			d.restartMembersLater(node, withOldKeys)
+			d.restart(node)
 		}
-		if d.hasMark(node, markReset) {
-			n.Life-- // it was reset before, and the second reset must not count as a further life
-		}
-		d.resetToBlocked(node)
-		n.Cancelled = false
 	}
 	return nil
+}
+
+// restart lets a node wait for its parents again, and takes back its cancel.
+func (d *decider) restart(node nodeIndex) {
+	n := &d.nodes[node]
+	if d.hasMark(node, markReset) {
+		n.Life-- // it was reset before, and the second reset must not count as a further life
+	}
+	d.resetToBlocked(node)
+	n.Cancelled = false
 }
 
 // restartsWithDownstream reports whether a retry with downstream resets a node that it reaches.
@@ -37,23 +51,31 @@ func (n *Node) restartsWithDownstream() bool {
 	return n.Released && !n.isEndedLeftOutLeaf()
 }
 
-// checkCanRestart returns a refusal if a retry with downstream cannot reset a released node now.
-func (d *decider) checkCanRestart(node nodeIndex) error {
+// checkCanRestart returns a refusal if a node is under way, or if independent members of it are. command names
+// what would restart it.
+func (d *decider) checkCanRestart(node nodeIndex, command string) error {
 	n := &d.nodes[node]
-	runsOnWorker := !n.IsBatch && !n.Wait
 	switch {
-	case runsOnWorker && n.State != Ended && !d.hasMark(node, markReset):
-		return refused("%s has not ended; a retry with downstream would start it again", label(n))
+	case n.isUnderWay() && !d.hasMark(node, markReset):
+		return refused("%s has not ended; %s would start it again", label(n), command)
 	case n.Cascade == CascadeStart:
-		return refused("%s is being started; a retry with downstream would start it again", label(n))
+		return refused("%s is being started; %s would start it again", label(n), command)
+	case n.Released && d.hasMark(node, markResetsLater) && d.countIndependent(node, n.openMembers(), (*Node).isOpen) > 0:
+		return refused("%s has jobs that have not ended; %s would start them again", label(n), command)
 	}
-	return d.checkNotInCancelledBatch(node)
+	return nil
 }
 
-// downstreamNodes returns the nodes whose start can be reached from the end of a node in d.reopened.
+func (n *Node) isOpen() bool { return n.State != Ended }
+
+// isUnderWay reports whether n is a job that a worker runs, or may run at any moment.
+func (n *Node) isUnderWay() bool { return !n.IsBatch && !n.Wait && n.State == Released }
+
+// downstreamNodes returns the nodes whose start can be reached from the starts of some nodes and the ends of others.
 // An end leads to the starts of the node's children, and to the end of its batch.
 // A start leads to the node's own end, and to the starts of its members.
-func (d *decider) downstreamNodes() []nodeIndex {
+// It omits replaced nodes, and the independent members of the batches that it gives markResetsLater.
+func (d *decider) downstreamNodes(fromStarts, fromEnds []nodeIndex) []nodeIndex {
 	type visit struct {
 		node    nodeIndex
 		isStart bool
@@ -68,12 +90,15 @@ func (d *decider) downstreamNodes() []nodeIndex {
 		}
 	}
 	reachStart := func(id ID) {
-		if node, loaded := d.require(id); loaded && !d.hasMark(node, markStartReached) {
+		if node, loaded := d.require(id); loaded && !d.hasMark(node, markStartReached) && !d.nodes[node].Replaced {
 			d.marks[node] |= markStartReached
 			pending = append(pending, visit{node: node, isStart: true})
 		}
 	}
-	for _, node := range d.reopened {
+	for _, node := range fromStarts {
+		reachStart(d.nodes[node].ID)
+	}
+	for _, node := range fromEnds {
 		reachEnd(node)
 	}
 	for len(pending) > 0 {
@@ -84,7 +109,7 @@ func (d *decider) downstreamNodes() []nodeIndex {
 			starts = append(starts, v.node)
 			reachEnd(v.node)
 			if n.IsBatch {
-				for id := range concat(d.membersOf(v.node)) {
+				for id := range d.membersToRestart(v.node) {
 					reachStart(id)
 				}
 			}
@@ -93,7 +118,7 @@ func (d *decider) downstreamNodes() []nodeIndex {
 		for edge := range concat(d.edgesOut(v.node)) {
 			reachStart(edge.Child)
 		}
-		if n.Batch != NoBatch && n.Batch != Root {
+		if n.Batch != NoBatch && n.Batch != Root && !n.isDetached() {
 			if batch, loaded := d.require(n.Batch); loaded {
 				reachEnd(batch)
 			}

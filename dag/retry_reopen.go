@@ -16,7 +16,11 @@ func (d *decider) reopenDependents() {
 			continue // a batch whose skip was stopped had not ended, so nothing outside it is affected
 		}
 		d.enqueue(node)
-		d.reopenBatch(n.Batch)
+		if n.isDetached() && !faulty(faultRepairReopensFlow) {
+			d.reopenBatch(Root)
+		} else {
+			d.reopenBatch(n.Batch)
+		}
 		d.reopenChildren(node)
 		if n.State == Blocked {
 			d.reopenWithdrawnParents(node)
@@ -64,6 +68,7 @@ func (d *decider) reopenBatch(id ID) {
 		return
 	}
 	switch {
+	case d.hasMark(batch, markInResetStep): // the command has reopened it, and a skip that has come since holds
 	case d.nodes[batch].State == Ended:
 		d.reset(batch)
 	case d.isBeingSkipped(batch):
@@ -99,7 +104,11 @@ func (d *decider) reopenMembers(batch nodeIndex) {
 	if faulty(faultMembersNotReopened) {
 		return
 	}
-	for id := range concat(d.retryCandidatesOf(batch)) {
+	members, later := d.troubledMembersOf(batch)
+	if later {
+		d.unskipLater(batch)
+	}
+	for id := range members {
 		member, loaded := d.require(id)
 		if !loaded {
 			continue
@@ -117,7 +126,7 @@ func (d *decider) reopenMembers(batch nodeIndex) {
 
 // unskip lets a skipped node wait for its edges again. In a cancelled batch, it does so only for cleanup nodes.
 func (d *decider) unskip(node nodeIndex) {
-	if !d.nodes[node].skippedUnreleased() || faulty(faultNoUnskip) {
+	if !d.nodes[node].skippedUnreleased() || d.nodes[node].Replaced || faulty(faultNoUnskip) {
 		return
 	}
 	if covered, loaded := d.isCoveredByCancel(node); loaded && !covered {

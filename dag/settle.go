@@ -30,7 +30,7 @@ func (d *decider) evaluate(node nodeIndex) {
 	case Blocked:
 		d.evaluateBlocked(node)
 	case Released:
-		if n.IsBatch && n.unendedMembers() == 0 {
+		if n.IsBatch && !n.isWaitingForMembers() {
 			d.endReleasedBatch(node)
 		} else if n.Flow && n.Parked && n.Cancelled && n.Total == 0 {
 			d.endByRule(node, Cancelled) // it was cancelled with force, and its last call has ended
@@ -50,13 +50,13 @@ func (d *decider) evaluateBlocked(node nodeIndex) {
 
 	// A batch whose outcome is decided only waits for its members to end.
 	if n.IsBatch && n.Cancelled {
-		if n.unendedMembers() == 0 {
+		if !n.isWaitingForMembers() {
 			d.endByRule(node, Cancelled)
 		}
 		return
 	}
 	if d.isBeingSkipped(node) {
-		if n.unendedMembers() == 0 {
+		if !n.isWaitingForMembers() {
 			d.endByRule(node, Skipped)
 		}
 		return
@@ -74,7 +74,7 @@ func (d *decider) evaluateBlocked(node nodeIndex) {
 	// A node that a retry took back, or a batch whose last member has ended, may lie in a
 	// batch that is being skipped. It then has to end, whatever its own edges say.
 	takenBack := d.hasMark(node, markReset|markSkipStopped)
-	lastMemberEnded := n.IsBatch && n.Total > 0 && n.unendedMembers() == 0
+	lastMemberEnded := n.IsBatch && n.Total > 0 && !n.isWaitingForMembers()
 	if !canNeverStart && !ready && !takenBack && !lastMemberEnded {
 		return
 	}
@@ -127,7 +127,7 @@ func (d *decider) startMembers(batch nodeIndex) {
 	switch {
 	case n.Cascade == CascadeStop || n.Cascade == CascadeResume || n.isBeingCancelled():
 		d.startCascade(batch, n.Cascade) // its steps evaluate the members that go on
-	case n.unendedMembers() == 0:
+	case !n.isWaitingForMembers():
 		d.enqueue(batch)
 	case !d.reserveInline(batch):
 		d.startCascade(batch, CascadeStart)
@@ -166,13 +166,13 @@ func (d *decider) skipTree(top nodeIndex) {
 		node := pop(&d.stack)
 		n := &d.nodes[node]
 		isCancelledBatch := n.IsBatch && n.Cancelled
-		skipIsCascading := n.Cascade == CascadeSkip && n.unendedMembers() > 0
+		skipIsCascading := n.Cascade == CascadeSkip && n.isWaitingForMembers()
 		switch {
 		case n.State != Blocked || isCancelledBatch || skipIsCascading:
 			// It has started, or its outcome is already decided.
 		case n.mustSkipAsLeftOut():
 			d.skipLeftOut(node)
-		case !n.IsBatch || n.unendedMembers() == 0:
+		case !n.IsBatch || !n.isWaitingForMembers():
 			d.endByRule(node, Skipped)
 		default:
 			d.beginSkipOfBatch(node)
@@ -279,6 +279,10 @@ func (d *decider) countEndInBatch(member nodeIndex) {
 	if m.Batch == NoBatch {
 		return
 	}
+	if m.isDetached() {
+		d.countRepair(-1)
+		return
+	}
 	batch, loaded := d.require(m.Batch)
 	if !loaded {
 		return
@@ -292,7 +296,7 @@ func (d *decider) countEndInBatch(member nodeIndex) {
 	if m.skippedAsLeftOut() && m.Batch != Root {
 		b.LeftOut = true
 	}
-	if b.unendedMembers() == 0 {
+	if !b.isWaitingForMembers() {
 		d.enqueue(batch)
 	}
 	d.noteAdmission(batch)

@@ -260,6 +260,7 @@ var linesOfChanges = map[string]string{
 	"WorkflowService/GiveUp":       `nodes=[RUN/3]`,
 	"WorkflowService/Dismiss":      `nodes=[RUN/3]`,
 	"WorkflowService/Cancel":       `runs=[RUN] note`,
+	"WorkflowService/Rerun":        `runs=[RUN]`,
 	"WorkflowService/Retry":        `runs=[RUN] options=[fresh]`,
 	"WorkflowService/Delete":       `runs=[RUN] note`,
 	"WorkflowService/Post":         `runs=[RUN] options="[signal=a]"`,
@@ -367,6 +368,8 @@ func (r *auditedRing) changeRuns(t *testing.T, call func(method, body string, ar
 	call("JobService/RunNow", `{"id": "%s/1"}`, job)
 	call("WorkflowService/Cancel", `{"workflowId": %q}`, job)
 	call("WorkflowService/Retry", `{"workflowId": %q, "fresh": true}`, job)
+	cancel(job)
+	call("WorkflowService/Rerun", `{"workflowId": %q}`, job)
 	cancel(job)
 	call("JobService/RetryWith", `{"id": "%s/1", "argsJson": "1"}`, job)
 	cancel(job)

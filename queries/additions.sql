@@ -20,30 +20,19 @@ ON CONFLICT DO NOTHING;
 
 -- name: Additions :many
 -- In the order of their nodes. at_once: with AddNow.
-SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once
+SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced
   FROM append_keys WHERE workflow_id = @id AND by_node > 0 AND (replaced OR NOT @only_replaced::bool) ORDER BY first_node;
-
--- name: OutdatedAdditions :many
--- What ReplaceAdditions is about to replace for these jobs, and what it has replaced before.
-WITH RECURSIVE gone AS (
-    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1) AS node
-      FROM append_keys a WHERE a.workflow_id = @id AND a.by_node > 0 AND (a.replaced OR a.by_node = ANY(@nodes::int4[]))
-    UNION
-    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1)
-      FROM gone g JOIN append_keys a ON a.workflow_id = @id AND a.by_node = g.node AND a.replaced IS NULL
-)
-SELECT node::int4 FROM gone ORDER BY node;
 
 -- name: ReplaceAdditions :exec
 -- Of jobs whose inputs change, and of the jobs that those have added. Keys and names become free.
 WITH RECURSIVE gone AS (
-    SELECT (r.id)::uuid AS id, (r.node)::int4 AS node FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+    SELECT (r.id)::uuid AS id, (r.node)::int4 AS lo, (r.node)::int4 AS hi FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
     UNION
-    SELECT a.workflow_id, generate_series(a.first_node, a.first_node + a.nodes - 1)
-      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
+    SELECT a.workflow_id, a.first_node, a.first_node + a.nodes - 1
+      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
 ), keys AS (
     UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
-      FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
+      FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
     RETURNING a.workflow_id, a.first_node, a.nodes
 ), named AS (
     -- Names in an added batch are in nobody's way.

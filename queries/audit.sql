@@ -10,7 +10,7 @@ SELECT a.id, a.workflow_id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, C
 SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note, (a.action = 'force cancel')::bool AS forced
   FROM audit a
  WHERE a.workflow_id = @workflow_id AND a.action IN ('cancel', 'force cancel')
-   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = @workflow_id AND i.action = 'retry'), 0)
+   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = @workflow_id AND i.action IN ('retry', 'rerun')), 0)
  ORDER BY a.action = 'force cancel' DESC, a.id DESC LIMIT 1;
 
 -- name: ChangeArgs :exec

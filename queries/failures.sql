@@ -82,3 +82,46 @@ SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> 2
 -- name: UndoneFlowsAmong :many
 -- The flows of some workflows that have the mark "undone".
 SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]) AND x.mark + 0 = 1;
+
+-- name: ResolvedAmong :many
+-- Those of some jobs whose failure or cancel a person has resolved. This is the one definition of that. It holds if, for the job or for
+-- a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
+-- other than the root, and nobody has retried it since; but a failure after that cancel, as of an undo function, is not resolved.
+WITH RECURSIVE job AS (
+    SELECT r.id, r.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+     CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) f
+     WHERE f.outcome & 6 <> 0
+       AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
+), around AS (
+    SELECT DISTINCT j.id, j.batch, j.batch AS node FROM job j
+    UNION ALL
+    SELECT o.id, o.batch, n.holder FROM around o CROSS JOIN LATERAL (
+        SELECT b.parent AS holder FROM batches b WHERE b.workflow_id = o.id AND b.node = o.node
+        UNION ALL
+        SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[o.id]) AND j.node = o.node
+        UNION ALL
+        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node
+        LIMIT 1) n
+     WHERE o.node > 0
+), chain AS (
+    SELECT o.id, o.batch, array_agg(o.node) AS nodes FROM around o GROUP BY 1, 2
+)
+SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = j.id AND c.batch = j.batch
+ CROSS JOIN LATERAL (
+    SELECT max(a.at) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled_at,
+           max(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled_at,
+           max(a.at) FILTER (WHERE a.action IN ('retry', 'rerun')) AS retried_at
+      FROM audit a
+     WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
+ WHERE d.settled_at > j.finished_at
+    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at > coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END;
+
+-- name: MembersWithDecisions :many
+-- The members of a large batch that may be resolved: those that the audit names, and the first that has failed.
+(SELECT f.node FROM audit a
+  CROSS JOIN LATERAL (SELECT i.node FROM finished_jobs i WHERE i.workflow_id = @id AND i.node = a.node AND i.batch = @batch::int4 LIMIT 1) f
+  WHERE a.workflow_id = @id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_rows)
+UNION
+(SELECT f.node FROM finished_jobs f
+  WHERE @has_failed::bool AND f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.outcome + 0 = 2 LIMIT 1);

@@ -357,18 +357,19 @@ SELECT (r.ord)::int4 AS ord, m.taken_by::int4 AS place, coalesce(m.reply_calls <
 -- The smallest and the largest id leave out the partitions of other days.
 -- A job may have run if an attempt was cut off, or if a cancel has interrupted its handler.
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
-       r.notes, r.may_have_run, r.error_codes, (r.ord)::int4 AS ord
+       r.notes, r.may_have_run, r.error_codes, (r.ord)::int4 AS ord, r.answer
   FROM (SELECT s.*, sum(s.size) OVER (PARTITION BY s.ord ORDER BY s.place) - s.size AS before
           FROM (SELECT w.ord, c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, f.error_codes,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, c.answer, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
-                           + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
+                           + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0)
+                           + coalesce(octet_length(c.answer), 0) AS size
                   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) w
-                 CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i
+                 CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes, i.answer FROM calls i
                                       WHERE i.workflow_id = w.id AND i.node = w.node AND i.place BETWEEN w.lo AND w.hi OFFSET 0) c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
@@ -383,7 +384,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
  WHERE r.before < @bytes::int8 ORDER BY r.ord, r.place;
 
 -- name: MapMembers :many
--- The jobs of a batch that has ended, as many as end within so many bytes.
+-- The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired (4194304).
 SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
   FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
@@ -395,7 +396,7 @@ SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
                   JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 1 LIMIT 1) p ON true
-                 WHERE b.workflow_id = @id AND b.node = @node) s) r
+                 WHERE b.workflow_id = @id AND b.node = @node AND b.flags & 4194304 = 0) s) r
  WHERE r.bytes <= @bytes::int8 ORDER BY r.node;
 
 -- name: NodeName :many

@@ -21,13 +21,14 @@ SELECT * FROM operations WHERE finished_at IS NULL AND id < @before AND (@author
 
 -- name: OldestOperations :many
 -- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
--- unless it is a parked flow (8192) or only waits for a place in its batch (262144).
+-- unless it is a parked flow (8192) or only waits for a place in its batch (262144). Also without those whose remaining jobs wait for their turn.
 SELECT o.* FROM operations o
  WHERE o.finished_at IS NULL
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
          WHERE x.state = 1 OR x.flags & (8192 | 262144) <> 0))
+   AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT @max_rows;
 
 -- name: NoteTried :exec
@@ -46,11 +47,32 @@ UPDATE operations SET stop = true, error = @why::text WHERE id = @id AND finishe
 UPDATE operations SET stop = true, stopped_by = coalesce(stopped_by, @author) WHERE id = @id AND finished_at IS NULL;
 
 -- name: AdvanceOperation :exec
--- The first fault is kept.
-UPDATE operations
+-- The first fault is kept. After its last page, an operation goes on with the jobs that wait for their turn; see model.InTurnCursor.
+UPDATE operations o
    SET done = done + @looked_at, changed = changed + @changed, passed_over = passed_over + @passed_over, failed = failed + @failed,
-       error = coalesce(error, nullif(@fault::text, '')), cursor = @cursor, finished_at = CASE WHEN @finished::bool THEN now() END
- WHERE id = @id;
+       error = coalesce(error, nullif(@fault::text, '')), cursor = CASE WHEN @finished::bool THEN 'in turn' ELSE @cursor::text END,
+       finished_at = CASE WHEN @finished::bool AND (o.stop OR NOT EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = @id)) THEN now() END
+ WHERE o.id = @id;
+
+-- name: AddTurns :exec
+INSERT INTO operation_turns (operation_id, schedule, fire_at, workflow_id, node)
+SELECT @operation_id, unnest(@schedules::int8[]), unnest(@fire_ats::timestamptz[]), unnest(@ids::uuid[]), unnest(@nodes::int4[])
+ON CONFLICT DO NOTHING;
+
+-- name: HasTurns :one
+SELECT EXISTS (SELECT FROM operation_turns WHERE operation_id = @operation_id);
+
+-- name: DueTurns :many
+SELECT t.schedule, t.fire_at, t.workflow_id, t.node FROM due_turns d
+ CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at, i.workflow_id, i.node FROM operation_turns i
+                      WHERE i.operation_id = d.operation_id AND i.schedule = d.schedule AND i.fire_at = d.fire_at AND i.workflow_id = d.workflow_id
+                      ORDER BY i.node LIMIT @max_rows) t
+ WHERE d.operation_id = @operation_id LIMIT @max_rows;
+
+-- name: RemoveTurns :exec
+DELETE FROM operation_turns t
+ USING (SELECT unnest(@schedules::int8[]) AS schedule, unnest(@fire_ats::timestamptz[]) AS fire_at, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE t.operation_id = ANY(ARRAY[@operation_id::uuid]) AND t.schedule = r.schedule AND t.fire_at = r.fire_at AND t.workflow_id = r.id AND t.node = r.node;
 
 -- name: RemoveOperations :exec
 DELETE FROM operations WHERE finished_at < @cutoff;

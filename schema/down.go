@@ -302,6 +302,13 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		what: "workflows use producers, fail-fast batches, concurrency, skips or large additions, which the earlier release does not know",
 		cure: "let them end, or cancel them, while the engines are running",
 	},
+	54: {
+		workflows: `SELECT workflow_id FROM cascades
+			UNION SELECT t.workflow_id FROM operation_turns t JOIN operations o ON o.id = t.operation_id WHERE o.finished_at IS NULL
+			UNION SELECT w.id FROM calls c JOIN workflows w ON w.id = c.workflow_id WHERE c.answer IS NOT NULL AND w.state <> 2`,
+		what: "workflows have large batches that are being updated, or are being repaired, which the earlier release cannot continue",
+		cure: "let them end, or cancel them, while the engines are running",
+	},
 	37: {
 		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
 		what:      "operations have not ended, and the earlier release may take them for others",

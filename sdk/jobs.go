@@ -63,6 +63,10 @@ type JobFilter struct {
 	// CutOff selects the jobs and flows of which an attempt was lost, timed out or was interrupted, also if they have
 	// succeeded since. They may have done work twice.
 	CutOff bool
+	// Resolved selects only the failed and cancelled jobs that a person has resolved or, if it is false, only other jobs. A job is
+	// resolved if somebody has given it up, cancelled it singly or dismissed its mark, or has done so to a batch or flow around it.
+	// A retry clears that. Set it to false in a script that retries failures, so that it does not repeat what was done by hand.
+	Resolved *bool
 	// OpenAt selects the jobs and flows whose run had been submitted at this time, and that had not ended.
 	OpenAt time.Time
 	// All lets [Client.RetryJobs], [Client.CancelJobs] and the other changes of many jobs take a filter in which no other field is
@@ -192,7 +196,7 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 		Error: text("Error", f.Error), ErrorGroup: text("ErrorLike", f.ErrorLike), Args: text("Args", f.Args),
 		From: timestamp(f.From), To: timestamp(f.To), EndedFrom: timestamp(f.EndedFrom), EndedTo: timestamp(f.EndedTo), MarkOpen: f.MarkOpen, Stuck: f.Stuck,
 		At: text("At", f.At), StandingFrom: timestamp(f.StandingFrom), StandingTo: timestamp(f.StandingTo), Undoing: f.Undoing,
-		MailboxFilling: f.MailboxFilling, CutOff: f.CutOff, OpenAt: timestamp(f.OpenAt),
+		MailboxFilling: f.MailboxFilling, CutOff: f.CutOff, Resolved: f.Resolved, OpenAt: timestamp(f.OpenAt),
 	}
 	waitingFor, err := waitingForCondition(f.WaitingFor)
 	m.WaitingFor = waitingFor

@@ -373,46 +373,6 @@ func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 	})
 }
 
-// RetryOptions say what to retry.
-type RetryOptions struct {
-	// Path of the job or batch to retry. If empty, everything that failed or was
-	// cancelled is retried.
-	Path string
-	// Downstream also reruns what already ran after it. Otherwise a continuation
-	// that has already run does not run again. With it, Path may name a wait that
-	// has succeeded, which then waits again. It may also name any call of a flow that has ended:
-	// the flow forgets that call and all later ones, and runs again from there.
-	Downstream bool
-	// Fresh makes the jobs forget the results of their steps (see [Step]), and repeat all
-	// of their work. Flows forget all their calls.
-	Fresh bool
-}
-
-// Retry resets jobs that failed or were cancelled, and everything that ended
-// because of them. It returns the number of jobs that will run again, or
-// ErrRefused if nothing there failed or was cancelled. Retry is not repeated
-// after a lost answer: it then returns ErrUnavailable, and the jobs may or may
-// not run again. The client logs a warning if the retry takes back a cancel, or
-// repeats no call of a flow.
-func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
-	c, err := r.client()
-	if err != nil {
-		return 0, err
-	}
-	return call(ctx, c, "retry", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
-		res, err := rpc.API(e).Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
-			WorkflowId: r.id, Path: opts.Path, Downstream: opts.Downstream, Fresh: opts.Fresh,
-		}))
-		if err != nil {
-			return 0, err
-		}
-		for _, note := range res.Msg.GetNotes() {
-			c.cfg.Logger.Warn("the retry may not do what you expect", "workflow", r.id, "note", note)
-		}
-		return int(res.Msg.GetJobs()), nil
-	})
-}
-
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded
 // as JSON and becomes the job's result; nil or None means no result. The note,
 // at most 8 KiB, is kept. Dismiss returns ErrRefused if the job did not fail

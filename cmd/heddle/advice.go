@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -19,18 +20,84 @@ import (
 // unique key of the node's run, if that is known.
 func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key string, facts []string) string {
 	for _, row := range advice.For(facts) {
-		if row.Command != "retry" || !refusesRetry(ctx, e, n) {
+		var plan *heddlev1.Plan
+		if row.Command == "retry" {
+			plan = planOfRetry(ctx, e, n)
+		}
+		switch {
+		case plan.GetRefused() != "": // as for a call of an open flow
+		case plan.GetResolved() > 0:
+			return p.adviceWithoutResolved(ctx, e, n, advice.IsOfGroup(facts))
+		default:
 			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, p.nameOfNode(ctx, e, n, key))
 		}
 	}
 	return ""
 }
 
-// refusesRetry reports whether the engine would refuse a retry, as it does for a call of an open flow. It reports false for
-// a viewer, who may not ask for plans.
-func refusesRetry(ctx context.Context, e *dial.Engine, n node) bool {
+// planOfRetry returns the plan of a plain retry. It is nil for a caller who may not ask for plans.
+func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
 	retry := &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: n.numberOrRoot()}}
-	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry}).GetRefused() != ""
+	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry})
+}
+
+// adviceWithoutResolved returns the advice for a node whose plain retry would repeat what a person has resolved. It is empty
+// unless the node is a batch or a graph with other failures.
+func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n node, isGroup bool) string {
+	if !isGroup {
+		return ""
+	}
+	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: []heddlev1.State{heddlev1.State_STATE_FAILED}, Resolved: new(false)}
+	words := []string{"retry", "workflow:" + p.shortID(n.workflow)}
+	if n.number > 0 {
+		filter.Batch = &n.number
+		words = append(words, "batch:"+decimal(n.number))
+	}
+	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: filter, PageSize: 1}))
+	if err != nil || len(res.Msg.GetJobs()) == 0 && res.Msg.GetNextPageToken() == "" {
+		return ""
+	}
+	return "retry the failures that nobody has resolved: " + p.commandLine(append(words, "resolved:no", "--state", "failed")...)
+}
+
+// repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.
+func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Job, f *heddlev1.FlowServiceGetResponse) string {
+	for _, call := range f.GetCalls() {
+		failed := call.GetMembers().GetFailed()
+		if failed == 0 || call.GetFinishedAt() == nil {
+			continue
+		}
+		batch := node{j.GetWorkflowId(), call.GetNode()}
+		if plan := planOfRetry(ctx, e, batch); plan != nil && plan.GetRefused() == "" && plan.GetResolved() == 0 {
+			return fmt.Sprintf("retry the %s in %s: %s", howMany(failed, "failed job"), call.GetName(), p.commandLine("retry", p.shortID(batch.String())))
+		}
+	}
+	return ""
+}
+
+// outOfDateText names the continuations of a run that are out of date, and offers the rerun of the first.
+func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) string {
+	const maxNamed = 5
+	nodes := w.GetOutOfDate()
+	if len(nodes) == 0 {
+		return ""
+	}
+	names := mapped(nodes[:min(len(nodes), maxNamed)], func(number int32) string {
+		if i := slices.IndexFunc(w.GetBatches(), func(b *heddlev1.Batch) bool { return b.GetNode() == number }); i >= 0 {
+			return cmp.Or(w.GetBatches()[i].GetPath(), decimal(number))
+		}
+		j, _ := getJob(ctx, e, node{w.GetId(), number}) // without it, the number will do
+		return cmp.Or(j.GetName(), j.GetKind(), decimal(number))
+	})
+	if len(nodes) > maxNamed {
+		names = append(names, "and others")
+	}
+	return strings.Join(names, ", ") + " " + p.rerunOffer(node{w.GetId(), nodes[0]})
+}
+
+// rerunOffer says why a node is out of date, and how to repeat it. That is no advice, since the node may have sent emails.
+func (p *program) rerunOffer(n node) string {
+	return "(ran before a parent was retried; if it is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.

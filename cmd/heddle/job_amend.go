@@ -174,20 +174,26 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 	return err
 }
 
-// requestWithOtherArgs returns the command that retries one job with the arguments that --args or --set give it.
-func (r *retryChange) requestWithOtherArgs(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
+// otherArgs returns the arguments that --args or --set give one job.
+func (r *retryChange) otherArgs(ctx context.Context, s snapshot) (string, error) {
 	args := r.args
 	if len(r.set) > 0 {
 		j, err := getJob(ctx, r.e, s.node)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 		args, err = amendedArgs(j, r.set)
 		if err != nil {
-			return nil, err
+			return "", err
 		}
 	}
-	if err := r.refuseLeftOut(ctx, s.node, args); err != nil {
+	return args, r.refuseLeftOut(ctx, s.node, args)
+}
+
+// requestWithOtherArgs returns the command that retries one job with those arguments.
+func (r *retryChange) requestWithOtherArgs(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
+	args, err := r.otherArgs(ctx, s)
+	if err != nil {
 		return nil, err
 	}
 	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_RetryWith{RetryWith: &heddlev1.JobServiceRetryWithRequest{

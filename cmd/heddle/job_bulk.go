@@ -41,6 +41,8 @@ type change struct {
 	onlyJobs bool
 	// prepare checks the flags, and may choose another action.
 	prepare func() error
+	// findIDs, if set, replaces the arguments with ids, for a change that has no operation.
+	findIDs func(ctx context.Context, args []string) ([]string, error)
 	// checkCallPath is called if the path of an id leads to no node. It returns nil if the path may name a call of a flow.
 	checkCallPath func(missing error) error
 	// name is that of the command, and noun is what it changes. If empty, they are the verb and "job".
@@ -61,6 +63,8 @@ type change struct {
 	repeatsOnPurpose bool
 	// idsCameFromSearch is set if the user has not typed the ids, and so has to confirm them.
 	idsCameFromSearch bool
+	// awaitedRuns are the runs for whose end awaitTurn has waited.
+	awaitedRuns []string
 }
 
 // changePlan is what a change is about to do.
@@ -156,6 +160,9 @@ func (c *change) run(ctx context.Context, args []string) error {
 		err = c.runOperations(ctx, pl.selections)
 	} else {
 		err = c.changeEachNamed(ctx, pl)
+		if err == nil {
+			c.followLargeBatches(ctx, pl)
+		}
 	}
 	if err == nil && c.afterwards != nil {
 		err = c.afterwards(ctx, pl)
@@ -181,6 +188,13 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 	for _, s := range c.states {
 		if !slices.Contains(c.allowedStates, s) {
 			return nil, usageErrorf("--state: %s jobs cannot be %s; use %s", stateName(s), c.pastTense, strings.Join(mapped(c.allowedStates, stateName), ", "))
+		}
+	}
+	if c.findIDs != nil {
+		var err error
+		args, err = c.findIDs(ctx, args)
+		if err != nil {
+			return nil, err
 		}
 	}
 	switch {
@@ -312,9 +326,14 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	named := pl.named
 	var faults []error
 	answers := make([]proto.Message, len(named))
+	hasChanged := false
 	for _, i := range c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow }) {
 		s := named[i]
 		answer, text, err := c.changeNamed(ctx, pl, s)
+		for hasChanged && c.isRetry() && c.awaitTurn(ctx, s, err) {
+			answer, text, err = c.changeNamed(ctx, pl, s)
+		}
+		hasChanged = hasChanged || err == nil
 		switch {
 		case err != nil && (len(named) == 1 || dial.NoAnswer(err) || ctx.Err() != nil):
 			return err

@@ -54,6 +54,9 @@ func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*h
 		if op.GetTrying() {
 			text += "; waiting until these have ended"
 		}
+		if op.GetInTurn() {
+			text += "; the runs of a schedule take turns"
+		}
 		line.Show(text)
 		if err := pace.Sleep(ctx, wait); err != nil {
 			return nil, err

@@ -28,6 +28,7 @@ type retryChange struct {
 	except                     []int32
 	fresh, skipDelivered, wait bool
 	followOptions              followOptions
+	followsRun                 bool // --wait follows the whole run, and not only the named node
 	args                       string
 	set                        []string
 }
@@ -43,7 +44,11 @@ func (p *program) retryCommand() *cobra.Command {
 		Short: "run failed or cancelled jobs again",
 		Long: `Runs jobs again that have failed or were cancelled, with a full set of attempts. What was skipped because of them waits
 again. If mails among them may have been delivered already, it says how many, and asks. On a terminal, it also asks
-before it takes back a cancel. If it repeats no call of a failed flow, it says so.
+before it takes back a cancel. If it repeats no call of a failed flow, it says so. The jobs keep their idempotency keys;
+to repeat work that has succeeded, use "heddle rerun".
+
+The path of a flow's batch, or of one of its members, retries only those failures, also after the flow has gone on or ended.
+Several runs of a schedule that allows no overlap are retried in turn.
 
 With --from, flows forget a call and all later ones, and run again from there. Nothing is undone first. That works for
 flows that have ended, also with success, and for open ones, whose open calls are cancelled. With search words, each
@@ -52,7 +57,7 @@ flow goes back to its last call of that name. On a terminal, it asks before it r
 heddle retry 01a28975-77c2 --skip-delivered --dry-run
 heddle retry kind:smtp error:timeout ended:2h
 heddle retry kind:flow:sell at:label --from label --dry-run`,
-		SuggestFor: []string{"rerun", "restart", "redo", "resend"},
+		SuggestFor: []string{"restart", "resend"},
 	})
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("from") && r.fromCall == "" {
@@ -178,7 +183,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	}
 	var others []string
 	for _, sel := range pl.selections {
-		if err := r.eachJob(ctx, sel.GetFilter(), func(j *heddlev1.Job) error {
+		if err := r.eachJob(ctx, sel.GetFilter(), mailsInDoubt, func(j *heddlev1.Job) error {
 			if !inDoubt[j.GetId()] {
 				others = append(others, j.GetId())
 			}
@@ -230,9 +235,9 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 		mails := proto.CloneOf(sel.GetFilter())
 		withDoubtInError.Error = new(withDoubtInError.GetError() + " " + errtext.MayHaveBeenDelivered) // the engine finds these words in any order
 		mails.Kind = cmp.Or(mails.Kind, new("smtp"))
-		err := r.eachJob(ctx, withDoubtInError, noteIfInDoubt)
+		err := r.eachJob(ctx, withDoubtInError, mailsInDoubt, noteIfInDoubt)
 		if err == nil && mails.GetKind() == "smtp" {
-			err = r.eachJob(ctx, mails, noteIfInDoubt)
+			err = r.eachJob(ctx, mails, mailsInDoubt, noteIfInDoubt)
 		}
 		if err != nil {
 			return nil, err
@@ -241,7 +246,11 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 	return found, nil
 }
 
-func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, do func(*heddlev1.Job) error) error {
+// mailsInDoubt names what findMailsInDoubt looks for.
+const mailsInDoubt = "mails that " + errtext.MayHaveBeenDelivered
+
+// eachJob calls do for the jobs of a filter. wanted says in the progress line what the caller looks for.
+func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	line := r.p.progressLine()
 	defer line.Clear()
 	for token, read := "", int64(0); ; {
@@ -254,7 +263,7 @@ func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, do fun
 		if err != nil || token == "" {
 			return err
 		}
-		line.Show(fmt.Sprintf("looking for mails that %s: %s read", errtext.MayHaveBeenDelivered, howMany(read, "job")))
+		line.Show(fmt.Sprintf("looking for %s: %s read", wanted, howMany(read, "job")))
 	}
 }
 
@@ -263,10 +272,14 @@ func (r *retryChange) followIfWaiting(ctx context.Context, pl *changePlan) error
 	if !r.wait {
 		return nil
 	}
-	if r.p.format == output.Table && !r.p.quiet {
-		return r.p.watchToEnd(ctx, r.e, pl.named[0].node, r.followOptions)
+	followed := pl.named[0].node
+	if r.followsRun {
+		followed.number = wholeRun
 	}
-	s, err := r.p.follow(ctx, r.e, pl.named[0].node, r.followOptions) // this prints no result, since the retry has printed one
+	if r.p.format == output.Table && !r.p.quiet {
+		return r.p.watchToEnd(ctx, r.e, followed, r.followOptions)
+	}
+	s, err := r.p.follow(ctx, r.e, followed, r.followOptions) // this prints no result, since the retry has printed one
 	if err != nil {
 		return err
 	}

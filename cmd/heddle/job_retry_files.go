@@ -38,7 +38,7 @@ func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*ret
 		if !pl.usesOperations { // What was skipped waits again.
 			f.States = slices.Concat(f.GetStates(), []heddlev1.State{heddlev1.State_STATE_SKIPPED})
 		}
-		err := r.eachJob(ctx, f, func(j *heddlev1.Job) error {
+		err := r.eachJob(ctx, f, "rows of lists", func(j *heddlev1.Job) error {
 			headers := j.GetOptions().GetHeaders()
 			_, isRow := workfile.RowOf(headers)
 			switch {

@@ -29,7 +29,7 @@ func (r *retryChange) cancelledRows(ctx context.Context, pl *changePlan) (rows r
 			continue
 		}
 		f.States = []heddlev1.State{heddlev1.State_STATE_CANCELLED}
-		err = r.eachJob(ctx, f, func(j *heddlev1.Job) error {
+		err = r.eachJob(ctx, f, "rows of lists", func(j *heddlev1.Job) error {
 			if err := workfile.CheckDecrypted(j); err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 	var rows rowGroup
 	searched := 0
 	for _, sel := range pl.selections {
-		err := r.eachJob(ctx, sel.GetFilter(), func(j *heddlev1.Job) error {
+		err := r.eachJob(ctx, sel.GetFilter(), "rows of lists", func(j *heddlev1.Job) error {
 			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
 			if isRow && j.GetLeftOut() {
 				rows.add(row, true)

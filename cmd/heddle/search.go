@@ -23,7 +23,8 @@ args: with a text in the arguments, error: with words of the error, like: with t
 ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
 work that is not undone, problem:stuck stuck flows, and problem:mailbox filling mailboxes. at:, for:, since:, undo:running and
 undo:no say where open flows wait; "heddle flows KIND" shows them. attempt:cutoff finds jobs with an attempt that was
-lost or timed out, and open: with a time those that had not ended then. A job must match all of them.`
+lost or timed out, and open: with a time those that had not ended then. resolved:no omits the jobs that somebody
+has given up, cancelled singly or marked as dealt with. A job must match all of them.`
 
 // idsOrWordsHelp ends the help of each command that changes work by its id or by search words.
 const idsOrWordsHelp = `A unique key can take the place of an id.
@@ -147,6 +148,8 @@ func (p *program) completeWords() cobra.CompletionFunc {
 			found = slices.Sorted(maps.Values(flow.WaitingWords))
 		case name == "attempt":
 			found = []cobra.Completion{"cutoff"}
+		case name == "resolved":
+			found = []cobra.Completion{"no", "yes"}
 		case name == "problem":
 			found = []cobra.Completion{"mailbox", "mark", "stuck"}
 		case name == "id" || name == "workflow":

@@ -94,6 +94,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"cause", p.causeText(cmd.Context(), e, w)},
 		{"problems", troubledFlowsText(w)},
 		{"advice", p.adviceForGraph(cmd.Context(), e, w)},
+		{"out of date", p.outOfDateText(cmd.Context(), e, w)},
 		{"cancelled by", authorAndNote(w.GetCancelledBy(), w.GetCancelNote()) + forceSuffix(w.GetForced())},
 		{"paused", yesOrEmpty(w.GetPaused())},
 		{"open", yesOrEmpty(w.GetOpen())},
@@ -103,6 +104,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"ended", p.timeText(w.GetFinishedAt())},
 		{"jobs", countsText(w.GetJobs())},
 		{"being added", countUnlessZero(w.GetIncoming(), "more")},
+		{"being updated", countUnlessZero(w.GetMembersToUpdate(), "more, at most")},
 		{"left", timeLeftText(forecast)},
 		{"progress", p.reportedProgress(cmd.Context(), e, id, 0)},
 	}); err != nil {
@@ -168,6 +170,13 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 	if j.GetDismissed() {
 		state += ", dismissed"
 	}
+	if j.GetOutOfDate() {
+		state += ", out of date " + p.rerunOffer(nodeOfJob(j, nil))
+	}
+	advised, repair := p.adviceForJob(ctx, e, j, run), p.repairText(ctx, e, j, f)
+	if repair != "" && j.GetState() == heddlev1.State_STATE_FAILED && j.GetMark() == 0 { // a retry of the flow may not reach the batch
+		advised, repair = repair, ""
+	}
 	defer p.sayStateOfLiveRun(ctx, e, j.GetLiveRun())
 	if err := p.out.Fields([][2]string{
 		{"job", j.GetId()},
@@ -185,7 +194,8 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"stuck on", flow.ShownError(j.GetStuck().GetError())},
 		{"stopping", cmp.Or(j.GetStuck().GetCancelWaits(), yesOrEmpty(f.GetStopping()))},
 		{"ways out", j.GetStuck().GetWaysOut()},
-		{"advice", p.adviceForJob(ctx, e, j, run)},
+		{"advice", advised},
+		{"batches", repair},
 		{"cancelled by", cancelledByText(j)},
 		{"at", p.waitingAtText(j.GetStanding())},
 		{"why", f.GetWaiting()},
@@ -314,7 +324,7 @@ func cancelledByText(j *heddlev1.Job) (text string) {
 			return authorAndNote(e.GetAuthor(), e.GetNote()) + forceSuffix(true)
 		case e.GetWhat() == "cancel" && text == "":
 			text = authorAndNote(e.GetAuthor(), e.GetNote())
-		case e.GetWhat() == "retry" && text != "":
+		case (e.GetWhat() == "retry" || e.GetWhat() == "rerun") && text != "":
 			return text
 		}
 	}

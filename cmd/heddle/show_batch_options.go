@@ -12,6 +12,9 @@ func batchStateText(b *heddlev1.Batch) string {
 	if b.GetFailedFast() && b.GetStopped() > 0 {
 		text += ", stopped early"
 	}
+	if b.GetReplaced() > 0 {
+		text += fmt.Sprintf(", %d replaced", b.GetReplaced())
+	}
 	if b.GetFailedProducers() > 0 && b.GetState() != heddlev1.State_STATE_CANCELLED {
 		text += ", a producer did not succeed"
 	}

@@ -75,6 +75,9 @@ func stateText(s jobOrRun) string {
 	if j, isJob := s.(*heddlev1.Job); isJob && j.GetStopped() {
 		words = append(words, "stopped by its batch")
 	}
+	if j, isJob := s.(*heddlev1.Job); isJob && j.GetReplaced() {
+		words = append(words, "replaced")
+	}
 	if s.GetMark() != 0 {
 		words = append(words, flow.ShownMark(s.GetMark()))
 	}

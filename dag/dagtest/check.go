@@ -24,7 +24,8 @@ func (s *Sim) Check() error {
 		if n.IsBatch {
 			errs = append(errs, s.checkMembers(n), s.checkControl(n))
 		}
-		if n.ID != dag.Root && n.State == dag.Released && !n.Queued && s.nodes[n.Batch].Queued {
+		mayBeRepair := n.IsBatch && n.Call && n.Life > 0 // a repair goes on when its flow is retried
+		if n.ID != dag.Root && n.State == dag.Released && !n.Queued && s.nodes[n.Batch].Queued && !mayBeRepair && !n.Replaced {
 			errs = append(errs, fmt.Errorf("node %d is under way in %d, which waits for a place", n.ID, n.Batch))
 		}
 		if n.Flow {
@@ -33,6 +34,9 @@ func (s *Sim) Check() error {
 		if len(s.cascades) == 0 {
 			errs = append(errs, s.checkNothingIsOverdue(n), s.checkQueued(n), s.checkRace(n))
 		}
+	}
+	if root, repairs := &s.nodes[dag.Root], len(s.Repairs()); int(root.NumRepairs) != repairs || repairs > 0 && root.State == dag.Ended {
+		errs = append(errs, fmt.Errorf("the root is %s and counts %d repairs, but there are %d", root.State, root.NumRepairs, repairs))
 	}
 	for life, releases := range s.releasesPerLife {
 		if releases > 1 {
@@ -54,7 +58,8 @@ func (s *Sim) checkMembers(n *dag.Node) error {
 			return fmt.Errorf("member %d lies outside %d..%d of batch %d", id, n.Lo, n.Hi, n.ID)
 		}
 		droppedOrLeftOut := m.Outcome == dag.Skipped || m.LeftOut // such a job only counts as released
-		if m.Released && !n.Released && !droppedOrLeftOut {
+		isOfEarlierLife := m.Replaced || n.PendingReset.Exists() && m.State == dag.Ended
+		if m.Released && !n.Released && !droppedOrLeftOut && !isOfEarlierLife {
 			return fmt.Errorf("node %d was released before its batch %d", id, n.ID)
 		}
 		if n.State == dag.Ended && m.State != dag.Ended {
@@ -79,15 +84,19 @@ func (s *Sim) checkControl(n *dag.Node) error {
 	type counts struct {
 		producers                            dag.ProducerCounts
 		selfSkipped, stopped, queued, placed int32
+		replaced, replacedSkipped            int32
 	}
 	var want counts
 	for _, id := range s.members[n.ID] {
 		m := &s.nodes[id]
-		countIf(&want.producers.Total, m.Producer)
-		countIf(&want.producers.Ended, m.Producer && m.State == dag.Ended)
-		countIf(&want.producers.Failed, m.Producer && m.Outcome == dag.Failed)
-		countIf(&want.producers.Cancelled, m.Producer && m.Outcome == dag.Cancelled)
-		countIf(&want.selfSkipped, m.SelfSkipped)
+		isProducer := m.Producer && !m.Replaced
+		countIf(&want.producers.Total, isProducer)
+		countIf(&want.producers.Ended, isProducer && m.State == dag.Ended)
+		countIf(&want.producers.Failed, isProducer && m.Outcome == dag.Failed)
+		countIf(&want.producers.Cancelled, isProducer && m.Outcome == dag.Cancelled)
+		countIf(&want.selfSkipped, m.SelfSkipped && !m.Replaced)
+		countIf(&want.replaced, m.Replaced)
+		countIf(&want.replacedSkipped, m.Replaced && m.Outcome == dag.Skipped)
 		countIf(&want.stopped, m.Stopped)
 		countIf(&want.queued, m.Queued)
 		countIf(&want.placed, s.takesPlace(m) && m.State == dag.Released && !m.Queued)
@@ -95,11 +104,13 @@ func (s *Sim) checkControl(n *dag.Node) error {
 			return fmt.Errorf("node %d is queued, but has ended, is running, or lies before %d", id, n.QueuedFrom)
 		}
 	}
-	switch got := (counts{n.Producers, n.NumSelfSkipped, n.NumStopped, n.NumQueued, n.NumPlaced}); {
+	switch got := (counts{n.Producers, n.NumSelfSkipped, n.NumStopped, n.NumQueued, n.NumPlaced, n.NumReplaced, n.NumReplacedSkipped}); {
 	case got != want:
 		return fmt.Errorf("batch %d counts %+v, its members are %+v", n.ID, got, want)
 	case n.NumPlaced > n.Concurrency:
 		return fmt.Errorf("batch %d has %d members under way, but allows %d", n.ID, n.NumPlaced, n.Concurrency)
+	case n.State == dag.Ended && n.PendingReset.Exists():
+		return fmt.Errorf("batch %d has ended before its members were reset", n.ID)
 	case n.Outcome == dag.Succeeded && n.NumStopped > 0:
 		return fmt.Errorf("batch %d has succeeded without %d stopped members", n.ID, n.NumStopped)
 	}
@@ -151,7 +162,7 @@ func (s *Sim) checkFlow(n *dag.Node) error {
 func (s *Sim) checkNothingIsOverdue(n *dag.Node) error {
 	switch n.State {
 	case dag.Released:
-		if n.IsBatch && s.countUnended(n.ID) == 0 && n.Incoming == 0 && (!n.Open || n.Cancelled || n.FailedFast) {
+		if n.IsBatch && s.countUnended(n.ID) == 0 && n.Incoming+n.NumRepairs == 0 && (!n.Open || n.Cancelled || n.FailedFast) {
 			return fmt.Errorf("batch %d runs on without members to wait for", n.ID)
 		}
 	case dag.Blocked:
@@ -200,11 +211,11 @@ func (s *Sim) checkRace(n *dag.Node) error {
 	return fmt.Errorf("node %d has lost its race and waits", n.ID)
 }
 
-// countUnended returns how many direct members of a batch or flow have not ended.
+// countUnended returns how many direct members of a batch or flow have not ended, without those under repair.
 func (s *Sim) countUnended(batch dag.ID) int {
 	unended := 0
 	for _, id := range s.members[batch] {
-		if s.nodes[id].State != dag.Ended {
+		if s.nodes[id].State != dag.Ended && s.nodes[id].Answer == dag.None {
 			unended++
 		}
 	}

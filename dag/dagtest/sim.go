@@ -5,6 +5,7 @@
 package dagtest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,15 +17,22 @@ import (
 // loads into each region no more than it asks for.
 type Sim struct {
 	// CascadeLimit is passed to every region. If it is 0, dag.CascadeLimit applies.
+	// It also serves as Region.ResetLimit, for which 0 stands for dag.ResetLimit.
 	CascadeLimit int32
+	// OnChange, if set, is called with each change that is stored.
+	OnChange func(dag.Change)
 
-	nodes           []dag.Node
-	out, in         map[dag.ID][]dag.Edge
-	members         map[dag.ID][]dag.ID
-	releases        []int // by node, over all its lives
-	releasesPerLife map[nodeLife]int
-	cascades        []pendingCascade // in the order of their turns
-	loads           int              // how often a region had something missing
+	nodes              []dag.Node
+	out, in            map[dag.ID][]dag.Edge
+	members            map[dag.ID][]dag.ID
+	additions          []addition
+	replacing          map[dag.ID]bool // the nodes that ResetStep events are to drop
+	decisions          int             // how many have been applied
+	endedIn, retriedIn map[dag.ID]int  // the decision that has last ended a node, or has left its retry to steps
+	releases           []int           // by node, over all its lives
+	releasesPerLife    map[nodeLife]int
+	cascades           []pendingCascade // in the order of their turns
+	loads              int              // how often a region had something missing
 }
 
 // nodeLife names one life of one node.
@@ -50,6 +58,9 @@ func New(g *dag.Graph, cascadeLimit int32) (*Sim, error) {
 		in:              make(map[dag.ID][]dag.Edge),
 		members:         make(map[dag.ID][]dag.ID),
 		releases:        make([]int, len(nodes)),
+		replacing:       make(map[dag.ID]bool),
+		endedIn:         make(map[dag.ID]int),
+		retriedIn:       make(map[dag.ID]int),
 		releasesPerLife: make(map[nodeLife]int),
 	}
 	for _, n := range nodes {
@@ -149,6 +160,7 @@ func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 			s.addEdges(e.Edges)
 		}
 	}
+	s.decisions++
 	for _, c := range decision.Changes {
 		if err := s.applyChange(c); err != nil {
 			return dag.Decision{}, err
@@ -161,6 +173,7 @@ func (s *Sim) Apply(events ...dag.Event) (dag.Decision, error) {
 func (s *Sim) Decide(events ...dag.Event) (dag.Decision, error) {
 	region := dag.NewRegion()
 	region.CascadeLimit = s.CascadeLimit
+	region.ResetLimit = cmp.Or(s.CascadeLimit, dag.ResetLimit)
 	for {
 		decision, err := region.Decide(events...)
 		if err != nil || decision.Missing.Empty() {
@@ -233,6 +246,16 @@ func (s *Sim) loadMissing(region *dag.Region, missing dag.Missing) error {
 		region.PutQueued(request.Batch, queued)
 		put(queued)
 	}
+	for _, id := range missing.Connected {
+		connected := slices.DeleteFunc(slices.Clone(s.members[id]), func(m dag.ID) bool { return s.isIndependent(m, dag.ID(len(s.nodes))) })
+		region.PutConnected(id, connected)
+		put(connected)
+	}
+	if missing.Repairs {
+		repairs := s.Repairs()
+		region.PutRepairs(repairs)
+		put(repairs)
+	}
 	return nil
 }
 
@@ -266,15 +289,26 @@ func (s *Sim) applyChange(c dag.Change) error {
 		if err := checkFlags(&s.nodes[n.ID], &c); err != nil {
 			return err
 		}
+		if n.State == dag.Ended && (c.Reset || s.nodes[n.ID].State != dag.Ended) {
+			s.endedIn[n.ID] = s.decisions
+		}
 		s.nodes[n.ID] = n
+	}
+	if s.OnChange != nil {
+		s.OnChange(c)
+	}
+	if c.RetriesLater {
+		s.retriedIn[n.ID] = s.decisions
 	}
 	if c.Released {
 		s.countRelease(n)
 	}
-	if c.Cascade || n.Cascade == dag.NoCascade {
-		s.cascades = slices.DeleteFunc(s.cascades, func(p pendingCascade) bool { return p.batch == n.ID })
+	isOfBatch := func(p pendingCascade) bool { return p.batch == n.ID }
+	hasSteps := n.Cascade != dag.NoCascade || n.PendingReset.Exists()
+	if c.Cascade || !hasSteps {
+		s.cascades = slices.DeleteFunc(s.cascades, isOfBatch)
 	}
-	if n.Cascade != dag.NoCascade && c.Cascade {
+	if hasSteps && !slices.ContainsFunc(s.cascades, isOfBatch) {
 		s.cascades = append(s.cascades, pendingCascade{batch: n.ID})
 	}
 	return nil
@@ -314,7 +348,7 @@ func (s *Sim) Append(batch dag.ID, g *dag.Graph, inside bool) (dag.ID, error) {
 	return first, err
 }
 
-// Cascades lists the batches with a pending cascade, beginning with the one that has waited longest.
+// Cascades lists the batches with a pending cascade or reset, beginning with the one that has waited longest.
 func (s *Sim) Cascades() []dag.ID {
 	ids := make([]dag.ID, len(s.cascades))
 	for i, c := range s.cascades {
@@ -334,6 +368,9 @@ func (s *Sim) Step(i, chunk int) error {
 func (s *Sim) NextStep(i, chunk int) dag.Event {
 	s.cascades = append(slices.Delete(slices.Clone(s.cascades), i, i+1), s.cascades[i])
 	c := &s.cascades[len(s.cascades)-1]
+	if s.nodes[c.batch].NeedsResetStep() {
+		return s.nextResetStep(c.batch, chunk)
+	}
 	resumes := s.nodes[c.batch].Cascade == dag.CascadeResume
 	members := slices.DeleteFunc(slices.Clone(s.members[c.batch]), func(id dag.ID) bool {
 		n := &s.nodes[id]
@@ -354,7 +391,7 @@ var ErrEndless = errors.New("cascades do not end")
 
 // Drain calls Step until no cascade is pending.
 func (s *Sim) Drain(chunk int) error {
-	maxSteps := 10*len(s.nodes) + 100
+	maxSteps := 20*len(s.nodes) + 100
 	for range maxSteps {
 		if len(s.cascades) == 0 {
 			return nil

@@ -42,6 +42,7 @@ var auditedChanges = map[string]auditedChange{
 	rpc.ProgressServiceCreateTokenProcedure:  {audit.Submission, "create read token", byAPI},
 
 	rpc.WorkflowServiceCancelProcedure:       {audit.Change, "cancel", byCommand},
+	rpc.WorkflowServiceRerunProcedure:        {audit.Change, "rerun", byCommand},
 	rpc.WorkflowServiceRetryProcedure:        {audit.Change, "retry", byCommand},
 	rpc.WorkflowServiceDismissProcedure:      {audit.Change, "dismiss", byCommand},
 	rpc.WorkflowServiceDismissMarkProcedure:  {audit.Change, "dismiss mark", byCommand},

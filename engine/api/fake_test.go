@@ -323,6 +323,10 @@ func (f *fake) LeftOutKeys(_ context.Context, _ uid.Workflow, keys []string) ([]
 	return keys, nil
 }
 
+func (f *fake) Rerun(ctx context.Context, _ uid.Workflow, node dag.ID, args []byte) (int, error) {
+	return 1, f.ask(command{"rerun", node, len(args) > 0, access.Note(ctx)})
+}
+
 func (f *fake) GiveUp(ctx context.Context, _ uid.Workflow, node dag.ID) error {
 	return f.ask(command{"give up", node, false, access.Note(ctx)})
 }

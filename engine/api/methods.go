@@ -38,6 +38,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkflowServiceResultsProcedure:      {forAllRoles, anyNode, brief, namedRun, byRun}, // results exist only after the end, so leases do not matter
 	rpc.WorkflowServiceListResultsProcedure:  {forAllRoles, anyNode, brief, namedRun, byRun},
 	rpc.WorkflowServiceCancelProcedure:       {forOperators, leaderOnly, brief, liveRun, byRun},
+	rpc.WorkflowServiceRerunProcedure:        {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.WorkflowServiceRetryProcedure:        {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.WorkflowServiceDismissProcedure:      {forOperators, leaderOnly, brief, liveRun, byRun},
 	rpc.WorkflowServiceDismissMarkProcedure:  {forOperators, leaderOnly, brief, liveRun, byRun},

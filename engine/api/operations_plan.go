@@ -37,7 +37,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		default:
 			res.Plans = append(res.Plans, &heddlev1.Plan{
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
-				StartedRuns: plan.StartedRuns,
+				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved,
 			})
 		}
 	}
@@ -57,6 +57,8 @@ func (s *operationService) runCommand(ctx context.Context, c *heddlev1.PlannedCo
 		return callHandler(ctx, s.workflows.Cancel, c.Cancel)
 	case *heddlev1.PlannedCommand_Retry:
 		return callHandler(ctx, s.workflows.Retry, c.Retry)
+	case *heddlev1.PlannedCommand_Rerun:
+		return callHandler(ctx, s.workflows.Rerun, c.Rerun)
 	case *heddlev1.PlannedCommand_Dismiss:
 		return callHandler(ctx, s.workflows.Dismiss, c.Dismiss)
 	case *heddlev1.PlannedCommand_DismissMark:

@@ -116,7 +116,7 @@ func allowed(code string) bool {
 // method that is in no list fails the test.
 var (
 	operators = words(`WorkflowService/Submit WorkflowService/SubmitStream WorkflowService/Append WorkflowService/AppendPart WorkflowService/Cancel
-		WorkflowService/Retry WorkflowService/Dismiss WorkflowService/DismissMark WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
+		WorkflowService/Retry WorkflowService/Rerun WorkflowService/Dismiss WorkflowService/DismissMark WorkflowService/Signal WorkflowService/Post WorkflowService/GiveUp WorkflowService/Seal WorkflowService/Pause
 		WorkflowService/LeaveOut WorkflowService/HoldRows FlowService/DropMessages FlowService/RedirectMessages
 		WorkflowService/Resume WorkflowService/Delete QueueService/Pause QueueService/Resume JobService/RunNow JobService/RetryWith
 		SessionService/Drain OperationService/Start OperationService/Stop ScheduleService/Put ScheduleService/Apply

@@ -160,6 +160,7 @@ func TestCommandsReachTheirNode(t *testing.T) {
 		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID, Path: "all/emails/render", Signal: "paid", ValueJson: "5"}), command{"signal", 3, false, "paid 5"}},
 		{failure(w.Signal, &heddlev1.SignalRequest{WorkflowId: textID, Node: 4, Reject: "no"}), command{"signal", 4, true, " no"}},
 		{failure(w.Dismiss, &heddlev1.DismissRequest{WorkflowId: textID, Path: "all/emails/render", Result: []byte("1"), Note: "by hand"}), command{"dismiss", 3, false, "1 by hand"}},
+		{failure(w.Rerun, &heddlev1.RerunRequest{WorkflowId: textID, Node: 2, ArgsJson: "1", Note: "fixed"}), command{"rerun", 2, true, "fixed"}},
 		{failure(w.GiveUp, &heddlev1.GiveUpRequest{WorkflowId: textID, Node: 2, Note: "gone"}), command{"give up", 2, false, "gone"}},
 		{failure(w.Seal, &heddlev1.SealRequest{WorkflowId: textID, Path: "all"}), command{"seal", 1, false, ""}},
 		{failure(w.Pause, &heddlev1.PauseRequest{WorkflowId: textID}), command{"pause", 0, true, textID}},

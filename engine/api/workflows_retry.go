@@ -26,6 +26,26 @@ func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddle
 	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
 }
 
+// Rerun repeats a job or a batch that has run, with everything inside and after it.
+func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddlev1.RerunRequest]) (*connect.Response[heddlev1.RerunResponse], error) {
+	m := req.Msg
+	args, err := s.limits.Args(m.GetArgs(), m.GetArgsJson())
+	if err != nil {
+		return nil, err
+	}
+	ctx, err = withAuditNote(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	id, node, err := s.resolveTarget(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	var findings model.RetryFindings
+	jobs, err := s.commander.Rerun(model.WithRetryFindings(ctx, &findings), id, node, args)
+	return respond(&heddlev1.RerunResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
+}
+
 // retry chooses the sort of retry that a request asks for, and returns how many jobs run again.
 func (s *workflowService) retry(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
 	id, node, targetErr := s.resolveTarget(ctx, m)

@@ -170,6 +170,22 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 	return jobs, err
 }
 
+// Rerun implements api.Commander.
+func (c commander) Rerun(ctx context.Context, id uid.Workflow, node dag.ID, args []byte) (jobs int, err error) {
+	if err := c.leader.RequireLevel(ctx, ability.Batches, "reruns"); err != nil {
+		return 0, err
+	}
+	id, err = c.leader.liveRunOf(ctx, id, node)
+	if err != nil {
+		return 0, err
+	}
+	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
+		jobs, eff, err = c.leader.store.Rerun(ctx, reign, id, node, args, leased)
+		return eff, err
+	})
+	return jobs, err
+}
+
 // RetryExcept implements api.Commander. It does not move on to the live run of a chain, because the node numbers in
 // except are those of the run that the caller has named.
 func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {

@@ -80,6 +80,11 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if filter := req.GetSelection().GetFilter(); filter != nil && filter.Resolved != nil {
+		if err := o.leader.RequireLevel(ctx, ability.Batches, "operations that select by filter.resolved"); err != nil {
+			return nil, err
+		}
+	}
 	o.leader.drainInbox(ctx)
 	if _, err := o.leader.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
@@ -136,7 +141,7 @@ func (l *Leader) runOperations(ctx context.Context) {
 }
 
 // operationsPause returns how long to sleep when no operation can advance. An operation that is still running then
-// waits for the jobs that it has tried first.
+// waits for the jobs that it has tried first, or for the end of a scheduled run.
 func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 	running, err := l.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
 	if err == nil && len(running.GetOperations()) > 0 {
@@ -217,6 +222,12 @@ func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 // part until the job that causes the error is alone, and counts that job as failed. step goes with the last
 // transaction, since it may move the cursor.
 func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
+	step.Turns = nil
+	for _, job := range jobs {
+		if job.Turn != nil {
+			step.Turns = append(step.Turns, *job.Turn)
+		}
+	}
 	err := l.runOperationTx(ctx, op, jobs, step)
 	pace.Progress(ctx)
 	switch {

@@ -20,6 +20,19 @@ type Operation struct {
 	Snapshot string
 	// Cursor says where its next page begins.
 	Cursor string
+	// HasChanged says that it has changed a job before this step.
+	HasChanged bool
+}
+
+// InTurnCursor is the cursor of an operation that has been through its selection, and has only turns left.
+// The SQL in queries/operations.sql has it too.
+const InTurnCursor = "in turn"
+
+// Turn is a job that an operation retries when no other run of its schedule is open.
+type Turn struct {
+	Job      uid.Job
+	Schedule int64
+	FireAt   time.Time // the time for which the schedule has started the job's run
 }
 
 // OperationPage is one page of the jobs of an operation.
@@ -40,6 +53,8 @@ type OperationJob struct {
 	Lone bool // the job is not part of a graph
 	// IsRunWait is true if the job is a wait for another run.
 	IsRunWait bool
+	// Turn is nil unless the job has waited for its turn.
+	Turn *Turn
 }
 
 // OperationWorkflow is a workflow that an operation takes as a whole.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,6 +35,12 @@ type Plan struct {
 	// The steps are those of handlers; a step of a flow is a call.
 	RepeatedJobs, RepeatedSteps, RepeatedCalls int64
 	repeatedCalls                              Names
+	repeatedKinds                              map[string]int64 // RepeatedJobs by kind, as far as RepeatJobs has counted them
+	// KeptSteps and KeptAdditions count the stored steps and the added nodes that a job with other arguments would keep.
+	KeptSteps, KeptAdditions int64
+	// Resolved counts the jobs that would run again, although a person has resolved them.
+	Resolved int64
+	turns    map[int64]map[uid.Workflow]bool // the runs that would be retried in turn, by schedule
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
 	// HasUncountedRepeats is true if flows would forget more calls than the plan could read and count.
@@ -116,6 +123,47 @@ func (p *Plan) RepeatCall(name string) {
 	p.repeatedCalls.Add(strconv.Quote(name))
 }
 
+// RepeatJobs counts jobs of one kind that have succeeded, and would run again.
+func (p *Plan) RepeatJobs(kind string, jobs int64) {
+	if p.repeatedKinds == nil {
+		p.repeatedKinds = map[string]int64{}
+	}
+	p.RepeatedJobs += jobs
+	p.repeatedKinds[kind] += jobs
+}
+
+// repeatedKindsText lists the kinds of the repeated jobs with their numbers, the most frequent first.
+func (p *Plan) repeatedKindsText() string {
+	var names Names
+	for _, kind := range slices.SortedFunc(maps.Keys(p.repeatedKinds), func(a, b string) int {
+		return cmp.Or(cmp.Compare(p.repeatedKinds[b], p.repeatedKinds[a]), cmp.Compare(a, b))
+	}) {
+		names.Add(withCommas(p.repeatedKinds[kind]) + " " + strconv.Quote(kind))
+	}
+	return names.String()
+}
+
+// AddTurn notes a run that would be retried when no other run of its schedule is open.
+func (p *Plan) AddTurn(schedule int64, run uid.Workflow) {
+	if p.turns == nil {
+		p.turns = map[int64]map[uid.Workflow]bool{}
+	}
+	if p.turns[schedule] == nil {
+		p.turns[schedule] = map[uid.Workflow]bool{}
+	}
+	p.turns[schedule][run] = true
+}
+
+// runsInTurn counts the runs that would have to take turns with others of their schedules.
+func (p *Plan) runsInTurn() (runs int64) {
+	for _, ofSchedule := range p.turns {
+		if len(ofSchedule) > 1 {
+			runs += int64(len(ofSchedule))
+		}
+	}
+	return runs
+}
+
 // StartEarly names a continuation of the sleep that would end. nodes is the size of a batch, and 0 for a job.
 func (p *Plan) StartEarly(name string, nodes int64) {
 	if nodes > 0 {
@@ -156,7 +204,15 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "More calls may be made again; there are too many to count.")
 	}
 	noteCount(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
-	noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	if len(p.repeatedKinds) > 0 {
+		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again: "+p.repeatedKindsText()+".")
+	} else {
+		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	}
+	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
+	noteCount(p.KeptAdditions, "node", "The job would keep %s that it has added with its old arguments. To replace them, use heddle rerun with the same change.")
+	noteCount(p.Resolved, "job", "%s that somebody has given up, cancelled singly or marked as dealt with would run again. To omit such jobs, search with resolved:no.")
+	noteCount(p.runsInTurn(), "run", "%s of schedules that allow no overlap would be retried in turn, the earliest time first.")
 	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")

@@ -17,6 +17,10 @@ type RetryFindings struct {
 	HandledCall string
 	// OvertakenRuns counts the runs that may take the last result of their schedule back from a later run. A dismissal can do that too.
 	OvertakenRuns int64
+	// OutOfDate are the continuations that have succeeded after the retried jobs, and do not run again.
+	OutOfDate Names
+	// KeepsAnswer is true if the retry repairs a batch of a flow that keeps the earlier outcome of that batch.
+	KeepsAnswer bool
 }
 
 type retryFindingsKey struct{}
@@ -46,12 +50,18 @@ func (f *RetryFindings) Notes() []string {
 			"so a result from stored steps or from --result can set the schedule back, and its next run then repeats work. "+
 			"To avoid that, retry with --fresh, dismiss without a result, or give the run up.", countOf(f.OvertakenRuns, "run")))
 	}
+	if len(f.OutOfDate) > 0 {
+		notes = append(notes, fmt.Sprintf("These have already run with the earlier results, and will be out of date: %s. heddle rerun can repeat them afterwards.", f.OutOfDate))
+	}
+	if f.KeepsAnswer {
+		notes = append(notes, "The flow keeps the answer that it got from this batch. To let it read the new one, retry it with --from and the name of its next call.")
+	}
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}
 	advice := "To make a call anew, retry with --from and its name."
 	if f.HandledCall != "" {
-		advice = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q.", f.HandledCall)
+		advice = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q. If it is a batch, a retry of its path repeats only its failures.", f.HandledCall)
 	}
 	return append(notes, fmt.Sprintf("The retry repeats no call of %s, so it only helps if the function has been corrected. %s", countOf(f.FlowsWithoutRepeats, "flow"), advice))
 }

@@ -176,3 +176,26 @@ func (g *graph) stampKeys(event *dag.Event, keys []idempotency.Key) {
 func stampField(key idempotency.Key, run uid.Workflow) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(nil, keyStampField, protowire.BytesType), key.Stamp(run))
 }
+
+// addNewKey stores the idempotency key that a job gets in a rerun.
+func (w *decisionWriter) addNewKey(g *graph, job dag.ID) {
+	p := &w.newKeys
+	p.Ids = append(p.Ids, g.id)
+	p.Nodes = append(p.Nodes, int32(job))
+	p.Opts = append(p.Opts, append(withoutStamp(g.rows[job].opts), stampField(g.idempotencyKeyOf(job).Rerun(), g.id)...))
+}
+
+// withoutStamp returns a copy of encoded options without the field key_stamp. It omits a damaged end.
+func withoutStamp(opts []byte) (rest []byte) {
+	for len(opts) > 0 {
+		number, _, size := protowire.ConsumeField(opts)
+		if size < 0 {
+			break
+		}
+		if number != keyStampField {
+			rest = append(rest, opts[:size]...)
+		}
+		opts = opts[size:]
+	}
+	return rest
+}

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"context"
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // A retry with downstream starts all members of a batch again. A job among them then adds its nodes once more, so the
@@ -14,6 +16,12 @@ import (
 func (g *graph) retriesDownstream() bool {
 	return slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Downstream })
 }
+
+// isRerun reports whether the event is a rerun, which never comes with others.
+func (g *graph) isRerun() bool { return len(g.events) == 1 && g.events[0].Kind == dag.Rerun }
+
+// mayReplaceNodes reports whether the decision may start jobs over that have added nodes.
+func (g *graph) mayReplaceNodes() bool { return g.decided && (g.retriesDownstream() || g.isRerun()) }
 
 // queueAdditionsRead queues the read of which job has added which nodes. Only a retry with downstream needs that.
 func (g *graph) queueAdditionsRead(tx *pipelinedTx) {
@@ -41,4 +49,99 @@ func (g *graph) withoutReplacedMembers(members []dag.ID) []dag.ID {
 		isDone := member.Outcome == dag.Succeeded || member.SelfSkipped
 		return addedBySibling && isDone && member.NumFailed+member.NumCancelled == 0
 	})
+}
+
+// replacedNodes are the nodes that a decision drops, because the jobs that added them start over.
+type replacedNodes struct {
+	ranges nodeRanges // with those that earlier commands have dropped
+	// listed are those that the event names. If there are many, ResetStep events bring the independent ones.
+	listed []dag.ID
+	// unmarked counts the jobs in ranges that are not marked as replaced yet. It is only read if there are many.
+	unmarked []db.CountReplaceableRow
+}
+
+// dropReplacedNodes decides reruns and retries with downstream a second time, now with the nodes that the affected jobs had
+// added. Those jobs will add their nodes again, and otherwise the old ones would run beside the new.
+func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) error {
+	originalEvents := map[*graph][]dag.Event{}
+	for _, g := range graphs.sorted() {
+		if !g.mayReplaceNodes() {
+			continue
+		}
+		if err := g.findReplacedNodes(ctx, tx); err != nil {
+			return err
+		}
+		if len(g.replaced.ranges) == 0 {
+			continue
+		}
+		originalEvents[g] = g.events
+		g.events = g.eventsWithReplaced()
+		g.forgetDecision()
+	}
+	refused, err := graphs.decide(ctx, tx, leasesOf)
+	for g, events := range originalEvents {
+		g.events = events // callers count one changed job for each event
+		if err == nil {
+			err = refused[g.id]
+		}
+	}
+	return err
+}
+
+// findReplacedNodes sets g.replaced from the decision.
+func (g *graph) findReplacedNodes(ctx context.Context, tx *pipelinedTx) error {
+	startsOver := map[dag.ID]bool{}
+	for i := range g.decision.Changes {
+		change := &g.decision.Changes[i]
+		if row := g.rows[change.Node.ID]; !change.Node.IsBatch && change.OtherInputs(&row.before) {
+			startsOver[change.Node.ID] = true
+		}
+	}
+	g.replaced = replacedNodes{}
+	found := &g.replaced
+	const onlyReplaced = false
+	queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(row db.AdditionsView) { // a job comes before the nodes that it adds
+		if by := dag.ID(row.ByNode()); row.Replaced() || startsOver[by] || found.ranges.has(by) {
+			found.ranges.add(dag.ID(row.FirstNode()), dag.ID(row.FirstNode()+row.Nodes()-1))
+		}
+	})
+	if err := tx.send(ctx); err != nil {
+		return err
+	}
+	found.ranges.merge()
+	if limit := g.region.ResetLimit; limit == 0 || found.ranges.size() <= int64(limit) {
+		found.listed = found.ranges.ids()
+		return nil
+	}
+	tx.allowLongPlan()
+	queueQuery(tx, db.ConnectedNodesQuery, found.ranges.los(), found.ranges.his(), g.id).forEach(func(row db.ConnectedNodesView) {
+		found.listed = append(found.listed, dag.ID(row.Node()))
+	})
+	queueQuery(tx, db.CountReplaceableQuery, found.ranges.los(), found.ranges.his(), g.id).forEach(func(row db.CountReplaceableView) {
+		found.unmarked = append(found.unmarked, db.CountReplaceableRow{Batch: row.Batch(), Outcome: row.Outcome(), Jobs: row.Jobs()})
+		if row.UnderWay() != 0 { // the rules refuse a rerun because of it
+			found.listed = append(found.listed, dag.ID(row.UnderWay()))
+		}
+	})
+	err := tx.send(ctx)
+	found.listed = slices.Compact(slices.Sorted(slices.Values(found.listed)))
+	return err
+}
+
+// eventsWithReplaced returns the events of the graph, completed with g.replaced.
+func (g *graph) eventsWithReplaced() []dag.Event {
+	var batches []dag.ID
+	for _, count := range g.replaced.unmarked {
+		batches = append(batches, dag.ID(count.Batch))
+	}
+	batches = slices.Compact(batches)
+	events := slices.Clone(g.events)
+	for i := range events {
+		events[i].WithReplaced = batches
+	}
+	if g.isRerun() {
+		events[0].Replaced = g.replaced.listed
+		return events
+	}
+	return append(events, dag.Event{Kind: dag.Drop, Members: g.replaced.listed, WithReplaced: batches})
 }

@@ -242,7 +242,7 @@ func (u *checkedUpload) discard(ctx context.Context, tx *pipelinedTx) error {
 func runsBeingFilled(ctx context.Context, tx *pipelinedTx, graphs []*graph) (map[uid.Workflow]error, error) {
 	refused := map[uid.Workflow]error{}
 	for _, g := range graphs {
-		if !g.decided || !g.retriesDownstream() {
+		if !g.mayReplaceNodes() {
 			continue
 		}
 		if err := tx.send(ctx); err != nil {
@@ -253,7 +253,7 @@ func runsBeingFilled(ctx context.Context, tx *pipelinedTx, graphs []*graph) (map
 			return nil, err
 		}
 		if incoming > 0 {
-			refused[g.id] = fmt.Errorf("%w: %d jobs are still being added to the workflow; retry with downstream in a moment", model.ErrRefused, incoming)
+			refused[g.id] = fmt.Errorf("%w: %d jobs are still being added to the workflow; try again in a moment", model.ErrRefused, incoming)
 		}
 	}
 	return refused, nil

@@ -68,6 +68,7 @@ func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, no
 const (
 	nameCancel      = "cancel"
 	nameRetry       = "retry"
+	nameRerun       = "rerun"
 	nameDismissMark = "dismiss mark"
 )
 
@@ -124,7 +125,7 @@ func (s *Store) runCommand(ctx context.Context, reign model.Reign, c *command) (
 		}
 	}
 	writer := &decisionWriter{forgetSteps: c.fresh}
-	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leases}
+	cmd := &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, writer: writer, node: node, lone: lone, leases: c.leases, mayRepair: s.canRepair()}
 	if tx.plan != nil {
 		err = cmd.dryRun(c)
 	} else {
@@ -165,6 +166,9 @@ func (cmd *lockedCommand) decideAndCommit(c *command) error {
 			return err
 		}
 	}
+	if err := cmd.keepAnswers(); err != nil {
+		return err
+	}
 	cmd.writer.queue(tx)
 	cmd.graph.queueWaitCleanup(tx)
 	if c.queueExtraWrites != nil {
@@ -200,7 +204,10 @@ func (cmd *lockedCommand) decide(c *command) error {
 			return err
 		}
 	}
-	refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, leasesOf)
+	if err := cmd.checkRepairs(); err != nil {
+		return err
+	}
+	refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, nil, leasesOf)
 	if err := cmp.Or(err, refused[c.id]); err != nil {
 		return err
 	}

@@ -33,8 +33,9 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 		if err := cmd.loadNodes(except...); err != nil {
 			return err
 		}
-		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node}}
+		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Members: except, Repair: cmd.mayRepair}}
 		for _, job := range except {
+			cmd.writer.excepted = append(cmd.writer.excepted, int32(job))
 			excepted := cmd.graph.rows[job].before
 			failedOrCancelled := excepted.Outcome&(dag.Failed|dag.Cancelled) != 0
 			if excepted.IsBatch || excepted.Call || !failedOrCancelled {
@@ -62,22 +63,64 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 		if why := whyArgsCannotChange(&row, fresh); why != "" {
 			return fmt.Errorf("%w: %s", model.ErrRefused, why)
 		}
-		argsInRow := args
-		row.flags = tables.WithoutArgsFlags(row.flags)
-		if len(args) > tables.PayloadThreshold {
-			argsInRow = nil
-			row.flags |= tables.ArgsFlags(len(args))
-		}
-		cmd.graph.rows[cmd.node] = row
-		cmd.tx.queue(db.ChangeArgsSQL, argsInRow, row.flags, job.Workflow, job.Node, access.Note(ctx), access.From(ctx).Name)
-		if len(args) > tables.PayloadThreshold {
-			cmd.tx.queue(db.PutArgsSQL, job.Workflow, job.Node, args)
+		cmd.changeArgs(args)
+		if plan := cmd.tx.plan; plan != nil {
+			if err := cmd.describeKeptWork(plan, fresh); err != nil {
+				return err
+			}
 		}
 		const downstream = false
 		return cmd.planRetry(downstream, fresh)
 	}
 	effects, _, err := s.runCommand(ctx, reign, &c)
 	return effects, err
+}
+
+// Rerun repeats a job or a batch that has run, with everything inside and after it, under new idempotency keys; node 0
+// is the workflow. Unless args is empty, they replace the arguments of the job. It returns how many jobs run again.
+func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, args []byte, leases Leases) (jobs int, effects model.Effects, err error) {
+	c := command{name: nameRerun, id: id, node: node, leases: leases}
+	c.prepare = func(cmd *lockedCommand) error {
+		if len(args) > 0 {
+			if err := cmd.narrowToFlow(); err != nil { // it finds any job from SubmitAfter
+				return err
+			}
+		}
+		if err := cmd.loadNodes(cmd.node); err != nil {
+			return err
+		}
+		switch row, known := cmd.graph.rows[cmd.node]; {
+		case !known:
+			return model.ErrNotFound
+		case row.flags&tables.FlagRefused != 0:
+			return fmt.Errorf("%w: the submission was refused, so nothing has run; submit the work again", model.ErrRefused)
+		case len(args) > 0 && (row.before.IsBatch || row.before.Wait):
+			return fmt.Errorf("%w: only a job or a flow has arguments; name one, or leave the arguments out", model.ErrRefused)
+		case len(args) > 0:
+			cmd.changeArgs(args)
+		}
+		cmd.graph.events = []dag.Event{{Kind: dag.Rerun, Node: cmd.node}}
+		return nil
+	}
+	effects, jobs, err = s.runCommand(ctx, reign, &c)
+	return jobs, effects, err
+}
+
+// changeArgs gives the command's job, which has ended, other arguments. The audit keeps the old ones.
+func (cmd *lockedCommand) changeArgs(args []byte) {
+	id, node := cmd.graph.id, int32(cmd.node)
+	row := cmd.graph.rows[cmd.node]
+	argsInRow := args
+	row.flags = tables.WithoutArgsFlags(row.flags)
+	if len(args) > tables.PayloadThreshold {
+		argsInRow = nil
+		row.flags |= tables.ArgsFlags(len(args))
+	}
+	cmd.graph.rows[cmd.node] = row
+	cmd.tx.queue(db.ChangeArgsSQL, argsInRow, row.flags, id, node, access.Note(cmd.ctx), access.From(cmd.ctx).Name)
+	if len(args) > tables.PayloadThreshold {
+		cmd.tx.queue(db.PutArgsSQL, id, node, args)
+	}
 }
 
 // whyArgsCannotChange returns why a node cannot be retried with other arguments, or "" if it can.
@@ -94,7 +137,7 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 	case n.State != dag.Ended:
 		return "the job has not ended; cancel it first"
 	case n.Outcome&(dag.Failed|dag.Cancelled) == 0:
-		return fmt.Sprintf("the job's outcome is %s, but only one that has failed or was cancelled can be retried; submit a new job instead", n.Outcome)
+		return fmt.Sprintf("the job's outcome is %s, but only one that has failed or was cancelled can be retried; rerun it with the other arguments instead", n.Outcome)
 	case n.Flow && !fresh:
 		return "the stored calls of the flow rest on its old arguments; retry it with fresh, which forgets them"
 	}
@@ -103,7 +146,8 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 
 // completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
 // add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
-func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+// turns is nil for a command, and for an operation that cannot wait.
+func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, turns *turnPolicy, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
 	refused, err = runsBeingFilled(ctx, tx, graphs.sorted())
 	if err != nil {
 		return nil, err
@@ -111,7 +155,7 @@ func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, le
 	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
 		return nil, err
 	}
-	overlapping, err := rejoinSchedules(ctx, tx, graphs.sorted()...)
+	overlapping, err := rejoinSchedules(ctx, tx, turns, graphs.sorted()...)
 	maps.Copy(refused, overlapping)
 	if err != nil || tx.plan == nil {
 		return refused, err

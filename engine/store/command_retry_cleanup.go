@@ -1,9 +1,6 @@
 package store
 
 import (
-	"cmp"
-	"context"
-
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -44,53 +41,6 @@ func (cleanup *retryCleanup) queue(tx *pipelinedTx) {
 	cleanup.steps.queue(tx, db.ForgetStepsSQL)
 	cleanup.additions.queue(tx, db.ReplaceAdditionsSQL)
 	cleanup.waits.queue(tx, db.ReopenRunWaitsSQL)
-}
-
-// dropReplacedNodes decides retries with downstream a second time, now with an event that drops the nodes which the
-// retried jobs had added. Those jobs will add their nodes again, and otherwise the old ones would run beside the new.
-func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) error {
-	originalEvents := map[*graph][]dag.Event{}
-	for _, g := range graphs.sorted() {
-		if !g.decided || !g.retriesDownstream() {
-			continue
-		}
-		if err := tx.send(ctx); err != nil {
-			return err
-		}
-		replaced, err := db.New(tx.conn).OutdatedAdditions(ctx, db.OutdatedAdditionsParams{ID: g.id, Nodes: g.jobsWithOtherInputs()})
-		if err != nil {
-			return err
-		}
-		if len(replaced) == 0 {
-			continue
-		}
-		drop := dag.Event{Kind: dag.Drop}
-		for _, node := range replaced {
-			drop.Members = append(drop.Members, dag.ID(node))
-		}
-		originalEvents[g] = g.events
-		g.events = append(g.events, drop)
-		g.decision = dag.Decision{}
-		g.decided = false
-	}
-	refused, err := graphs.decide(ctx, tx, leasesOf)
-	for g, events := range originalEvents {
-		g.events = events // callers count one changed job for each event
-		err = cmp.Or(err, refused[g.id])
-	}
-	return err
-}
-
-// jobsWithOtherInputs returns the jobs that the decision runs again with results of their parents that may differ.
-func (g *graph) jobsWithOtherInputs() []int32 {
-	var jobs []int32
-	for i := range g.decision.Changes {
-		change := &g.decision.Changes[i]
-		if row := g.rows[change.Node.ID]; !change.Node.IsBatch && change.OtherInputs(&row.before) {
-			jobs = append(jobs, int32(change.Node.ID))
-		}
-	}
-	return jobs
 }
 
 // queueWaitCleanup removes what was stored for the waits that the decision gives a new life. They lose the signals that

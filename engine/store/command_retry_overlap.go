@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/recur"
@@ -27,8 +28,8 @@ func (g *graph) revivesRun() bool {
 
 // rejoinSchedules counts revived runs among the open runs of their schedules again, so that a schedule starts no run
 // beside them that it should not. It returns the runs that must not be revived, because they would overlap another one.
-// The order of locks is runs, then schedules, then unique keys.
-func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
+// Those that turns lets wait have a *notItsTurnError. The order of locks is runs, then schedules, then unique keys.
+func rejoinSchedules(ctx context.Context, tx *pipelinedTx, turns *turnPolicy, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.revivesRun() {
@@ -67,9 +68,14 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (re
 		other, hasOpenRun := openRunOf[r.Schedule]
 		name, isExclusive := exclusiveNames[r.Schedule]
 		mayOverlap := recur.Asked(r.Filled) == recur.Beside // somebody has asked for this run even beside others
-		if isExclusive && hasOpenRun && !mayOverlap {
-			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and its run %s is still going; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
-				model.ErrRefused, name, other)
+		switch {
+		case !isExclusive || mayOverlap:
+		case turns.makesWait(hasOpenRun):
+			refused[r.Run] = &notItsTurnError{schedule: r.Schedule, fireAt: r.FireAt.Time}
+			continue
+		case hasOpenRun:
+			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and %s; cancel that one, or wait until it ends (pause the schedule to keep the next one from starting)",
+				model.ErrRefused, name, errtext.RunIsInTheWay(other.String()))
 			continue
 		}
 		openRunOf[r.Schedule] = r.Run

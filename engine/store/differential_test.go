@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -54,6 +55,8 @@ func runTwin(rt *rapid.T, s *opened, reign model.Reign, nodes int) {
 	if intn(2) == 0 {
 		shape.Edges = nodes / 3 // with more, few members are ready at once
 		shape.Producers, shape.FailFast, shape.Concurrency = true, true, true
+	} else if intn(2) == 0 {
+		shape.Edges = 2 // most members are then independent
 	}
 	g := dagtest.Random(intn, shape)
 	sortEdges(&g)
@@ -93,7 +96,12 @@ func sortEdges(g *dag.Graph) {
 // event draws one event and has both sides take it.
 func (tw *twin) event(intn func(int) int) {
 	node := dag.ID(intn(len(tw.sim.Nodes())))
-	switch intn(14) {
+	switch intn(17) {
+	case 14, 15:
+		tw.command(dag.Event{Kind: dag.Rerun, Node: node}, func(ctx context.Context) error {
+			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, node, nil, leasesOf(tw.leased()...))
+			return err
+		})
 	case 0, 1, 2:
 		for _, id := range tw.sim.Ready() {
 			if intn(3) > 0 && !tw.sim.Node(id).Wait { // no worker ever holds a wait
@@ -148,7 +156,7 @@ func (tw *twin) event(intn func(int) int) {
 			_, _, err := tw.s.LeaveOut(ctx, tw.reign, tw.id, model.LeaveOut{Jobs: []dag.ID{node}, Reason: "gone"}, leasesOf(tw.leased()...))
 			return err
 		})
-	case 11:
+	case 11, 16:
 		if len(tw.sim.Cascades()) > 0 {
 			tw.step(intn(2) == 0)
 		}
@@ -278,6 +286,9 @@ func (tw *twin) report(intn func(int) int) {
 	// nothing: those ends are written after the others.
 	slices.SortStableFunc(reports, func(a, b dag.Event) int { return tw.late(items, a) - tw.late(items, b) })
 	tw.simulate(reports, thens, items)
+	if len(thens) > 0 && len(tw.sim.Nodes()) > int(next) {
+		tw.sim.NoteAddition(thens[1].Node, next)
+	}
 	for _, id := range retried {
 		tw.sim.Stop(id)
 	}
@@ -357,16 +368,30 @@ func (tw *twin) repeat(items []model.Finish, refused []bool) {
 func (tw *twin) command(e dag.Event, run func(context.Context) error) {
 	before := slices.Clone(tw.sim.Nodes())
 	events := []dag.Event{e}
-	// A retry with downstream also drops the nodes that are replaced.
-	if decision, err := tw.sim.Decide(e); err == nil && e.Downstream {
+	added, replaced := maps.Clone(tw.added), slices.Clone(tw.replaced)
+	if decision, err := tw.sim.Decide(e); err == nil && (e.Downstream || e.Kind == dag.Rerun) {
 		tw.replaceAdditions(decision, before)
-		if len(tw.replaced) > 0 {
-			events = append(events, dag.Event{Kind: dag.Drop, Members: slices.Sorted(slices.Values(tw.replaced))})
-		}
+		events = tw.withReplaced(e)
 	}
 	decision, simErr := tw.sim.Apply(events...)
 	tw.replaceAdditions(decision, before)
+	if simErr != nil {
+		tw.added, tw.replaced = added, replaced
+	}
 	tw.agree(fmt.Sprintf("%+v", e), simErr, run(context.Background()))
+}
+
+// withReplaced completes a rerun, or a retry with downstream, so that it drops the nodes that are replaced.
+func (tw *twin) withReplaced(e dag.Event) []dag.Event {
+	listed := slices.Sorted(slices.Values(tw.replaced))
+	if limit := tw.s.cascadeLimit; limit > 0 && len(listed) > int(limit) {
+		listed, e.WithReplaced = tw.sim.SplitReplaced(listed)
+	}
+	if e.Kind == dag.Rerun || len(tw.replaced) == 0 {
+		e.Replaced = listed
+		return []dag.Event{e}
+	}
+	return []dag.Event{e, {Kind: dag.Drop, Members: listed, WithReplaced: e.WithReplaced}}
 }
 
 // replaceAdditions finds the jobs whose inputs a decision changes, and marks the nodes that they returned as replaced.
@@ -407,8 +432,16 @@ func (tw *twin) step(alone bool) {
 	for _, id := range tw.sim.Cascades() {
 		nodes = append(nodes, int32(id))
 	}
-	if alone {
+	needsReset := func(id int32) bool { n := tw.sim.Node(dag.ID(id)); return n.NeedsResetStep() }
+	switch firstReset := slices.IndexFunc(nodes, needsReset); {
+	case firstReset == 0: // the two sides cut its chunks differently, so it is done in one
 		nodes = nodes[:1]
+		defer func(chunk int32) { tw.s.cascadeChunk = chunk }(tw.s.cascadeChunk)
+		tw.s.cascadeChunk = 1000
+	case alone:
+		nodes = nodes[:1]
+	case firstReset > 0:
+		nodes = nodes[:firstReset]
 	}
 	_, stepped, err := tw.s.advanceCascadesOf(context.Background(), tw.reign, tw.id, nodes, func(uid.Workflow) (Leases, error) { return leasesOf(tw.leased()...), nil })
 	if err != nil {

@@ -63,6 +63,7 @@ func (p *roundPlanner) continueAsNewRun() error {
 		return err
 	}
 	p.item.Result = flow.Continued(next.String())
+	p.stopRepairs()
 	return p.dropTagsOfContinuedRun()
 }
 
@@ -100,6 +101,7 @@ func (p *roundPlanner) continueInPlace() error {
 		})
 	}
 	p.writer.flows.forgetLap(id, p.id)
+	p.stopRepairs()
 	p.parkAndWake()
 	return nil
 }

@@ -57,7 +57,7 @@ func (cmd *lockedCommand) planRetry(downstream, fresh bool) error {
 			findCall: func(calls []*heddlev1.Call) int { return indexOfCallWithNode(calls, node.ID) },
 		})
 	}
-	cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Downstream: downstream, Fresh: fresh}}
+	cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Downstream: downstream, Fresh: fresh, Repair: cmd.mayRepair}}
 	return nil
 }
 
@@ -81,59 +81,72 @@ func (cmd *lockedCommand) planRewind(request rewindRequest) error {
 	}
 	g := cmd.graph
 	node := g.rows[request.flow].before
-	forgotten, err := cmd.callsToForget(request, node)
+	kept, forgotten, err := cmd.callsToForget(request, node)
 	if err != nil {
 		return err
 	}
-	var children []dag.ID
-	for _, call := range forgotten {
-		if call.GetNode() != 0 {
-			children = append(children, dag.ID(call.GetNode()))
-		}
-	}
-	if err := cmd.loadNodes(children...); err != nil {
+	children := nodesOfCalls(forgotten)
+	attach := dag.Event{Kind: dag.Attach, Node: request.flow, Members: nodesOfCalls(flow.UnreadBatches(kept))}
+	if err := cmd.loadNodes(slices.Concat(children, attach.Members)...); err != nil {
 		return err
 	}
 	// The children of those calls are marked as used, so that no retry brings them back.
 	g.events = append(g.events, dag.Event{Kind: dag.Use, Node: request.flow, Members: children})
 	cmd.writer.flows.rewind(g.id, node, forgotten[0].GetPlace())
+	if g.rows[dag.Root].before.NumRepairs > 0 {
+		for _, child := range children { // a cancel also reaches the repairs inside a call that has ended
+			g.events = append(g.events, dag.Event{Kind: dag.Cancel, Node: child})
+		}
+	}
 	if node.State != dag.Ended {
+		g.events = append(g.events, attach)
 		return cmd.planOpenRewind(request.flow, forgotten)
 	}
-	g.events = append(g.events, dag.Event{Kind: dag.Retry, Node: request.flow, Force: true, Downstream: request.Downstream})
+	g.events = append(g.events, dag.Event{Kind: dag.Retry, Node: request.flow, Force: true, Downstream: request.Downstream}, attach)
 	return nil
 }
 
-// callsToForget returns the calls that a rewind makes the flow forget, at least one, or why the rewind is refused.
-func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) ([]*heddlev1.Call, error) {
+// nodesOfCalls returns the nodes of those calls that have one.
+func nodesOfCalls(calls []*heddlev1.Call) (nodes []dag.ID) {
+	for _, call := range calls {
+		if call.GetNode() != 0 {
+			nodes = append(nodes, dag.ID(call.GetNode()))
+		}
+	}
+	return nodes
+}
+
+// callsToForget returns the calls that a rewind leaves, and those that it makes the flow forget, at least one.
+// The error says why the rewind is refused.
+func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (kept, forgotten []*heddlev1.Call, err error) {
 	isOpen := node.State != dag.Ended
 	switch {
 	case !node.Flow:
-		return nil, fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, request.Call)
+		return nil, nil, fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, request.Call)
 	case isOpen && !request.EvenOpen:
-		return nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" and Client.RetryFlowsFrom do", model.ErrRefused)
+		return nil, nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" and Client.RetryFlowsFrom do", model.ErrRefused)
 	}
 	calls, err := cmd.readCalls(request.flow)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	first := request.findCall(calls)
 	switch {
 	case first < 0:
-		return nil, fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, request.Call)
+		return nil, nil, fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, request.Call)
 	case isOpen && slices.ContainsFunc(calls, flow.BeginsUndoing):
-		return nil, fmt.Errorf("%w: the flow is undoing its work; wait until it has ended", model.ErrRefused)
+		return nil, nil, fmt.Errorf("%w: the flow is undoing its work; wait until it has ended", model.ErrRefused)
 	case !flow.CanRewind(calls, first):
-		return nil, cmd.refuseAfterUndoing(request.Call, calls[first].GetNode())
+		return nil, nil, cmd.refuseAfterUndoing(request.Call, calls[first].GetNode())
 	}
 	liveRun, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if liveRun != cmd.graph.id {
-		return nil, fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
+		return nil, nil, fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
 	}
-	return calls[first:], nil
+	return calls[:first], calls[first:], nil
 }
 
 // refuseAfterUndoing returns the error for a rewind of a flow that has begun to undo its work. child is the node of the

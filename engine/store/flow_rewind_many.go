@@ -15,7 +15,7 @@ import (
 // for which that is refused.
 //
 // A rewind has several events, which must be accepted or dropped together. So the rules decide after each flow.
-func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *stepResult) (model.Effects, error) {
+func (s *Store) rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, done *stepResult) (model.Effects, error) {
 	from := model.Rewind{Call: op.Request.GetFromCall(), Downstream: op.Request.GetDownstream(), EvenOpen: true}
 	findCall := func(calls []*heddlev1.Call) int { return lastCallNamed(calls, from.Call) }
 	leasesOf := func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil }
@@ -44,7 +44,7 @@ func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *mod
 	if _, err := graphs.decide(ctx, tx, leasesOf); err != nil {
 		return model.Effects{}, err
 	}
-	refused, err := graphs.completeRetries(ctx, tx, leasesOf)
+	refused, err := s.completeRetriesOfStep(ctx, tx, graphs, op, step)
 	if err != nil {
 		return model.Effects{}, err
 	}
@@ -52,14 +52,12 @@ func rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *mod
 	writer := &decisionWriter{}
 	for _, g := range graphsWithEvents(graphs.sorted()) {
 		for _, cmd := range accepted[g.id] {
-			if reason := refused[g.id]; reason != nil {
+			if !done.addOutcome(tx, uid.Job{Workflow: g.id, Node: int32(cmd.node)}, refused[g.id]) {
 				g.events = nil
-				done.passOver(uid.Job{Workflow: g.id, Node: int32(cmd.node)}, reason)
 				continue
 			}
 			fromPlace := cmd.writer.flows.forgottenCalls.Places[0]
 			writer.flows.rewind(g.id, g.rows[cmd.node].before, fromPlace)
-			done.addChanged(g.id, int32(cmd.node))
 		}
 	}
 	return graphs.writeStep(ctx, tx, writer)

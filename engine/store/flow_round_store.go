@@ -31,6 +31,9 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 		if err := p.addCall(call); err != nil {
 			return err
 		}
+		if flow.BeginsUndoing(call.Call) {
+			p.stopRepairs()
+		}
 		if child := p.nodeOfCall(call); call.Used && child != 0 {
 			usedCalls = append(usedCalls, child)
 		}

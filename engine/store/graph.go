@@ -1,12 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -65,6 +67,8 @@ type graph struct {
 	idempotencyFacts keyFacts
 	// flowResult is the result of a flow that was submitted alone and ends in this transaction.
 	flowResult []byte
+	// replaced is what a rerun, or a retry with downstream, drops.
+	replaced replacedNodes
 
 	// The fields below are loaded only if an event needs them.
 	headers             []byte // encoded JobOptions with the headers of the workflow
@@ -196,11 +200,19 @@ func (g *graph) markRunning(leases Leases) {
 type graphSet struct {
 	byID         map[uid.Workflow]*graph
 	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit
+	resetLimit   int32 // as in dag.Region
 }
 
 func (s *Store) newGraphSet() *graphSet {
-	return &graphSet{byID: map[uid.Workflow]*graph{}, cascadeLimit: s.cascadeLimit}
+	graphs := &graphSet{byID: map[uid.Workflow]*graph{}, cascadeLimit: s.cascadeLimit}
+	if s.canRepair() {
+		graphs.resetLimit = cmp.Or(s.cascadeLimit, dag.ResetLimit)
+	}
+	return graphs
 }
+
+// canRepair reports whether every engine that may lead knows pending resets, repaired batches, and retries in turn.
+func (s *Store) canRepair() bool { return s.config.Level() >= ability.Batches }
 
 // get returns the graph of a workflow. If the set does not have it, get adds an empty one.
 func (graphs *graphSet) get(id uid.Workflow) *graph {
@@ -208,6 +220,7 @@ func (graphs *graphSet) get(id uid.Workflow) *graph {
 	if !ok {
 		g = newGraph(id)
 		g.region.CascadeLimit = graphs.cascadeLimit
+		g.region.ResetLimit = graphs.resetLimit
 		graphs.byID[id] = g
 	}
 	return g

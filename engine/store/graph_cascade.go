@@ -51,10 +51,12 @@ func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leasesOf
 
 // cascadeChunk is the part of one cascade that a transaction carries out.
 type cascadeChunk struct {
-	batch   dag.ID
-	cursor  int32    // the number from which members are read
-	members []dag.ID // those that this chunk reaches
-	isLast  bool
+	batch    dag.ID
+	cursor   int32    // the number from which members are read
+	members  []dag.ID // those that this chunk reaches
+	isLast   bool
+	isReset  bool     // the chunk advances the pending reset of the batch, and not its cascade
+	replaced []dag.ID // the members that such a chunk drops
 }
 
 // advanceCascadesOf advances the cascades of some batches of a workflow in one transaction: the first one, and those
@@ -86,7 +88,11 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 	}
 	for _, chunk := range chunks {
 		advanced = append(advanced, chunk.batch)
-		g.events = append(g.events, dag.Event{Kind: dag.Step, Node: chunk.batch, Members: chunk.members, Last: chunk.isLast})
+		event := dag.Event{Kind: dag.Step, Node: chunk.batch, Members: chunk.members, Last: chunk.isLast}
+		if chunk.isReset {
+			event.Kind, event.Replaced = dag.ResetStep, chunk.replaced
+		}
+		g.events = append(g.events, event)
 	}
 	if err := graphs.decideOne(ctx, tx, id, leasesOf); err != nil {
 		return effects, nil, err
@@ -95,7 +101,10 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 	writer := &decisionWriter{}
 	writer.addDecision(g)
 	for _, chunk := range chunks {
-		if !chunk.isLast {
+		switch {
+		case chunk.isReset: // its cursor is in the batch, but it has to wait behind the others too
+			tx.queue(db.MoveCascadeSQL, chunk.cursor, id, int32(chunk.batch))
+		case !chunk.isLast:
 			nextCursor := int32(chunk.members[len(chunk.members)-1]) + 1
 			tx.queue(db.MoveCascadeSQL, nextCursor, id, int32(chunk.batch))
 		}
@@ -122,7 +131,7 @@ func (g *graph) chooseCascades(batches []int32, cursors map[dag.ID]int32, maxMem
 			continue
 		}
 		batch, loaded := g.region.Node(id)
-		if !loaded || batch.Cascade == dag.NoCascade {
+		if !loaded || !hasSteps(&batch) {
 			obsolete = append(obsolete, number)
 			continue
 		}
@@ -140,11 +149,14 @@ func (g *graph) chooseCascades(batches []int32, cursors map[dag.ID]int32, maxMem
 		if batch.Cascade == dag.CascadeResume {
 			openMembers += batch.NumStopped
 		}
+		if batch.NeedsResetStep() {
+			openMembers = batch.Total
+		}
 		if !isFirst && (openMembers > membersLeft || insideOther || containsFirst[id]) {
 			continue
 		}
 		membersLeft -= openMembers
-		chunks = append(chunks, &cascadeChunk{batch: id, cursor: cursor})
+		chunks = append(chunks, &cascadeChunk{batch: id, cursor: cursor, isReset: batch.NeedsResetStep()})
 	}
 	return chunks, obsolete
 }
@@ -154,6 +166,12 @@ func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *grap
 	size := s.cascadeChunkSize()
 	for _, chunk := range chunks {
 		batch, _ := g.region.Node(chunk.batch)
+		if chunk.isReset {
+			if err := g.findMembersToReset(ctx, tx, chunk, size); err != nil {
+				return err
+			}
+			continue
+		}
 		limit := size + 1 // one more shows whether this is the last chunk
 		query := db.OpenMembersQuery
 		if batch.Cascade == dag.CascadeResume {
@@ -168,9 +186,9 @@ func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *grap
 	}
 	var members []int32
 	for _, chunk := range chunks {
-		chunk.isLast = len(chunk.members) <= int(size)
-		if !chunk.isLast {
-			chunk.members = chunk.members[:size]
+		if !chunk.isReset {
+			chunk.isLast = len(chunk.members) <= int(size)
+			chunk.members = chunk.members[:min(len(chunk.members), int(size))]
 		}
 		for _, member := range chunk.members {
 			members = append(members, int32(member))

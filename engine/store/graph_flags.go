@@ -17,7 +17,7 @@ const (
 	commonRuleFlags = tables.FlagChildren | tables.FlagHold | tables.FlagCleanup | tables.FlagOpen | tables.FlagCancelled | tables.FlagReleased |
 		tables.FlagWithdrawn | tables.FlagParked | tables.FlagStopping
 	jobRuleFlags   = commonRuleFlags | tables.FlagProducer | tables.FlagStopped | tables.FlagQueued | tables.FlagSelfSkipped
-	batchRuleFlags = commonRuleFlags | cascadeMask | tables.FlagFilling | tables.FlagBatchStopped | tables.FlagBatchQueued
+	batchRuleFlags = commonRuleFlags | cascadeMask | tables.FlagFilling | tables.FlagBatchStopped | tables.FlagBatchQueued | tables.FlagBatchDetached
 )
 
 // flagWait is never stored. The queries of nodes add it to the flags of a node that is a wait.
@@ -29,7 +29,6 @@ func applyRuleFlags(node *dag.Node, flags int32) {
 	node.HasChildren = has(tables.FlagChildren)
 	node.Hold = has(tables.FlagHold)
 	node.Cleanup = has(tables.FlagCleanup)
-	node.Open = has(tables.FlagOpen)
 	node.Cancelled = has(tables.FlagCancelled)
 	node.Released = has(tables.FlagReleased)
 	node.Withdrawn = has(tables.FlagWithdrawn) && node.Outcome == dag.Skipped // a retry by an earlier release leaves the bit set
@@ -41,12 +40,15 @@ func applyRuleFlags(node *dag.Node, flags int32) {
 	node.Call = has(tables.FlagCall)
 	node.Used = has(tables.FlagUsed)
 	if node.IsBatch {
+		node.Open = has(tables.FlagOpen)
+		node.Replaced = has(tables.FlagBatchReplaced)
 		node.Cascade = dag.Cascade((flags & cascadeMask) >> cascadeShift)
 		node.Filling = has(tables.FlagFilling)
 		node.Stopped = has(tables.FlagBatchStopped)
 		node.Queued = has(tables.FlagBatchQueued)
 		return
 	}
+	node.Replaced = has(tables.FlagReplaced)
 	node.Producer = has(tables.FlagProducer)
 	node.Stopped = has(tables.FlagStopped)
 	node.Queued = has(tables.FlagQueued)
@@ -56,9 +58,9 @@ func applyRuleFlags(node *dag.Node, flags int32) {
 // withRuleFlags returns the flags to store for a node whose row has storedFlags. It is the reverse of applyRuleFlags,
 // and keeps the bits that the rules know nothing about.
 func withRuleFlags(node *dag.Node, storedFlags int32) int32 {
-	ruleFlags, stoppedFlag := jobRuleFlags, tables.FlagStopped
+	ruleFlags, stoppedFlag, replacedFlag := jobRuleFlags, tables.FlagStopped, tables.FlagReplaced
 	if node.IsBatch {
-		ruleFlags, stoppedFlag = batchRuleFlags, tables.FlagBatchStopped
+		ruleFlags, stoppedFlag, replacedFlag = batchRuleFlags, tables.FlagBatchStopped, tables.FlagBatchReplaced
 	}
 	flags := storedFlags &^ ruleFlags
 	flags |= create.NodeFlags(node)
@@ -76,6 +78,12 @@ func withRuleFlags(node *dag.Node, storedFlags int32) int32 {
 	}
 	if node.Stopped {
 		flags |= stoppedFlag
+	}
+	if node.Replaced {
+		flags |= replacedFlag
+	}
+	if node.Answer != dag.None {
+		flags |= tables.FlagBatchDetached
 	}
 	if node.SelfSkipped {
 		flags |= tables.FlagSelfSkipped

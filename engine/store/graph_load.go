@@ -166,7 +166,9 @@ type loadResult struct {
 	edgesInto map[nodeKey][]dag.Edge
 	members   map[nodeKey][]dag.ID
 	queued    map[nodeKey][]dag.ID
-	// neighbours are the nodes at the other ends of the edges. A node may be listed more than once.
+	connected map[nodeKey][]dag.ID
+	repairs   map[uid.Workflow][]dag.ID
+	// neighbours are the nodes at the other ends of the edges, and those in connected and repairs. A node may be listed more than once.
 	neighbours []nodeKey
 }
 
@@ -178,6 +180,9 @@ func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, reques
 	graphs.queueMemberReads(tx, request, result)
 	graphs.queueReadOfQueuedMembers(tx, &request.queued, result)
 	graphs.queueNodeReads(tx, request.nodes)
+	for _, a := range request.askers {
+		a.graph.queueConnectedAndRepairReads(tx, a.missing, result)
+	}
 	if err := tx.send(ctx); err != nil {
 		return nil, err
 	}
@@ -193,6 +198,7 @@ func (graphs *graphSet) loadMissing(ctx context.Context, tx *pipelinedTx, reques
 		if err := a.graph.putQueuedMembers(a.missing.Queued, result); err != nil {
 			return nil, err
 		}
+		a.graph.putConnectedAndRepairs(a.missing, result)
 	}
 	graphs.queueNodeReads(tx, graphs.notLoadedAmong(result.neighbours))
 	return notFound, tx.send(ctx)
@@ -263,6 +269,49 @@ func (g *graph) putQueuedMembers(requests []dag.QueueRequest, result *loadResult
 		g.region.PutQueued(batch.ID, members[:count])
 	}
 	return nil
+}
+
+// queueConnectedAndRepairReads queues the reads of the numbers of connected members, and of the batches under repair.
+func (g *graph) queueConnectedAndRepairReads(tx *pipelinedTx, missing dag.Missing, result *loadResult) {
+	if len(missing.Connected) == 0 && !missing.Repairs {
+		return
+	}
+	if result.connected == nil {
+		result.connected, result.repairs = map[nodeKey][]dag.ID{}, map[uid.Workflow][]dag.ID{}
+	}
+	if missing.Repairs {
+		queueQuery(tx, db.OpenRepairsQuery, g.id).forEach(func(row db.OpenRepairsView) {
+			result.repairs[g.id] = append(result.repairs[g.id], dag.ID(row.Node()))
+			result.neighbours = append(result.neighbours, nodeKey{g.id, dag.ID(row.Node())})
+		})
+	}
+	if len(missing.Connected) == 0 {
+		return
+	}
+	var ranges nodeRanges
+	isAsked := map[dag.ID]bool{}
+	for _, id := range missing.Connected {
+		batch, _ := g.region.Node(id)
+		ranges.add(batch.Lo, batch.Hi)
+		isAsked[id] = true
+	}
+	ranges.merge()
+	tx.allowLongPlan()
+	queueQuery(tx, db.ConnectedNodesQuery, ranges.los(), ranges.his(), g.id).forEach(func(row db.ConnectedNodesView) {
+		if batch := (nodeKey{g.id, dag.ID(row.Batch())}); isAsked[batch.node] {
+			result.connected[batch] = append(result.connected[batch], dag.ID(row.Node()))
+			result.neighbours = append(result.neighbours, nodeKey{g.id, dag.ID(row.Node())})
+		}
+	})
+}
+
+func (g *graph) putConnectedAndRepairs(missing dag.Missing, result *loadResult) {
+	for _, id := range missing.Connected {
+		g.region.PutConnected(id, slices.Compact(slices.Sorted(slices.Values(result.connected[nodeKey{g.id, id}]))))
+	}
+	if missing.Repairs {
+		g.region.PutRepairs(result.repairs[g.id])
+	}
 }
 
 // putEdgesAndMembers gives the rules the edges and members that they have asked for. An empty list is put too, or they

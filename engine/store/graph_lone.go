@@ -24,9 +24,7 @@ func (g *graph) putLone(row db.LoneJobView) *promotedJob {
 	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(row.State()), Outcome: lone.outcome, Hi: -1}
 	applyRuleFlags(&job, flags)
 	job.Released = true
-	if job.Flow {
-		job.Life = row.Life()
-	}
+	job.Life = row.Life()
 	if job.Parked { // its row is blocked, but to the rules it is released
 		job.State = dag.Released
 	}

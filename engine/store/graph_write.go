@@ -35,6 +35,10 @@ type decisionWriter struct {
 
 	uniqueKeys   unique.Ends
 	retryCleanup retryCleanup
+	newKeys      db.SetOptionsParams  // jobs that a rerun gives other idempotency keys
+	retriedLater nodeList             // batches whose pending reset has got a retry
+	excepted     []int32              // the jobs that such a retry omits
+	attached     []db.SetAnswerParams // batches whose flows read them again
 	flows        flowWrites
 
 	revivedJobs int // how many jobs run again, without those that had been skipped
@@ -53,12 +57,16 @@ func (w *decisionWriter) addChanges(g *graph) {
 	if len(g.events) > 0 {
 		w.effects.Touched = append(w.effects.Touched, g.id)
 	}
+	w.revivedJobs += int(g.countJobsResetLater().all)
 	for _, i := range g.decision.Dropped {
 		g.addition.drop(&g.events[i])
 	}
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
 		row, loaded := g.rows[change.Node.ID]
+		if change.Rerun {
+			w.addNewKey(g, change.Node.ID)
+		}
 		switch {
 		case change.New || !loaded:
 			// The node has no row yet. The addition inserts it with this change already made.
@@ -86,14 +94,24 @@ func (w *decisionWriter) addBatchChange(g *graph, change *dag.Change, row *nodeR
 		w.addBatchUpdate(g.id, batch, row)
 	}
 
-	hasCascade := batch.Cascade != dag.NoCascade
 	switch {
-	case hasCascade && (change.Cascade || batch.Cascade != row.before.Cascade):
+	case hasSteps(batch) && (change.Cascade || batch.Cascade != row.before.Cascade || !hasSteps(&row.before)):
 		w.addCascade(g.id, batch)
-	case !hasCascade && row.before.Cascade != dag.NoCascade:
+	case !hasSteps(batch) && hasSteps(&row.before):
 		w.dropCascades.Ids = append(w.dropCascades.Ids, g.id)
 		w.dropCascades.Nodes = append(w.dropCascades.Nodes, int32(batch.ID))
 	}
+	if change.RetriesLater {
+		w.retriedLater.add(g.id, batch.ID)
+	}
+	if batch.Answer == dag.None && row.before.Answer != dag.None {
+		w.attached = append(w.attached, db.SetAnswerParams{ID: g.id, Flow: int32(batch.Batch), Batch: int32(batch.ID)})
+	}
+}
+
+// hasSteps reports whether a batch needs a row in cascades.
+func hasSteps(batch *dag.Node) bool {
+	return batch.Cascade != dag.NoCascade || batch.PendingReset.Exists()
 }
 
 // noteEndOrRevivalOfRun looks at the change of a root. If the run ends, or goes on after it had ended, that matters to
@@ -276,13 +294,14 @@ func (w *decisionWriter) addFinishedJobChange(g *graph, change *dag.Change, row 
 // takeBackEnd keeps the old end of a job as an attempt, and removes what its next life must not find.
 func (w *decisionWriter) takeBackEnd(g *graph, change *dag.Change, row *nodeRow) {
 	job := &change.Node
-	w.retryCleanup.add(g.id, change, row, w.forgetSteps)
+	fresh := w.forgetSteps || change.Fresh
+	w.retryCleanup.add(g.id, change, row, fresh)
 
 	isFlowWithoutOpenCalls := job.Begun && job.Total == 0
 	if isFlowWithoutOpenCalls && job.Outcome != dag.Succeeded {
 		// Stored calls were made with the old inputs. But a retry from a call says itself which calls are forgotten.
 		callsAreObsolete := change.OtherInputs(&row.before) && !g.retriesFromCall(job.ID)
-		if w.forgetSteps || callsAreObsolete {
+		if fresh || callsAreObsolete {
 			w.flows.forgetEverything(g.id, job.ID)
 		}
 	}
@@ -338,6 +357,9 @@ func (w *decisionWriter) addFinishedJobUpdate(id uid.Workflow, job *dag.Node, fl
 
 // queue queues the statements for all that has been added.
 func (w *decisionWriter) queue(tx *pipelinedTx) {
+	if p := &w.newKeys; len(p.Ids) > 0 { // the statements below copy the options, and return them to the dispatcher
+		tx.queue(db.SetOptionsSQL, p.Ids, p.Nodes, p.Opts)
+	}
 	if p := &w.keepEnds; len(p.Ids) > 0 { // it reads the rows that ReviveJobs and SetFinished change
 		tx.queue(db.KeepEndsSQL, p.Ids, p.Nodes)
 	}
@@ -370,6 +392,12 @@ func (w *decisionWriter) queue(tx *pipelinedTx) {
 	}
 	if p := &w.putCascades; len(p.Ids) > 0 {
 		tx.queue(db.PutCascadesSQL, p.Ids, p.Nodes, p.Kinds, p.Cursors)
+	}
+	if p := &w.retriedLater; len(p.ids) > 0 {
+		tx.queue(db.NoteRetriedLaterSQL, w.excepted, p.ids, p.nodes)
+	}
+	for _, p := range w.attached {
+		tx.queue(db.SetAnswerSQL, p.Answer, p.ID, p.Flow, p.Batch)
 	}
 	w.flows.queue(tx, &w.effects)
 	w.retryCleanup.queue(tx)

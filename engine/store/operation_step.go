@@ -27,6 +27,8 @@ type OperationStep struct {
 	Fault              string
 	// ChangedBefore counts the jobs that the caller has changed before this transaction, such as by posting a message.
 	ChangedBefore int64
+	// Turns are the turns that the step uses up, if the operation has come to those.
+	Turns []model.Turn
 	// Page says how far the operation has come. It is nil unless the step is the last one of a page of jobs.
 	Page *model.OperationPage
 }
@@ -39,6 +41,8 @@ type stepResult struct {
 	passedOver   int64
 	// reasons has those of the jobs that were passed over for which a dry run shows a reason.
 	reasons []passedOverJob
+	// turns are the jobs that have to wait until no other run of their schedule is open.
+	turns []model.Turn
 }
 
 type passedOverJob struct {
@@ -112,7 +116,7 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 	case heddlev1.Action_ACTION_DISMISS_MARK:
 		effects, err = dismissMarks(ctx, tx, step, &result)
 	case heddlev1.Action_ACTION_RETRY_FROM:
-		effects, err = rewindFlows(ctx, tx, graphs, op, step, &result)
+		effects, err = s.rewindFlows(ctx, tx, graphs, op, step, &result)
 	case heddlev1.Action_ACTION_POST:
 		err = describePosts(ctx, tx, graphs, op, step, &result)
 	default:
@@ -147,13 +151,14 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	if step.Trying && len(result.changedIDs) > 0 {
 		tx.queue(db.NoteTriedSQL, result.changedIDs, result.changedNodes, op.ID)
 	}
+	queueTurns(tx, op, step.Turns, result.turns)
 	changed := int64(len(result.changedIDs)) + step.ChangedBefore
 	queueAdvance(tx, advanceParams(op, step, changed, result.passedOver))
 }
 
 // queueAdvance queues the update of an operation's record.
 func queueAdvance(tx *pipelinedTx, p db.AdvanceOperationParams) {
-	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Cursor, p.Finished, p.ID)
+	tx.queue(db.AdvanceOperationSQL, p.LookedAt, p.Changed, p.PassedOver, p.Failed, p.Fault, p.Finished, p.Cursor, p.ID)
 }
 
 // advanceParams returns what a step adds to the counters of its operation, and where the operation continues.

@@ -25,20 +25,21 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 	if err := graphs.decideDroppingRefused(ctx, tx, leasesOf, result); err != nil {
 		return model.Effects{}, err
 	}
-	refused, err := graphs.completeRetries(ctx, tx, leasesOf)
+	if filter := op.Request.GetSelection().GetFilter(); filter != nil && filter.Resolved != nil && !filter.GetResolved() {
+		if err := graphs.passOverFlowsWithResolvedCalls(ctx, tx, leasesOf, result); err != nil {
+			return model.Effects{}, err
+		}
+	}
+	refused, err := s.completeRetriesOfStep(ctx, tx, graphs, op, step)
 	if err != nil {
 		return model.Effects{}, err
 	}
 	for _, g := range graphs.sorted() {
-		why := refused[g.id]
-		for _, event := range g.events {
-			if why != nil {
-				result.passOver(uid.Job{Workflow: g.id, Node: jobOfEvent(&event)}, why)
-			} else {
-				result.addChanged(g.id, jobOfEvent(&event))
-			}
+		isWritten := true
+		for i := range g.events {
+			isWritten = result.addOutcome(tx, uid.Job{Workflow: g.id, Node: jobOfEvent(&g.events[i])}, refused[g.id])
 		}
-		if why != nil {
+		if !isWritten {
 			g.events = nil // so writeStep skips the graph
 		}
 	}
@@ -49,6 +50,19 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 		}
 	}
 	return effects, err
+}
+
+// completeRetriesOfStep is completeRetries for the step of an operation.
+func (s *Store) completeRetriesOfStep(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep) (refused map[uid.Workflow]error, err error) {
+	var turns *turnPolicy
+	mayWait := op.Request.GetAction() == heddlev1.Action_ACTION_RETRY || op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM
+	if mayWait && slices.ContainsFunc(graphs.sorted(), (*graph).revivesRun) {
+		turns, err = s.turnPolicyOf(ctx, tx, op, step)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return graphs.completeRetries(ctx, tx, turns, func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil })
 }
 
 // addStepEvents adds the operation's event for each job that it applies to, and passes over the other jobs.

@@ -45,6 +45,17 @@ func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, 
 	return tx, nil
 }
 
+// longPlanTimeout replaces planTimeout for statements that scan a large batch, but return few rows.
+const longPlanTimeout = 20 * time.Second
+
+// allowLongPlan gives a dry run the time to scan a large batch. It does nothing in other transactions.
+func (tx *pipelinedTx) allowLongPlan() {
+	if tx.plan != nil {
+		tx.planDeadline = time.Now().Add(longPlanTimeout)
+		tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(longPlanTimeout))
+	}
+}
+
 // queryForPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
 // queries, or the two could disagree. sql is always a constant from sqlc, and values stay parameters.
 func queryForPlan(sql string) string {

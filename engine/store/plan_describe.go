@@ -37,7 +37,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		default:
 			plan.WhyNoEffect = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
 		}
-	case nameRetry:
+	case nameRetry, nameRerun:
 		plan.Jobs = int64(cmd.writer.revivedJobs)
 		if plan.UndoneFlows > 0 && plan.UndoneFlows == plan.Jobs {
 			*plan = model.Plan{WhyNoEffect: reasonAlreadyUndone}
@@ -62,10 +62,12 @@ func (cmd *lockedCommand) describeTooLarge(c *command) {
 	for _, row := range cmd.graph.rows {
 		wouldCancel := row.rowKind == kindOpenJob && !row.before.Cleanup
 		wouldRetry := row.rowKind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
-		if (c.name == nameCancel && wouldCancel) || (c.name == nameRetry && wouldRetry) {
+		wouldRerun := row.rowKind == kindFinishedJob && !row.before.SkippedWithoutRunning()
+		if (c.name == nameCancel && wouldCancel) || (c.name == nameRetry && wouldRetry) || (c.name == nameRerun && wouldRerun) {
 			plan.Jobs++
 		}
 	}
+	plan.Jobs = max(plan.Jobs, int64(cmd.writer.revivedJobs))
 }
 
 // isForcedCancel reports whether the events are a cancel with force.
@@ -127,7 +129,7 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	}
 	for _, read := range []func(context.Context) error{
 		d.readCascades, d.readCancelledFlows, d.readRevivedFlows, d.readForgottenCalls, d.readForgottenSteps, d.readReadersOfZero, d.readStillStarting,
-		d.readOvertakenByResult,
+		d.readOvertakenByResult, d.readRepeatedJobs, d.readResolved,
 	} {
 		if err := read(ctx); err != nil {
 			return err
@@ -158,9 +160,6 @@ func (d *planDescriber) describeChange(g *graph, change *dag.Change) {
 		runsAfterCancel := was.Outcome == dag.Cancelled && node.State != dag.Ended
 		if runsAfterCancel && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] != "" {
 			plan.CancelledRows++
-		}
-		if was.Outcome == dag.Succeeded && !node.Wait && !node.Flow { // a flow repeats only the calls that it forgets
-			plan.RepeatedJobs++
 		}
 	case was.State != dag.Ended && getsCancel:
 		d.cancelledJobs++

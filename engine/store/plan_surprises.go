@@ -35,6 +35,8 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	forgets := writer.flowsThatForgetCalls()
 	var failedFlows nodeList // those for which the rules reset no call
 	for _, g := range graphs {
+		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
+		findings.KeepsAnswer = findings.KeepsAnswer || len(g.decision.Repairs) > 0
 		hasResetCall := map[dag.ID]bool{}
 		for i := range g.decision.Changes {
 			if change := &g.decision.Changes[i]; change.Reset && change.Node.Call {
@@ -47,7 +49,7 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			was := &row.before
 			job := uid.Job{Workflow: g.id, Node: int32(was.ID)}
 			onlyUndoes := !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
-			if was.FailedFast && !change.Node.FailedFast {
+			if was.FailedFast && !change.Node.FailedFast && !change.RetriesLater && !g.isRerun() {
 				findings.ResumedMembers += int64(was.NumStopped)
 			}
 			switch {
@@ -63,6 +65,9 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 		}
 	}
 	if err := addOvertakenRuns(ctx, tx, findings, graphs, (*graph).runsAgain); err != nil {
+		return err
+	}
+	if err := addOutdatedContinuations(ctx, tx, findings, graphs); err != nil {
 		return err
 	}
 	return addFlowsWithoutRepeats(ctx, tx, failedFlows, findings)

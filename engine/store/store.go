@@ -27,6 +27,7 @@ import (
 	"github.com/heddle-io/heddle/engine/routes"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/unique"
+	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/schema"
@@ -43,6 +44,8 @@ type Config struct {
 	MaxNodes int
 	// Leads reports whether this engine leads, so that it will write the ends of the jobs that it stores. If nil, it does.
 	Leads func() bool
+	// Level returns the level that every engine which may lead has. If nil, it is ability.Now.
+	Level func() ability.Level
 	// Audit is told of the submissions and messages that come by SQL, and of what operations change. It may be nil.
 	Audit *audit.Recorder
 	// HasTokens means that the engine has a token file. The store then keeps which token has submitted each run.
@@ -89,7 +92,7 @@ type Store struct {
 	cancelOpenCtx              context.CancelFunc
 
 	// Tests set these to get cascades with small batches.
-	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit
+	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit and dag.ResetLimit
 	cascadeChunk int32 // if positive, it replaces defaultCascadeChunk
 }
 
@@ -111,6 +114,9 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 	}
 	if config.Leads == nil {
 		config.Leads = func() bool { return true }
+	}
+	if config.Level == nil {
+		config.Level = func() ability.Level { return ability.Now }
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)

@@ -10,28 +10,33 @@ import (
 // nothing for them. It is a list of unsigned varints, in the order of detailsOf, without the zeros at its end.
 // A later release may add to the end of the list.
 
-// The bits of the first number.
-const (
-	detailFailFast int32 = 1 << iota
-	detailFailedFast
-)
+// answerShift is where the Answer begins in the first number. The bits below it are those of detailFlagsOf.
+const answerShift = 5
 
-func detailsOf(batch *dag.Node, bits *int32) [12]*int32 {
+// detailFlagsOf returns the fields of a batch that are bits of the first number, in their order.
+func detailFlagsOf(batch *dag.Node) [answerShift]*bool {
+	pending := &batch.PendingReset
+	return [...]*bool{&batch.FailFast, &batch.FailedFast, &pending.Fresh, &pending.Rerun, &pending.Replaces}
+}
+
+func detailsOf(batch *dag.Node, bits *int32) [20]*int32 {
+	pending := &batch.PendingReset
 	return [...]*int32{
 		bits, &batch.Concurrency, &batch.NumPlaced, &batch.NumQueued, (*int32)(&batch.QueuedFrom),
 		&batch.Producers.Total, &batch.Producers.Ended, &batch.Producers.Failed, &batch.Producers.Cancelled,
 		&batch.NumSelfSkipped, &batch.NumStopped, &batch.Incoming,
+		&batch.NumReplaced, &batch.NumReplacedSkipped, &batch.NumRepairs, (*int32)(&pending.Next),
+		(*int32)(&pending.Retry.From), (*int32)(&pending.Retry.To), (*int32)(&pending.Restart.From), (*int32)(&pending.Restart.To),
 	}
 }
 
 // EncodeDetails returns the column details of a batch. It is nil if the batch has none.
 func EncodeDetails(batch *dag.Node) []byte {
-	var bits int32
-	if batch.FailFast {
-		bits |= detailFailFast
-	}
-	if batch.FailedFast {
-		bits |= detailFailedFast
+	bits := int32(batch.Answer) << answerShift
+	for i, isSet := range detailFlagsOf(batch) {
+		if *isSet {
+			bits |= 1 << i
+		}
 	}
 	all := detailsOf(batch, &bits)
 	values := all[:]
@@ -56,6 +61,8 @@ func DecodeDetails(batch *dag.Node, encoded []byte) {
 		*field = int32(value)
 		encoded = encoded[size:]
 	}
-	batch.FailFast = bits&detailFailFast != 0
-	batch.FailedFast = bits&detailFailedFast != 0
+	for i, flag := range detailFlagsOf(batch) {
+		*flag = bits&(1<<i) != 0
+	}
+	batch.Answer = dag.Outcome(bits>>answerShift) & dag.Always
 }

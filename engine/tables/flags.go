@@ -68,13 +68,16 @@ const (
 
 // These bits mean something else in a job than in a batch. See the fields of dag.Node with the same names.
 const (
+	FlagReplaced    int32 = 1 << 4
 	FlagProducer    int32 = 1 << 16
 	FlagStopped     int32 = 1 << 17
 	FlagQueued      int32 = 1 << 18 // the row has StateBlocked
 	FlagSelfSkipped int32 = 1 << 26
 
-	FlagBatchStopped int32 = 1 << 20
-	FlagBatchQueued  int32 = 1 << 21
+	FlagBatchStopped  int32 = 1 << 20
+	FlagBatchQueued   int32 = 1 << 21
+	FlagBatchDetached int32 = 1 << 22 // it has an Answer, which is in its details
+	FlagBatchReplaced int32 = 1 << 23
 )
 
 // If the arguments of a job are in payloads, five bits of its flags have their size class: class c stands for less than

@@ -155,9 +155,9 @@ func (v *Views) showWhoCancelled(ctx context.Context, id uid.Workflow, w *heddle
 }
 
 // readFormerArgs reads the arguments that a job had before retries replaced them. It needs no query
-// if none of the job's actions is a retry.
+// if none of the job's actions is a retry or a rerun.
 func (v *Views) readFormerArgs(ctx context.Context, id uid.Job, actions []*heddlev1.Event) (all []*heddlev1.FormerArgs, err error) {
-	if !slices.ContainsFunc(actions, func(e *heddlev1.Event) bool { return e.GetWhat() == "retry" }) {
+	if !slices.ContainsFunc(actions, func(e *heddlev1.Event) bool { return e.GetWhat() == "retry" || e.GetWhat() == "rerun" }) {
 		return nil, nil
 	}
 	rows, err := v.readDB.FormerArgs(ctx, db.FormerArgsParams{WorkflowID: id.Workflow, Node: id.Node, MaxRows: maxFormerArgs})

@@ -56,6 +56,8 @@ type jobFilter struct {
 	// openAt, unless it is nil, is a time at which a job existed and had not ended.
 	openAt *time.Time
 	cutOff bool // one of the job's attempts must have been cut off
+	// resolved, unless it is nil, says whether a person must have resolved the job, or must not have.
+	resolved *bool
 	// hidden is nil unless the list leaves out the jobs that Heddle makes for itself.
 	hidden internalRoutes
 	// matchesNothing is set if no job can match, such as when no route has the queue and kind.
@@ -105,6 +107,9 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 		endedTo:           timeOrNil(asked.GetEndedTo()),
 		openAt:            timeOrNil(asked.GetOpenAt()),
 		cutOff:            asked.GetCutOff(),
+	}
+	if asked != nil {
+		f.resolved = asked.Resolved
 	}
 	if asked != nil && asked.Batch != nil {
 		f.batch = asked.GetBatch()

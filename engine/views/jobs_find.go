@@ -41,16 +41,16 @@ func (found *foundJobs) truncate(f *jobFilter, size int) {
 	}
 }
 
-// findJobs returns the next jobs that match a filter. A search by tag, by arguments or under a scope may yield
+// findJobs returns the next jobs that match a filter. A search by tag, by arguments, by resolution or under a scope may yield
 // fewer rows than it was asked for, so it is repeated until the page is full or the time is over.
 func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
-	if f.matchesNothing || f.tag == "" && f.args == "" && scopeOf(ctx).IsZero() {
+	if f.matchesNothing || f.tag == "" && f.args == "" && f.resolved == nil && scopeOf(ctx).IsZero() {
 		return v.findRows(ctx, f, token, size)
 	}
 	found := &foundJobs{token: token}
 	for {
 		want := size - len(found.rows)
-		if f.args != "" {
+		if f.args != "" || f.resolved != nil {
 			want = max(want, argsBatchSize)
 		}
 		part, err := v.findTagged(ctx, f, found.token, want)
@@ -59,6 +59,9 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 		}
 		if err == nil {
 			part.rows, err = withoutForeignWaits(ctx, v, part.rows, placeOfJobRow)
+		}
+		if err == nil {
+			part.rows, err = f.filterByResolved(ctx, v.readDB, part.rows)
 		}
 		if err == nil && f.args != "" {
 			part.rows, err = v.filterByArgs(ctx, f, part.rows)

@@ -39,6 +39,7 @@ func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Pl
 			Downstream: req.GetDownstream(),
 			FromCall:   req.GetFromCall(),
 			Signal:     req.GetSignal(),
+			Selection:  req.GetSelection(),
 		},
 	}
 }

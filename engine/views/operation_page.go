@@ -52,6 +52,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			StartedAt:     r.CreatedAt.Time,
 			Snapshot:      r.Seen,
 			Cursor:        r.Cursor,
+			HasChanged:    r.Changed > 0,
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed
@@ -67,7 +68,9 @@ const operationPageSize = 500
 // it when the operation started. Jobs that the operation has changed no longer match.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
 	readPage := v.pageOfWholeFlows
-	if op.Request.GetTryFirst() > 0 {
+	if op.Cursor == model.InTurnCursor {
+		readPage = v.pageOfTurns
+	} else if op.Request.GetTryFirst() > 0 {
 		readPage = v.pageWithWaitsLast
 	}
 	page, err := readPage(op.inScope(ctx), op)
@@ -78,6 +81,23 @@ func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model
 		slices.SortStableFunc(page.Jobs, func(a, b model.OperationJob) int { return uid.Compare(a.ID.Workflow, b.ID.Workflow) })
 	}
 	return page, nil
+}
+
+// pageOfTurns returns the jobs of the runs whose turn has come. Each such page counts as the last, and ends the operation if no turn is left.
+func (v *Views) pageOfTurns(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
+	rows, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: operationPageSize})
+	if err != nil {
+		return nil, err
+	}
+	page := &model.OperationPage{Cursor: model.InTurnCursor, Last: true}
+	for _, r := range rows {
+		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
+		page.Jobs = append(page.Jobs, model.OperationJob{ID: job, Turn: &model.Turn{Job: job, Schedule: r.Schedule, FireAt: r.FireAt.Time}})
+	}
+	if filter := op.Request.GetSelection().GetFilter(); filter != nil && len(op.Request.GetSelection().GetIds()) == 0 {
+		op.filter, err = v.newOperationFilter(ctx, filter) // the jobs may have changed while they waited
+	}
+	return page, err
 }
 
 // pageOfSelection returns the next jobs of an operation's selection, without regard to chains.

@@ -37,6 +37,10 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 			rows = append(rows, *r)
 		}
 	}
+	rows, err = op.filter.filterByResolved(ctx, v.mainDB, rows)
+	if err != nil {
+		return fail(err)
+	}
 	rows, err = v.filterMatchedAtStart(ctx, op, rows)
 	if err != nil {
 		return fail(err)

@@ -80,6 +80,7 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 	return &heddlev1.Operation{
 		Tried:         tried,
 		Trying:        req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
+		InTurn:        row.Cursor == model.InTurnCursor && !row.FinishedAt.Valid,
 		Id:            row.ID.String(),
 		Action:        req.GetAction(),
 		Selection:     req.GetSelection(),

@@ -68,6 +68,7 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 
 		CancelRequested: r.State != tables.StateEnded && r.Flags&(tables.FlagCancelled|tables.FlagStopping) != 0,
 		LeftOut:         r.Flags&tables.FlagLeftOut != 0,
+		Replaced:        r.Flags&tables.FlagReplaced != 0,
 		Producer:        r.Flags&tables.FlagProducer != 0,
 		Stopped:         r.Flags&tables.FlagStopped != 0,
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
@@ -125,6 +126,7 @@ func batchFromRow(b *db.Batch) *heddlev1.Batch {
 		Stopped:          details.NumStopped,
 		WaitingForPlace:  details.NumQueued,
 		Incoming:         details.Incoming,
+		Replaced:         details.NumReplaced,
 		Producers:        details.Producers.Total,
 		FailedProducers:  details.Producers.Failed + details.Producers.Cancelled,
 	}

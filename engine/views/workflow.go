@@ -38,7 +38,7 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	ids := []uid.Workflow{id}
 	one := []*heddlev1.Workflow{w}
 	const onlyFlows = false
-	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows)); err != nil {
+	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, v.showWhoCancelled(ctx, id, w)

@@ -1,6 +1,7 @@
 // Command nightly shows a campaign that starts every night and never runs twice at
 // once. Since nobody wants to wait for the night, a second schedule starts the same
-// campaign every second.
+// campaign every second. It then backfills two nights that were missed, and reruns
+// one of them with a corrected letter.
 package main
 
 import (
@@ -17,14 +18,14 @@ import (
 )
 
 var (
-	write = heddle.NewKind[heddle.None, string]("nightly.write")
+	write = heddle.NewKind[string, string]("nightly.write")
 	send  = heddle.NewKind[string, heddle.None]("nightly.send")
 )
 
 // campaign is what each run does: a letter, then an email to everybody.
 func campaign() *heddle.Workflow {
 	wf := heddle.NewWorkflow("nightly campaign")
-	letter := wf.Add(write.Job(heddle.None{}, heddle.JobOptions{Name: "letter"}))
+	letter := wf.Add(write.Job("what happened", heddle.JobOptions{Name: "letter"}))
 	emails := wf.Batch("emails").After(letter)
 	for _, to := range []string{"ada@example.com", "grace@example.com", "mary@example.com"} {
 		emails.Add(send.Job(to))
@@ -56,7 +57,7 @@ func run(ctx context.Context) (err error) {
 	var going atomic.Int32 // campaigns
 	var twice atomic.Bool  // there were two at once
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 8})
-	write.Handle(w, func(ctx context.Context, _ heddle.None) (string, error) {
+	write.Handle(w, func(ctx context.Context, subject string) (string, error) {
 		if going.Add(1) > 1 {
 			twice.Store(true)
 		}
@@ -67,7 +68,7 @@ func run(ctx context.Context) (err error) {
 		case <-ctx.Done():
 			return "", ctx.Err()
 		}
-		return fmt.Sprintf("what happened from %s to %s", before.Format(time.DateTime), night.Format(time.DateTime)), nil
+		return fmt.Sprintf("%s from %s to %s", subject, before.Format(time.DateTime), night.Format(time.DateTime)), nil
 	})
 	send.Do(w, func(ctx context.Context, to string) error {
 		letter, err := write.Result(ctx, "letter")
@@ -81,7 +82,7 @@ func run(ctx context.Context) (err error) {
 			return err
 		}
 		fmt.Printf("two campaigns at once: %v\n", twice.Load())
-		return nil
+		return repair(ctx, c)
 	})
 }
 

@@ -41,7 +41,8 @@ const (
 	Languages = 9
 	// Operations finishes an operation that has a scope, or that takes workflows by their tag.
 	Operations = 10
-	// Batches knows producers, fail-fast batches, concurrency, jobs that skip themselves, and additions in parts.
+	// Batches knows producers, fail-fast batches, concurrency, jobs that skip themselves, additions in parts,
+	// reruns, resets in steps, and the repairs of the batches of flows.
 	Batches = 11
 
 	// Now is the level of this build.

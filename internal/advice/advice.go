@@ -107,3 +107,6 @@ func factsThatHold(state heddlev1.State, holds map[string]bool) []string {
 	}
 	return facts
 }
+
+// IsOfGroup reports whether facts are those of a batch or a graph.
+func IsOfGroup(facts []string) bool { return slices.Contains(facts, isGroup) }

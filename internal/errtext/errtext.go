@@ -178,3 +178,17 @@ func WithoutKeyHolder(text string) string {
 	}
 	return keyHolder.ReplaceAllLiteralString(text, "another run holds the unique key")
 }
+
+// RunIsInTheWay is in the refusal to revive a run while another run of its schedule is open.
+func RunIsInTheWay(run string) string { return "its run " + run + " is still going" }
+
+var runInTheWay = regexp.MustCompile(`its run (\S+) is still going|workflow (\S+) holds its unique key`)
+
+// RunInTheWay returns the open run because of which the revival of another was refused, or "". That run belongs to the same
+// schedule, or holds the unique key.
+func RunInTheWay(text string) string {
+	if match := runInTheWay.FindStringSubmatch(text); match != nil {
+		return match[1] + match[2]
+	}
+	return ""
+}

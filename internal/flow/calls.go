@@ -28,7 +28,7 @@ func MustFill(c *heddlev1.Call, batchIsFilling bool, life int32) bool {
 
 // NeedsMembers reports whether a round reads the jobs of a call with it.
 func NeedsMembers(c *heddlev1.Call) bool {
-	return c.GetType() == heddlev1.CallType_CALL_TYPE_MAP && c.GetCounts() != nil && !c.GetFilling()
+	return c.GetType() == heddlev1.CallType_CALL_TYPE_MAP && c.GetCounts() != nil && !c.GetFilling() && len(c.GetMembers()) == 0
 }
 
 // BeginsUndoing reports whether a call is the one that a flow stores before it runs its undo functions.

@@ -55,6 +55,9 @@ func (k Key) Step(name string) Key { return k.derive("step", name) }
 // NextRun returns the key of the run that Again starts from the flow k.
 func (k Key) NextRun() Key { return k.derive("again") }
 
+// Rerun returns the key that the job k gets when somebody reruns it.
+func (k Key) Rerun() Key { return k.derive("rerun") }
+
 // OfTime returns the key of the run that a schedule starts for one of its times. created is when the schedule was first
 // stored, so one that is deleted and made anew does other work.
 func OfTime(schedule string, created, at time.Time) Key {

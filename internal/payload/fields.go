@@ -32,6 +32,7 @@ var payloadFields = map[protoreflect.Name][]protoreflect.Name{
 	"PostResponse":                 {"reply", "reply_json"},
 	"PublishedResponse":            {"state", "state_json"},
 	"Reply":                        {"value"},
+	"RerunRequest":                 {"args", "args_json"},
 	"Result":                       {"args", "args_json", "result", "result_json"},
 	"Round":                        {"published", "again"},
 	"RunEnd":                       {"result"},

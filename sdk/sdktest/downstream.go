@@ -8,33 +8,48 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// forgetInputs follows a retry with Downstream. Jobs that get other inputs forget their steps, and
-// what they had added gives up its names and is skipped. was are the nodes before the retry.
-func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
-	again := map[dag.ID]bool{}
+// jobsThatStartOver returns the jobs that a decision gives other inputs. was are the nodes before the decision.
+func jobsThatStartOver(was []dag.Node, d dag.Decision) map[dag.ID]bool {
+	jobs := map[dag.ID]bool{}
 	for i := range d.Changes {
 		if c := &d.Changes[i]; !c.Node.IsBatch && c.OtherInputs(&was[c.Node.ID]) {
-			again[c.Node.ID] = true
-			clear(r.jobs[c.Node.ID].steps)
-			keys := len(r.keys)
-			maps.DeleteFunc(r.keys, func(key string, _ bool) bool { return strings.HasPrefix(key, fmt.Sprint(c.Node.ID, "/")) })
-			r.jobs[c.Node.ID].earlier += int32(keys - len(r.keys))
+			jobs[c.Node.ID] = true
 		}
 	}
-	drop := dag.Event{Kind: dag.Drop}
+	return jobs
+}
+
+// replacedNodes returns the nodes that are replaced if some jobs start over, with those that were replaced before.
+func (r *Run) replacedNodes(startOver map[dag.ID]bool) (nodes []dag.ID) {
+	isReplaced := map[dag.ID]bool{}
 	for i, j := range r.jobs { // what a job adds comes after it
-		id := dag.ID(i)
-		if j.addedBy != 0 && !j.outdated && (again[j.addedBy] || r.jobs[j.addedBy].outdated) {
-			j.outdated = true
-			if j.name != "" && was[id].Batch == was[j.addedBy].Batch {
-				r.freeName(id)
-			}
-		}
-		if j.outdated {
-			drop.Members = append(drop.Members, id)
+		if j.outdated || j.addedBy != 0 && (startOver[j.addedBy] || isReplaced[j.addedBy]) {
+			isReplaced[dag.ID(i)] = true
+			nodes = append(nodes, dag.ID(i))
 		}
 	}
-	_, err := r.apply(drop)
+	return nodes
+}
+
+// forgetInputs follows a rerun, or a retry with Downstream. Jobs that get other inputs forget their steps, and
+// what they had added gives up its names and is skipped. was are the nodes before the retry.
+func (r *Run) forgetInputs(was []dag.Node, d dag.Decision) error {
+	startOver := jobsThatStartOver(was, d)
+	for id := range startOver {
+		clear(r.jobs[id].steps)
+		keys := len(r.keys)
+		maps.DeleteFunc(r.keys, func(key string, _ bool) bool { return strings.HasPrefix(key, fmt.Sprint(id, "/")) })
+		r.jobs[id].earlier += int32(keys - len(r.keys))
+	}
+	replaced := r.replacedNodes(startOver)
+	for _, id := range replaced {
+		j := r.jobs[id]
+		if !j.outdated && j.name != "" && was[id].Batch == was[j.addedBy].Batch {
+			r.freeName(id)
+		}
+		j.outdated = true
+	}
+	_, err := r.apply(dag.Event{Kind: dag.Drop, Members: replaced})
 	return err
 }
 

@@ -118,7 +118,7 @@ func (r *Run) flowChanged(c *dag.Change) {
 
 // callEnded notes the end of a node, if that is a call of a flow.
 func (r *Run) callEnded(n dag.Node) {
-	if n.Call {
+	if n.Call && n.Answer == dag.None {
 		r.jobs[n.Batch].flow.happened("call:"+r.jobs[n.ID].name, r.e.now)
 	}
 }

@@ -30,6 +30,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	if f.laps >= maxLaps {
 		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; let it sleep, or give its loop an end", r.calledFlow(id), f.laps)
 	}
+	r.stopRepairs(id)
 	if with != nil {
 		old.changeOptions(with)
 		old.setTags(f.tags)
@@ -132,10 +133,24 @@ func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
 		}
 		return flow.ExplainNoRewind(from.GetName(), wayOut)
 	}
+	f := r.jobs[id].flow
+	for _, c := range f.calls[from.GetPlace():] {
+		if c.GetNode() != 0 && r.sim.Node(dag.Root).NumRepairs > 0 { // a cancel reaches the repairs in it
+			r.must(dag.Event{Kind: dag.Cancel, Node: dag.ID(c.GetNode())})
+		}
+	}
 	if err := r.forget(id, from.GetPlace(), false); err != nil {
 		return err
 	}
-	return r.command(dag.Event{Kind: dag.Retry, Node: id, Force: true, Downstream: true})
+	if err := r.command(dag.Event{Kind: dag.Retry, Node: id, Force: true, Downstream: true}); err != nil {
+		return err
+	}
+	attach := dag.Event{Kind: dag.Attach, Node: id}
+	for _, c := range flow.UnreadBatches(f.calls) {
+		attach.Members = append(attach.Members, dag.ID(c.GetNode()))
+	}
+	_, err := r.apply(attach)
+	return err
 }
 
 // forget lets a flow forget its calls from a place on. Their messages return to the mailbox, unless keep is set.

@@ -110,6 +110,10 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	c.Args, c.CancelRequested = j.args(), n.Cancelled || n.Stopping
 	c.Filling = flow.MustFill(c, n.Filling, life)
 	c.Outcome, c.EndedUs, c.Result, c.Error, c.ErrorCodes = 0, 0, nil, "", nil
+	if n.Answer != dag.None {
+		flow.CopyAnswer(c, j.answer)
+		return c
+	}
 	if n.State != dag.Ended {
 		return c
 	}
@@ -193,6 +197,9 @@ func (r *Run) write(id dag.ID, round *heddlev1.Round) (map[int32]int32, error) {
 	for _, c := range round.GetCalls() {
 		if missing := int(c.GetPlace()) + 1 - len(f.calls); missing > 0 {
 			f.calls = append(f.calls, make([]*heddlev1.Call, missing)...)
+		}
+		if flow.BeginsUndoing(c) {
+			r.stopRepairs(id)
 		}
 		if flow.BeginsUndoing(c) && c.Notes != nil {
 			c.Notes.AfterLostAttempt = r.jobs[id].cutOff

@@ -80,6 +80,7 @@ type job struct {
 	failures    []string          // of those, the failed ones that no later step rests on
 	addedBy     dag.ID            // the job that has added it; 0: none
 	outdated    bool              // that job has got other inputs since
+	answer      *heddlev1.Call    // of a repaired batch: what its flow reads; see dag.Node.Answer
 	stamp       []byte            // for its idempotency key; nil: it was submitted
 	earlier     int32             // graphs that it has returned, or has added and a retry has replaced
 	toldIn      int               // attempt
@@ -319,6 +320,9 @@ func (r *Run) follow(changes []dag.Change) {
 		if c.Node.IsBatch {
 			continue
 		}
+		if c.Rerun {
+			r.jobs[c.Node.ID].stamp = r.keyOf(c.Node.ID).Rerun().Stamp(r.id)
+		}
 		if j := r.jobs[c.Node.ID]; c.Told && j.running != nil {
 			j.running.tell(heddle.ErrCancelled)
 		}
@@ -433,7 +437,7 @@ func word(o heddle.Outcome) string {
 
 // Retry resets the jobs or batches at the paths or, without paths, the run, and
 // everything that ended because of them. Drain then runs them again. If the retry is refused, the
-// test ends.
+// test ends. A path may name a batch of a flow that has gone on; see [heddle.RetryOptions].
 func (r *Run) Retry(paths ...string) { r.each(dag.Event{Kind: dag.Retry}, paths) }
 
 // RetryDownstream is Retry with [heddle.RetryOptions.Downstream]: what has run after the nodes
@@ -496,8 +500,14 @@ func (r *Run) commandAt(event dag.Event, paths ...string) {
 // command carries out what somebody asks for. After a retry, jobs and flows forget what no longer holds.
 func (r *Run) command(event dag.Event) error {
 	was, marks := slices.Clone(r.sim.Nodes()), r.marks()
+	if event.Kind == dag.Retry && !event.Force {
+		event.Repair = true
+		if err := r.prepareRepairs(event); err != nil {
+			return err
+		}
+	}
 	d, err := r.apply(event)
-	if err != nil || event.Kind != dag.Retry {
+	if err != nil || event.Kind != dag.Retry && event.Kind != dag.Rerun {
 		return err
 	}
 	for _, c := range d.Changes {
@@ -520,7 +530,7 @@ func (r *Run) command(event dag.Event) error {
 			j.flow.again = nil
 		}
 	}
-	if event.Downstream {
+	if event.Downstream || event.Kind == dag.Rerun {
 		return r.forgetInputs(was, d)
 	}
 	return nil

@@ -26,6 +26,7 @@ func (s *simServer) routeCommands() {
 	routePlain(s, heddlev1connect.WorkflowServiceSignalProcedure, s.signal)
 	routePlain(s, heddlev1connect.ApprovalServiceDecideProcedure, s.decide)
 	routePlain(s, heddlev1connect.WorkflowServiceRetryProcedure, s.retry)
+	routePlain(s, heddlev1connect.WorkflowServiceRerunProcedure, s.rerun)
 	routePlain(s, heddlev1connect.WorkflowServiceDismissProcedure, s.dismiss)
 	routePlain(s, heddlev1connect.WorkflowServiceCancelProcedure, func(req *heddlev1.CancelRequest) (*heddlev1.CancelResponse, error) {
 		return &heddlev1.CancelResponse{}, s.command(req, dag.Event{Kind: dag.Cancel, Force: req.GetForce()})
@@ -112,13 +113,29 @@ func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, 
 	}
 	before := slices.Clone(r.sim.Nodes())
 	r.commandAt(dag.Event{Kind: dag.Retry, Downstream: req.GetDownstream(), Fresh: req.GetFresh()}, req.GetPath())
-	res := &heddlev1.RetryResponse{}
+	return &heddlev1.RetryResponse{Jobs: r.countRevived(before)}, nil
+}
+
+func (s *simServer) rerun(req *heddlev1.RerunRequest) (*heddlev1.RerunResponse, error) {
+	r, _, err := s.findNode(req)
+	if err != nil {
+		return nil, err
+	}
+	before := slices.Clone(r.sim.Nodes())
+	if err := r.rerun(req.GetPath(), req.GetArgs()); err != nil {
+		return nil, err
+	}
+	return &heddlev1.RerunResponse{Jobs: r.countRevived(before)}, nil
+}
+
+// countRevived counts the jobs that had ended after a run or a cancel, and are open again.
+func (r *Run) countRevived(before []dag.Node) (jobs int32) {
 	for _, n := range before {
 		if !n.IsBatch && n.State == dag.Ended && !n.SkippedWithoutRunning() && r.sim.Node(n.ID).State != dag.Ended {
-			res.Jobs++
+			jobs++
 		}
 	}
-	return res, nil
+	return jobs
 }
 
 func (s *simServer) dismiss(req *heddlev1.DismissRequest) (*heddlev1.DismissResponse, error) {

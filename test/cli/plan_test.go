@@ -88,6 +88,7 @@ var (
 			`"workflowId": "RUN"`, `"workflowId": "RUN", "fresh": true`, `"workflowId": "RUN", "path": "label"`,
 			`"workflowId": "RUN", "path": "pay", "downstream": true`, `"workflowId": "RUN", "fromCall": "pay"`, `"workflowId": "RUN", "fromCall": "label"`,
 		},
+		"rerun":        {`"workflowId": "RUN"`, `"workflowId": "RUN", "path": "label"`},
 		"dismiss":      {`"workflowId": "RUN", "node": 1`, `"workflowId": "RUN", "path": "label"`},
 		"dismiss_mark": {`"workflowId": "RUN"`},
 		"delete":       {`"workflowId": "RUN"`},
@@ -102,6 +103,7 @@ var (
 	}
 	dryRunLines = map[string][]string{
 		"heddle retry":        {"RUN", "RUN/pay --downstream", "RUN --from pay", "workflow:RUN", "workflow:RUN --from pay"},
+		"heddle rerun":        {"RUN"},
 		"heddle cancel":       {"RUN", "RUN --force", "workflow:RUN"},
 		"heddle dismiss":      {"RUN", "workflow:RUN"},
 		"heddle dismiss-mark": {"RUN"},
@@ -190,6 +192,12 @@ func (s *scene) send(c *heddlev1.PlannedCommand) (jobs int64, err error) {
 		return jobs, err
 	case c.GetRetry() != nil:
 		res, err := s.e.WorkflowServiceClient.Retry(ctx, connect.NewRequest(c.GetRetry()))
+		if err != nil {
+			return 0, err
+		}
+		return int64(res.Msg.GetJobs()), nil
+	case c.GetRerun() != nil:
+		res, err := s.e.WorkflowServiceClient.Rerun(ctx, connect.NewRequest(c.GetRerun()))
 		if err != nil {
 			return 0, err
 		}

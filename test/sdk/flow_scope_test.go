@@ -55,6 +55,7 @@ var probes = map[string][]probe{
 	"WorkflowService/WaitMany":    {{request: `{"runs": [{"workflowId": "$BYTES"}], "timeout": "0.001s"}`, answers: `^\{("ends":\[\{\}\])?\}$`}}, // it sends its caller to Wait
 	"WorkflowService/Cancel":      {{request: byRun, audited: "cancel"}, {request: `{"workflowId": "$ID", "node": 1}`, audited: "cancel"}},
 	"WorkflowService/Retry":       {{request: byRun, after: "fail", audited: "retry"}, {request: `{"workflowId": "$ID", "node": 1}`, after: "fail", audited: "retry"}},
+	"WorkflowService/Rerun":       {{request: byRun, after: "fail", audited: "rerun"}},
 	"WorkflowService/Dismiss":     {{request: byRun, after: "fail", audited: "dismiss"}},
 	"WorkflowService/DismissMark": {{request: byRun, after: "fail", audited: "dismiss mark"}},
 	"WorkflowService/Pause":       {{request: byRun, audited: "pause"}},

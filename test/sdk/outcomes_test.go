@@ -90,6 +90,12 @@ var waysToOutcome = map[string]wayToOutcome{
 		s.sourceReturns(3, nil)
 		s.retry(s.run, heddle.RetryOptions{})
 	}, heddle.Succeeded, "3", "3"},
+	"rerun": {"Rerun", func(s *outcomeScene) {
+		s.sourceEnds(2, nil)
+		must(s.run.Wait(s.ctx))
+		s.sourceReturns(5, nil)
+		must(s.run.Rerun(s.ctx, sourcePath))
+	}, heddle.Succeeded, "5", "5"},
 	"retry of many": {"Retry", func(s *outcomeScene) {
 		s.sourceFails()
 		s.sourceReturns(3, nil)
@@ -115,7 +121,7 @@ var waysToOutcome = map[string]wayToOutcome{
 }
 
 // eventsWithoutOwnWay give a job no outcome, or only as the late effect of an event in waysToOutcome. Drop removes what a retry adds again.
-var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake"}
+var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach"}
 
 // outcomeReaders has the readers of results, by the method of Kind. Those that run inside the night's own handlers have noted what they got.
 var outcomeReaders = map[string]func(s *outcomeScene) any{
@@ -250,6 +256,8 @@ func (p *place) planSays(request any, text string) *heddlev1.Plan {
 		command.Command = &heddlev1.PlannedCommand_Dismiss{Dismiss: request}
 	case *heddlev1.RetryRequest:
 		command.Command = &heddlev1.PlannedCommand_Retry{Retry: request}
+	case *heddlev1.RerunRequest:
+		command.Command = &heddlev1.PlannedCommand_Rerun{Rerun: request}
 	case *heddlev1.CancelRequest:
 		command.Command = &heddlev1.PlannedCommand_Cancel{Cancel: request}
 	}

@@ -33,6 +33,8 @@ type staged interface {
 	decide(path string, yes bool)
 	cancel()
 	retry(path string)
+	// rerun returns "ok", or why it has failed.
+	rerun(path string, opts ...heddle.RerunOptions) string
 	stagedFlow
 }
 
@@ -127,6 +129,8 @@ func (a *actor) do(ctx context.Context, s script) (string, error) {
 		return "", context.Cause(ctx)
 	case "info":
 		a.note("%s %d %v %v", info.Queue, info.Priority, info.Tags, info.Headers["h"])
+	case "key":
+		a.noteKey(heddle.IdempotencyKey(ctx))
 	case "then":
 		heddle.Then(ctx).Add(a.job("added", heddle.JobOptions{}))
 	case "now":
@@ -279,7 +283,7 @@ func (r memoryRun) decide(path string, yes bool) {
 // The same cases give the same outcomes, errors and calls of handlers on an engine and in sdktest.
 func TestSdktestAgreesWithTheEngine(t *testing.T) {
 	shared := open(t)
-	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases, twiceBatchCases) {
+	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases, twiceBatchCases, twiceRepairCases) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			play := func(where string, s stage, a *actor) {

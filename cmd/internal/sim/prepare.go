@@ -52,6 +52,8 @@ func prepare(message proto.Message, stored *kinds.Table) (err error) {
 		m.Value, err = p.limits.Value(m.GetValue(), m.GetValueJson())
 	case *heddlev1.DismissRequest:
 		m.Result, err = p.limits.Result(m.GetResult(), m.GetResultJson())
+	case *heddlev1.RerunRequest:
+		m.Args, err = p.limits.Args(m.GetArgs(), m.GetArgsJson())
 	case *heddlev1.JobNews:
 		_, err = wire.News(m, 0)
 	case *heddlev1.OpenSessionRequest:

@@ -161,6 +161,9 @@ func callOf(row db.ReadCallsView, life int32) (*heddlev1.Call, error) {
 	c.ErrorCodes = errcode.Set(row.ErrorCodes()).List()
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
 	c.Filling = flow.MustFill(c, isBatch && flags&tables.FlagFilling != 0, life)
+	if answer := row.AnswerNoCopy(); len(answer) > 0 {
+		return c, useAnswer(c, answer)
+	}
 	if isBatch && c.Outcome != 0 {
 		c.Counts = &heddlev1.Counts{
 			Total: int64(row.Total()), Succeeded: int64(row.Succeeded()), Failed: int64(row.Failed()), Cancelled: int64(row.Cancelled()), Skipped: int64(row.Skipped()),
@@ -176,11 +179,11 @@ func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.
 		if !flow.NeedsMembers(c) {
 			continue
 		}
-		rows, err := r.db.MapMembers(ctx, db.MapMembersParams{ID: id, Node: c.GetNode(), Bytes: flow.Bytes})
+		size, err := readJobsOfMap(ctx, r.db, id, c)
 		if err != nil {
 			return err
 		}
-		bytes += addMembers(c, rows)
+		bytes += size
 		if bytes >= pageBytes {
 			state.Calls, state.More = state.Calls[:i+1], true
 			break

@@ -52,7 +52,7 @@ func (q *Queries) AdditionOfJob(ctx context.Context, arg AdditionOfJobParams) ([
 }
 
 const additions = `-- name: Additions :many
-SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once
+SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced
   FROM append_keys WHERE workflow_id = $1 AND by_node > 0 AND (replaced OR NOT $2::bool) ORDER BY first_node
 `
 
@@ -66,6 +66,7 @@ type AdditionsRow struct {
 	Nodes     int32
 	ByNode    int32
 	AtOnce    bool
+	Replaced  bool
 }
 
 // In the order of their nodes. at_once: with AddNow.
@@ -83,6 +84,7 @@ func (q *Queries) Additions(ctx context.Context, arg AdditionsParams) ([]Additio
 			&i.Nodes,
 			&i.ByNode,
 			&i.AtOnce,
+			&i.Replaced,
 		); err != nil {
 			return nil, err
 		}
@@ -115,43 +117,6 @@ func (q *Queries) HeadersOfWorkflow(ctx context.Context, id uid.Workflow) ([][]b
 			return nil, err
 		}
 		items = append(items, headers)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
-const outdatedAdditions = `-- name: OutdatedAdditions :many
-WITH RECURSIVE gone AS (
-    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1) AS node
-      FROM append_keys a WHERE a.workflow_id = $1 AND a.by_node > 0 AND (a.replaced OR a.by_node = ANY($2::int4[]))
-    UNION
-    SELECT generate_series(a.first_node, a.first_node + a.nodes - 1)
-      FROM gone g JOIN append_keys a ON a.workflow_id = $1 AND a.by_node = g.node AND a.replaced IS NULL
-)
-SELECT node::int4 FROM gone ORDER BY node
-`
-
-type OutdatedAdditionsParams struct {
-	ID    uid.Workflow
-	Nodes []int32
-}
-
-// What ReplaceAdditions is about to replace for these jobs, and what it has replaced before.
-func (q *Queries) OutdatedAdditions(ctx context.Context, arg OutdatedAdditionsParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, outdatedAdditions, arg.ID, arg.Nodes)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []int32
-	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
-			return nil, err
-		}
-		items = append(items, node)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -211,13 +176,13 @@ func (q *Queries) PutReturnedGraphs(ctx context.Context, arg PutReturnedGraphsPa
 
 const replaceAdditions = `-- name: ReplaceAdditions :exec
 WITH RECURSIVE gone AS (
-    SELECT (r.id)::uuid AS id, (r.node)::int4 AS node FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+    SELECT (r.id)::uuid AS id, (r.node)::int4 AS lo, (r.node)::int4 AS hi FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
     UNION
-    SELECT a.workflow_id, generate_series(a.first_node, a.first_node + a.nodes - 1)
-      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
+    SELECT a.workflow_id, a.first_node, a.first_node + a.nodes - 1
+      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
 ), keys AS (
     UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
-      FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node = g.node AND a.replaced IS NULL
+      FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
     RETURNING a.workflow_id, a.first_node, a.nodes
 ), named AS (
     -- Names in an added batch are in nobody's way.

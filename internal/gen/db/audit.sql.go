@@ -92,7 +92,7 @@ const lastCancel = `-- name: LastCancel :many
 SELECT COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text AS note, (a.action = 'force cancel')::bool AS forced
   FROM audit a
  WHERE a.workflow_id = $1 AND a.action IN ('cancel', 'force cancel')
-   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = $1 AND i.action = 'retry'), 0)
+   AND a.id > COALESCE((SELECT max(i.id) FROM audit i WHERE i.workflow_id = $1 AND i.action IN ('retry', 'rerun')), 0)
  ORDER BY a.action = 'force cancel' DESC, a.id DESC LIMIT 1
 `
 

@@ -682,7 +682,7 @@ SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
                   JOIN finished_jobs f ON f.workflow_id = $1 AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = $1 AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
                   LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = $1 AND i.node = f.node AND i.slot = 1 LIMIT 1) p ON true
-                 WHERE b.workflow_id = $1 AND b.node = $2) s) r
+                 WHERE b.workflow_id = $1 AND b.node = $2 AND b.flags & 4194304 = 0) s) r
  WHERE r.bytes <= $3::int8 ORDER BY r.node
 `
 
@@ -701,7 +701,7 @@ type MapMembersRow struct {
 	ErrorCodes string
 }
 
-// The jobs of a batch that has ended, as many as end within so many bytes.
+// The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired (4194304).
 func (q *Queries) MapMembers(ctx context.Context, arg MapMembersParams) ([]MapMembersRow, error) {
 	rows, err := q.db.Query(ctx, mapMembers, arg.ID, arg.Node, arg.Bytes)
 	if err != nil {
@@ -933,18 +933,19 @@ func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
 
 const readCalls = `-- name: ReadCalls :many
 SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.error, r.total, r.succeeded, r.failed, r.cancelled, r.skipped, (r.before + r.size)::int8 AS bytes,
-       r.notes, r.may_have_run, r.error_codes, (r.ord)::int4 AS ord
-  FROM (SELECT s.ord, s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.notes, s.error_codes, s.may_have_run, s.size, sum(s.size) OVER (PARTITION BY s.ord ORDER BY s.place) - s.size AS before
+       r.notes, r.may_have_run, r.error_codes, (r.ord)::int4 AS ord, r.answer
+  FROM (SELECT s.ord, s.place, s.child, s.body, s.flags, s.outcome, s.ended_at, s.args, s.result, s.error, s.total, s.succeeded, s.failed, s.cancelled, s.skipped, s.notes, s.answer, s.error_codes, s.may_have_run, s.size, sum(s.size) OVER (PARTITION BY s.ord ORDER BY s.place) - s.size AS before
           FROM (SELECT w.ord, c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
-                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, f.error_codes,
+                       b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, c.answer, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
                              THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
-                           + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0) AS size
+                           + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0)
+                           + coalesce(octet_length(c.answer), 0) AS size
                   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS lo, unnest($5::int4[]) AS hi) w
-                 CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes FROM calls i
+                 CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes, i.answer FROM calls i
                                       WHERE i.workflow_id = w.id AND i.node = w.node AND i.place BETWEEN w.lo AND w.hi OFFSET 0) c
                   LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
@@ -989,6 +990,7 @@ type ReadCallsRow struct {
 	MayHaveRun bool
 	ErrorCodes *string
 	Ord        int32
+	Answer     []byte
 }
 
 // Calls in some ranges of places, with what their nodes say: of each flow, as many as begin within so many bytes. before counts the bytes.
@@ -1031,6 +1033,7 @@ func (q *Queries) ReadCalls(ctx context.Context, arg ReadCallsParams) ([]ReadCal
 			&i.MayHaveRun,
 			&i.ErrorCodes,
 			&i.Ord,
+			&i.Answer,
 		); err != nil {
 			return nil, err
 		}

@@ -132,6 +132,7 @@ type Call struct {
 	Body       []byte
 	Name       *string
 	Notes      []byte
+	Answer     []byte
 }
 
 type Cascade struct {
@@ -140,6 +141,8 @@ type Cascade struct {
 	Kind       int16
 	Cursor     int32
 	CreatedAt  pgtype.Timestamptz
+	RetriedAt  pgtype.Timestamptz
+	Excepted   []int32
 }
 
 type Closing struct {
@@ -154,6 +157,13 @@ type DoneJob struct {
 	Node       int32
 	Life       int32
 	Result     []byte
+}
+
+type DueTurn struct {
+	OperationID uid.Workflow
+	Schedule    int64
+	FireAt      pgtype.Timestamptz
+	WorkflowID  uid.Workflow
 }
 
 type Edge struct {
@@ -452,6 +462,14 @@ type Operation struct {
 	Seen       string
 	TriedIds   []uid.Workflow
 	TriedNodes []int32
+}
+
+type OperationTurn struct {
+	OperationID uid.Workflow
+	Schedule    int64
+	FireAt      pgtype.Timestamptz
+	WorkflowID  uid.Workflow
+	Node        int32
 }
 
 type Outbox struct {

@@ -71,11 +71,37 @@ func (q *Queries) AddOperation(ctx context.Context, arg AddOperationParams) erro
 	return err
 }
 
+const addTurns = `-- name: AddTurns :exec
+INSERT INTO operation_turns (operation_id, schedule, fire_at, workflow_id, node)
+SELECT $1, unnest($2::int8[]), unnest($3::timestamptz[]), unnest($4::uuid[]), unnest($5::int4[])
+ON CONFLICT DO NOTHING
+`
+
+type AddTurnsParams struct {
+	OperationID uid.Workflow
+	Schedules   []int64
+	FireAts     []pgtype.Timestamptz
+	Ids         []uid.Workflow
+	Nodes       []int32
+}
+
+func (q *Queries) AddTurns(ctx context.Context, arg AddTurnsParams) error {
+	_, err := q.db.Exec(ctx, addTurns,
+		arg.OperationID,
+		arg.Schedules,
+		arg.FireAts,
+		arg.Ids,
+		arg.Nodes,
+	)
+	return err
+}
+
 const advanceOperation = `-- name: AdvanceOperation :exec
-UPDATE operations
+UPDATE operations o
    SET done = done + $1, changed = changed + $2, passed_over = passed_over + $3, failed = failed + $4,
-       error = coalesce(error, nullif($5::text, '')), cursor = $6, finished_at = CASE WHEN $7::bool THEN now() END
- WHERE id = $8
+       error = coalesce(error, nullif($5::text, '')), cursor = CASE WHEN $6::bool THEN 'in turn' ELSE $7::text END,
+       finished_at = CASE WHEN $6::bool AND (o.stop OR NOT EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = $8)) THEN now() END
+ WHERE o.id = $8
 `
 
 type AdvanceOperationParams struct {
@@ -84,12 +110,12 @@ type AdvanceOperationParams struct {
 	PassedOver int64
 	Failed     int64
 	Fault      string
-	Cursor     string
 	Finished   bool
+	Cursor     string
 	ID         uid.Workflow
 }
 
-// The first fault is kept.
+// The first fault is kept. After its last page, an operation goes on with the jobs that wait for their turn; see model.InTurnCursor.
 func (q *Queries) AdvanceOperation(ctx context.Context, arg AdvanceOperationParams) error {
 	_, err := q.db.Exec(ctx, advanceOperation,
 		arg.LookedAt,
@@ -97,8 +123,8 @@ func (q *Queries) AdvanceOperation(ctx context.Context, arg AdvanceOperationPara
 		arg.PassedOver,
 		arg.Failed,
 		arg.Fault,
-		arg.Cursor,
 		arg.Finished,
+		arg.Cursor,
 		arg.ID,
 	)
 	return err
@@ -142,6 +168,51 @@ func (q *Queries) CleanupContainers(ctx context.Context, arg CleanupContainersPa
 	for rows.Next() {
 		var i CleanupContainersRow
 		if err := rows.Scan(&i.ID, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const dueTurns = `-- name: DueTurns :many
+SELECT t.schedule, t.fire_at, t.workflow_id, t.node FROM due_turns d
+ CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at, i.workflow_id, i.node FROM operation_turns i
+                      WHERE i.operation_id = d.operation_id AND i.schedule = d.schedule AND i.fire_at = d.fire_at AND i.workflow_id = d.workflow_id
+                      ORDER BY i.node LIMIT $1) t
+ WHERE d.operation_id = $2 LIMIT $1
+`
+
+type DueTurnsParams struct {
+	MaxRows     int32
+	OperationID uid.Workflow
+}
+
+type DueTurnsRow struct {
+	Schedule   int64
+	FireAt     pgtype.Timestamptz
+	WorkflowID uid.Workflow
+	Node       int32
+}
+
+func (q *Queries) DueTurns(ctx context.Context, arg DueTurnsParams) ([]DueTurnsRow, error) {
+	rows, err := q.db.Query(ctx, dueTurns, arg.MaxRows, arg.OperationID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []DueTurnsRow
+	for rows.Next() {
+		var i DueTurnsRow
+		if err := rows.Scan(
+			&i.Schedule,
+			&i.FireAt,
+			&i.WorkflowID,
+			&i.Node,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -321,6 +392,17 @@ func (q *Queries) GetOperation(ctx context.Context, id uid.Workflow) ([]Operatio
 	return items, nil
 }
 
+const hasTurns = `-- name: HasTurns :one
+SELECT EXISTS (SELECT FROM operation_turns WHERE operation_id = $1)
+`
+
+func (q *Queries) HasTurns(ctx context.Context, operationID uid.Workflow) (bool, error) {
+	row := q.db.QueryRow(ctx, hasTurns, operationID)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
+}
+
 const listOperations = `-- name: ListOperations :many
 SELECT id, created_at, finished_at, total, done, changed, passed_over, failed, more, stop, request, author, stopped_by, error, cursor, seen, tried_ids, tried_nodes FROM operations WHERE id < $1 AND ($2::text = '' OR author = $2) ORDER BY id DESC LIMIT $3
 `
@@ -459,11 +541,12 @@ SELECT o.id, o.created_at, o.finished_at, o.total, o.done, o.changed, o.passed_o
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
          WHERE x.state = 1 OR x.flags & (8192 | 262144) <> 0))
+   AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT $1
 `
 
 // Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
-// unless it is a parked flow (8192) or only waits for a place in its batch (262144).
+// unless it is a parked flow (8192) or only waits for a place in its batch (262144). Also without those whose remaining jobs wait for their turn.
 func (q *Queries) OldestOperations(ctx context.Context, maxRows int32) ([]Operation, error) {
 	rows, err := q.db.Query(ctx, oldestOperations, maxRows)
 	if err != nil {
@@ -578,6 +661,31 @@ DELETE FROM operations WHERE finished_at < $1
 
 func (q *Queries) RemoveOperations(ctx context.Context, cutoff pgtype.Timestamptz) error {
 	_, err := q.db.Exec(ctx, removeOperations, cutoff)
+	return err
+}
+
+const removeTurns = `-- name: RemoveTurns :exec
+DELETE FROM operation_turns t
+ USING (SELECT unnest($1::int8[]) AS schedule, unnest($2::timestamptz[]) AS fire_at, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) r
+ WHERE t.operation_id = ANY(ARRAY[$5::uuid]) AND t.schedule = r.schedule AND t.fire_at = r.fire_at AND t.workflow_id = r.id AND t.node = r.node
+`
+
+type RemoveTurnsParams struct {
+	Schedules   []int64
+	FireAts     []pgtype.Timestamptz
+	Ids         []uid.Workflow
+	Nodes       []int32
+	OperationID uid.Workflow
+}
+
+func (q *Queries) RemoveTurns(ctx context.Context, arg RemoveTurnsParams) error {
+	_, err := q.db.Exec(ctx, removeTurns,
+		arg.Schedules,
+		arg.FireAts,
+		arg.Ids,
+		arg.Nodes,
+		arg.OperationID,
+	)
 	return err
 }
 

@@ -838,11 +838,11 @@ func (q *Queries) FinishedStrips(ctx context.Context, arg FinishedStripsParams) 
 
 const jobActions = `-- name: JobActions :many
 (SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author FROM audit a
-  WHERE a.workflow_id = $1 AND a.node = $2::int4 AND a.action IN ('retry', 'cancel', 'force cancel', 'dismiss', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
+  WHERE a.workflow_id = $1 AND a.node = $2::int4 AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'dismiss', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
   ORDER BY a.id DESC LIMIT $3)
 UNION ALL
 (SELECT a.id, COALESCE(a.node, 0), a.at, a.action, COALESCE(a.note, ''), COALESCE(a.author, '') FROM audit a
-  WHERE a.workflow_id = $1 AND a.node = ANY($4::int4[]) AND a.action IN ('retry', 'cancel', 'force cancel', 'pause', 'resume') AND a.at <= $5::timestamptz
+  WHERE a.workflow_id = $1 AND a.node = ANY($4::int4[]) AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'pause', 'resume') AND a.at <= $5::timestamptz
   ORDER BY a.id DESC LIMIT $3)
 UNION ALL
 (SELECT a.id, COALESCE(a.node, 0), a.at, a.action, COALESCE(a.note, ''), COALESCE(a.author, '') FROM audit a
@@ -1346,7 +1346,7 @@ func (q *Queries) ReleaseChain(ctx context.Context, arg ReleaseChainParams) ([]i
 
 const retriesAt = `-- name: RetriesAt :many
 SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author FROM audit a
- WHERE a.workflow_id = $1 AND a.action = 'retry' AND a.at = ANY($2::timestamptz[]) ORDER BY a.id DESC LIMIT $3
+ WHERE a.workflow_id = $1 AND a.action IN ('retry', 'rerun') AND a.at = ANY($2::timestamptz[]) ORDER BY a.id DESC LIMIT $3
 `
 
 type RetriesAtParams struct {

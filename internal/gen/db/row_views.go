@@ -379,6 +379,8 @@ func (v AdditionsView) ByNode() int32         { return v.raw.int4(2) }
 func (v AdditionsView) ByNodeIsNull() bool    { return v.raw[2] == nil }
 func (v AdditionsView) AtOnce() bool          { return v.raw.bool(3) }
 func (v AdditionsView) AtOnceIsNull() bool    { return v.raw[3] == nil }
+func (v AdditionsView) Replaced() bool        { return v.raw.bool(4) }
+func (v AdditionsView) ReplacedIsNull() bool  { return v.raw[4] == nil }
 
 // CallsInTheWayView is a row of the queries below it.
 type CallsInTheWayView struct{ raw rawRow }
@@ -456,6 +458,16 @@ func (v CloseMarksView) WorkflowIDIsNull() bool   { return v.raw[0] == nil }
 func (v CloseMarksView) Node() int32              { return v.raw.int4(1) }
 func (v CloseMarksView) NodeIsNull() bool         { return v.raw[1] == nil }
 
+// ConnectedNodesView is a row of the queries below it.
+type ConnectedNodesView struct{ raw rawRow }
+
+const ConnectedNodesQuery Query[ConnectedNodesView] = connectedNodes
+
+func (v ConnectedNodesView) Node() int32       { return v.raw.int4(0) }
+func (v ConnectedNodesView) NodeIsNull() bool  { return v.raw[0] == nil }
+func (v ConnectedNodesView) Batch() int32      { return v.raw.int4(1) }
+func (v ConnectedNodesView) BatchIsNull() bool { return v.raw[1] == nil }
+
 // CorrectChainCodesView is a row of the queries below it.
 type CorrectChainCodesView struct{ raw rawRow }
 
@@ -465,6 +477,20 @@ func (v CorrectChainCodesView) Ord() int32       { return v.raw.int4(0) }
 func (v CorrectChainCodesView) OrdIsNull() bool  { return v.raw[0] == nil }
 func (v CorrectChainCodesView) Code() int64      { return v.raw.int8(1) }
 func (v CorrectChainCodesView) CodeIsNull() bool { return v.raw[1] == nil }
+
+// CountReplaceableView is a row of the queries below it.
+type CountReplaceableView struct{ raw rawRow }
+
+const CountReplaceableQuery Query[CountReplaceableView] = countReplaceable
+
+func (v CountReplaceableView) Batch() int32         { return v.raw.int4(0) }
+func (v CountReplaceableView) BatchIsNull() bool    { return v.raw[0] == nil }
+func (v CountReplaceableView) Outcome() int16       { return v.raw.int2(1) }
+func (v CountReplaceableView) OutcomeIsNull() bool  { return v.raw[1] == nil }
+func (v CountReplaceableView) Jobs() int32          { return v.raw.int4(2) }
+func (v CountReplaceableView) JobsIsNull() bool     { return v.raw[2] == nil }
+func (v CountReplaceableView) UnderWay() int32      { return v.raw.int4(3) }
+func (v CountReplaceableView) UnderWayIsNull() bool { return v.raw[3] == nil }
 
 // DroppedMessagesView is a row of the queries below it.
 type DroppedMessagesView struct{ raw rawRow }
@@ -709,6 +735,36 @@ func (v MailboxSizesView) MessagesIsNull() bool { return v.raw[3] == nil }
 func (v MailboxSizesView) Bytes() int64         { return v.raw.int8(4) }
 func (v MailboxSizesView) BytesIsNull() bool    { return v.raw[4] == nil }
 
+// MembersToResetView is a row of the queries below it.
+type MembersToResetView struct{ raw rawRow }
+
+const MembersToResetQuery Query[MembersToResetView] = membersToReset
+
+func (v MembersToResetView) Node() int32             { return v.raw.int4(0) }
+func (v MembersToResetView) NodeIsNull() bool        { return v.raw[0] == nil }
+func (v MembersToResetView) IsDue() bool             { return v.raw.bool(1) }
+func (v MembersToResetView) IsDueIsNull() bool       { return v.raw[1] == nil }
+func (v MembersToResetView) IsConnected() bool       { return v.raw.bool(2) }
+func (v MembersToResetView) IsConnectedIsNull() bool { return v.raw[2] == nil }
+func (v MembersToResetView) IsExcepted() bool        { return v.raw.bool(3) }
+func (v MembersToResetView) IsExceptedIsNull() bool  { return v.raw[3] == nil }
+
+// MembersWithDecisionsView is a row of the queries below it.
+type MembersWithDecisionsView struct{ raw rawRow }
+
+const MembersWithDecisionsQuery Query[MembersWithDecisionsView] = membersWithDecisions
+
+func (v MembersWithDecisionsView) Node() int32      { return v.raw.int4(0) }
+func (v MembersWithDecisionsView) NodeIsNull() bool { return v.raw[0] == nil }
+
+// OpenRepairsView is a row of the queries below it.
+type OpenRepairsView struct{ raw rawRow }
+
+const OpenRepairsQuery Query[OpenRepairsView] = openRepairs
+
+func (v OpenRepairsView) Node() int32      { return v.raw.int4(0) }
+func (v OpenRepairsView) NodeIsNull() bool { return v.raw[0] == nil }
+
 // OpenMembersView is a row of the queries below it.
 type OpenMembersView struct{ raw rawRow }
 
@@ -778,6 +834,9 @@ func (v ReadCallsView) ErrorCodes() string         { return v.raw.text(16) }
 func (v ReadCallsView) ErrorCodesIsNull() bool     { return v.raw[16] == nil }
 func (v ReadCallsView) Ord() int32                 { return v.raw.int4(17) }
 func (v ReadCallsView) OrdIsNull() bool            { return v.raw[17] == nil }
+func (v ReadCallsView) Answer() []byte             { return v.raw.bytes(18) }
+func (v ReadCallsView) AnswerIsNull() bool         { return v.raw[18] == nil }
+func (v ReadCallsView) AnswerNoCopy() []byte       { return v.raw[18] }
 
 // ReadMailView is a row of the queries below it.
 type ReadMailView struct{ raw rawRow }
@@ -811,6 +870,16 @@ func (v ReadVerdictsView) PlaceIsNull() bool   { return v.raw[1] == nil }
 func (v ReadVerdictsView) Unbound() bool       { return v.raw.bool(2) }
 func (v ReadVerdictsView) UnboundIsNull() bool { return v.raw[2] == nil }
 
+// ResolvedAmongView is a row of the queries below it.
+type ResolvedAmongView struct{ raw rawRow }
+
+const ResolvedAmongQuery Query[ResolvedAmongView] = resolvedAmong
+
+func (v ResolvedAmongView) ID() uid.Workflow { return v.raw.id(0) }
+func (v ResolvedAmongView) IDIsNull() bool   { return v.raw[0] == nil }
+func (v ResolvedAmongView) Node() int32      { return v.raw.int4(1) }
+func (v ResolvedAmongView) NodeIsNull() bool { return v.raw[1] == nil }
+
 // StoreStepCallsView is a row of the queries below it.
 type StoreStepCallsView struct{ raw rawRow }
 
@@ -833,6 +902,16 @@ func (v StoreStepsView) Node() int32              { return v.raw.int4(1) }
 func (v StoreStepsView) NodeIsNull() bool         { return v.raw[1] == nil }
 func (v StoreStepsView) Name() string             { return v.raw.text(2) }
 func (v StoreStepsView) NameIsNull() bool         { return v.raw[2] == nil }
+
+// SucceededByKindView is a row of the queries below it.
+type SucceededByKindView struct{ raw rawRow }
+
+const SucceededByKindQuery Query[SucceededByKindView] = succeededByKind
+
+func (v SucceededByKindView) Kind() string     { return v.raw.text(0) }
+func (v SucceededByKindView) KindIsNull() bool { return v.raw[0] == nil }
+func (v SucceededByKindView) Jobs() int64      { return v.raw.int8(1) }
+func (v SucceededByKindView) JobsIsNull() bool { return v.raw[1] == nil }
 
 // TakenNamesView is a row of the queries below it.
 type TakenNamesView struct{ raw rawRow }

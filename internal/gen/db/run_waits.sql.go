@@ -283,7 +283,7 @@ SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000
        coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
        EXISTS (SELECT FROM operations o
                 WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
-                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'dismiss') AND a.at >= o.created_at OFFSET 0)
+                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at >= o.created_at OFFSET 0)
                OFFSET 0)::bool AS is_being_repaired
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   LEFT JOIN LATERAL (SELECT j.state, j.run_at FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) job ON true

@@ -9,44 +9,71 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/internal/rig"
 )
 
-var membersFlag = flag.Int("members", 60_000, "members that a job adds in TestLargeAdditionSurvivesKills")
+var membersFlag = flag.Int("members", 60_000, "members of the batch in the tests that begin with TestLarge")
+
+// largeCluster is three nodes for a test with many members.
+type largeCluster struct {
+	*rig.Cluster
+	t      *testing.T
+	client *heddle.Client
+	conn   *pgx.Conn
+}
+
+func startLargeCluster(t *testing.T) *largeCluster {
+	dsn := enginetest.Database(t)
+	c := &largeCluster{t: t, Cluster: &rig.Cluster{Dir: t.TempDir(), Postgres: dsn, Net: rig.NewNetwork(), TTL: 10 * time.Second, Direct: true}}
+	t.Cleanup(func() { c.ok(c.Close()) })
+	c.ok(c.Found(3))
+	_, err := c.StartAll(t.Context())
+	c.ok(err)
+	c.client, err = heddle.NewClient(heddle.ClientConfig{Addrs: c.URLs(), RetryFor: await.Patience, Logger: slog.New(slog.DiscardHandler)})
+	c.ok(err)
+	t.Cleanup(c.client.Close)
+	c.conn = dial(t, dsn)
+	t.Cleanup(func() { c.ok(c.conn.Close(context.WithoutCancel(t.Context()))) })
+	return c
+}
+
+func (c *largeCluster) ok(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *largeCluster) count(query string, args ...any) (n int) {
+	c.ok(c.conn.QueryRow(c.t.Context(), query, args...).Scan(&n))
+	return n
+}
+
+func (c *largeCluster) checkMemory(node *rig.Node) {
+	_, peak := (&process{t: c.t, Process: node.Process()}).memory()
+	c.t.Logf("%s has used at most %d MiB", node.ID, peak>>20)
+	if peak > memoryFactor*512<<20 {
+		c.t.Errorf("%s has used more than 512 MiB", node.ID)
+	}
+}
+
+func (c *largeCluster) checkMemoryOfOthers(killed *rig.Node) {
+	for _, node := range c.Nodes {
+		if node != killed {
+			c.checkMemory(node)
+		}
+	}
+}
 
 // A job adds many members on three nodes. Its first worker is killed during the upload, and the leader while the parts join.
 func TestLargeAdditionSurvivesKills(t *testing.T) {
-	members, dsn := *membersFlag, enginetest.Database(t)
-	ok := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	cluster := &rig.Cluster{Dir: t.TempDir(), Postgres: dsn, Net: rig.NewNetwork(), TTL: 10 * time.Second, Direct: true}
-	t.Cleanup(func() { ok(cluster.Close()) })
-	ok(cluster.Found(3))
-	_, err := cluster.StartAll(t.Context())
-	ok(err)
-	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cluster.URLs(), RetryFor: await.Patience, Logger: slog.New(slog.DiscardHandler)})
-	ok(err)
-	t.Cleanup(client.Close)
-	conn := dial(t, dsn)
-	defer conn.Close(t.Context())
-	count := func(query string, args ...any) (n int) {
-		ok(conn.QueryRow(t.Context(), query, args...).Scan(&n))
-		return n
-	}
-	checkMemory := func(node *rig.Node) {
-		_, peak := (&process{t: t, Process: node.Process()}).memory()
-		t.Logf("%s has used at most %d MiB", node.ID, peak>>20)
-		if peak > memoryFactor*512<<20 {
-			t.Errorf("%s has used more than 512 MiB", node.ID)
-		}
-	}
+	members, cluster := *membersFlag, startLargeCluster(t)
+	client, ok, count := cluster.client, cluster.ok, cluster.count
 
 	wf := heddle.NewWorkflow("import")
 	batch := wf.Batch("members")
@@ -71,7 +98,7 @@ func TestLargeAdditionSurvivesKills(t *testing.T) {
 	const countJoined = `SELECT total - 1 FROM batches WHERE workflow_id = $1`
 	await.Until(t, "a quarter of the members has joined", func() bool { return count(countJoined, run.ID()) > members/4 })
 	t.Logf("while the members were uploaded and began to join: %s", other.take())
-	checkMemory(leader)
+	cluster.checkMemory(leader)
 	leader.Process().Kill()
 	t.Logf("the leader is killed after %d members", count(countJoined, run.ID()))
 	await.Until(t, "all members have joined", func() bool { return count(countJoined, run.ID()) >= members })
@@ -85,11 +112,7 @@ func TestLargeAdditionSurvivesKills(t *testing.T) {
 	if count(`SELECT count(*) FROM jobs WHERE workflow_id = $1 AND name = 'report' AND state = 0`, run.ID()) != 1 {
 		t.Error("the continuation has not waited for the members")
 	}
-	for _, node := range cluster.Nodes {
-		if node != leader {
-			checkMemory(node)
-		}
-	}
+	cluster.checkMemoryOfOthers(leader)
 }
 
 // otherRuns calls one small job after the other.

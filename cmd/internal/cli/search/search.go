@@ -22,7 +22,7 @@ import (
 // Names are what may stand before the colon of a word.
 var Names = []string{
 	"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem",
-	"at", "for", "since", "attempt", "open",
+	"at", "for", "since", "attempt", "open", "resolved",
 }
 
 // NoCall is the value of at: for flows that stand at no call.
@@ -34,7 +34,7 @@ var examples = map[string]string{
 	"uses": "uses:smtp/example.com", "key": "key:customer-7", "tenant": "tenant:acme", "args": "args:anna@example.com",
 	"undo": "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", "problem": "problem:stuck, problem:mark or problem:mailbox",
 	"at": "at:label", "for": "for:message, for:time, for:job, for:failing, for:approval, for:run, for:first, for:worker or for:fix", "since": "since:..2d",
-	"attempt": "attempt:cutoff", "open": "open:2h or open:2026-11-20T14:00",
+	"attempt": "attempt:cutoff", "open": "open:2h or open:2026-11-20T14:00", "resolved": "resolved:yes or resolved:no",
 }
 
 // instead says what to write in the place of words that people try.
@@ -156,6 +156,11 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 		f.CutOff = value == "cutoff"
 		if !f.CutOff {
 			return errors.New("is not a kind of attempt; write " + examples[name])
+		}
+	case "resolved":
+		f.Resolved = new(value == "yes")
+		if value != "yes" && value != "no" {
+			return errors.New("is neither yes nor no; write " + examples[name])
 		}
 	case "open":
 		at, err := when.Past(value, now)

@@ -5,7 +5,7 @@ import type { JobFilter, Mark, State } from "./gen/api.ts";
 import { waitingFor } from "./standing.ts";
 import { stateName, stateOf, states, type StateName } from "./state.ts";
 
-export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem", "at", "for", "since", "attempt", "open"] as const;
+export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem", "at", "for", "since", "attempt", "open", "resolved"] as const;
 export type TokenName = (typeof tokenNames)[number];
 
 export interface Token {
@@ -39,6 +39,7 @@ export const tokenHelp: Record<TokenName, string> = {
   since: "when a flow came to its call, as for created:",
   attempt: "cutoff: an attempt was lost or timed out",
   open: "had not ended at this time",
+  resolved: "yes or no: given up, cancelled singly or marked as dealt with",
 };
 
 const examples: Record<TokenName, string> = {
@@ -47,7 +48,7 @@ const examples: Record<TokenName, string> = {
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
   undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",
   at: "at:label", for: "for:message, for:time, for:job, for:failing, for:approval, for:run, for:first, for:worker or for:fix", since: "since:..2d",
-  attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00",
+  attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00", resolved: "resolved:yes or resolved:no",
 };
 
 /** What follows at: for the flows that stand at no call. */
@@ -178,6 +179,10 @@ function addCondition(f: JobFilter, { name, value }: Token, now: number): string
       if (value !== "cutoff") return `attempt: ${value} is not a kind of attempt; write ${examples.attempt}`;
       f.cutOff = true;
       break;
+    case "resolved":
+      if (value !== "yes" && value !== "no") return `resolved: ${value} is neither yes nor no; write ${examples.resolved}`;
+      f.resolved = value === "yes";
+      break;
     case "open": {
       const at = readTime(value, now);
       if (at === undefined) return `open: ${value} is not a time; write ${examples.open}`;
@@ -236,6 +241,7 @@ export function tokensOf(f: JobFilter): Token[] {
     ["at", f.at === "" ? NO_CALL : f.at], ["for", waitingFor.find((w) => w.value === f.waitingFor)?.word], ["since", span(f.standingFrom, f.standingTo)],
     ["undo", f.undoing === undefined ? marks.find(([, mark]) => mark === f.mark)?.[0] : f.undoing ? "running" : "no"],
     ["problem", problems.find(([, field]) => f[field])?.[0]], ["attempt", f.cutOff ? "cutoff" : undefined], ["open", f.openAt],
+    ["resolved", f.resolved === undefined ? undefined : f.resolved ? "yes" : "no"],
   ];
   return pairs.filter((p): p is [TokenName, string] => !!p[1]).map(([name, value]) => ({ name, value }));
 }

@@ -1899,6 +1899,10 @@ type Job struct {
 	Producer bool `protobuf:"varint,52,opt,name=producer,proto3" json:"producer,omitempty"`
 	// Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair.
 	Stopped bool `protobuf:"varint,53,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The job that added it has run again since, so it no longer counts.
+	Replaced bool `protobuf:"varint,54,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. Only JobService.Get sets it.
+	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
@@ -2264,6 +2268,20 @@ func (x *Job) GetProducer() bool {
 func (x *Job) GetStopped() bool {
 	if x != nil {
 		return x.Stopped
+	}
+	return false
+}
+
+func (x *Job) GetReplaced() bool {
+	if x != nil {
+		return x.Replaced
+	}
+	return false
+}
+
+func (x *Job) GetOutOfDate() bool {
+	if x != nil {
+		return x.OutOfDate
 	}
 	return false
 }
@@ -3077,7 +3095,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xfd\f\n" +
+	" \x01(\x03R\askipped\"\xb9\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3135,7 +3153,9 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\ahandled\x182 \x01(\bR\ahandled\x12\x19\n" +
 	"\bleft_out\x183 \x01(\bR\aleftOut\x12\x1a\n" +
 	"\bproducer\x184 \x01(\bR\bproducer\x12\x18\n" +
-	"\astopped\x185 \x01(\bR\astopped\x12)\n" +
+	"\astopped\x185 \x01(\bR\astopped\x12\x1a\n" +
+	"\breplaced\x186 \x01(\bR\breplaced\x12\x1e\n" +
+	"\vout_of_date\x187 \x01(\bR\toutOfDate\x12)\n" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +

@@ -211,9 +211,11 @@ type Operation struct {
 	Tried  []string `protobuf:"bytes,17,rep,name=tried,proto3" json:"tried,omitempty"`
 	Trying bool     `protobuf:"varint,18,opt,name=trying,proto3" json:"trying,omitempty"`
 	// As in OperationServiceStartRequest.
-	Force         bool   `protobuf:"varint,19,opt,name=force,proto3" json:"force,omitempty"`
-	Signal        string `protobuf:"bytes,20,opt,name=signal,proto3" json:"signal,omitempty"`
-	FromCall      string `protobuf:"bytes,21,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	Force    bool   `protobuf:"varint,19,opt,name=force,proto3" json:"force,omitempty"`
+	Signal   string `protobuf:"bytes,20,opt,name=signal,proto3" json:"signal,omitempty"`
+	FromCall string `protobuf:"bytes,21,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	// The remaining jobs are in runs of schedules that must not overlap. They are retried in turn, the earliest time first.
+	InTurn        bool `protobuf:"varint,22,opt,name=in_turn,json=inTurn,proto3" json:"in_turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,6 +395,13 @@ func (x *Operation) GetFromCall() string {
 		return x.FromCall
 	}
 	return ""
+}
+
+func (x *Operation) GetInTurn() bool {
+	if x != nil {
+		return x.InTurn
+	}
+	return false
 }
 
 type OperationServiceCountRequest struct {
@@ -1262,6 +1271,7 @@ type PlannedCommand struct {
 	//	*PlannedCommand_RetryWith
 	//	*PlannedCommand_DismissMark
 	//	*PlannedCommand_GiveUp
+	//	*PlannedCommand_Rerun
 	Command       isPlannedCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1376,6 +1386,15 @@ func (x *PlannedCommand) GetGiveUp() *GiveUpRequest {
 	return nil
 }
 
+func (x *PlannedCommand) GetRerun() *RerunRequest {
+	if x != nil {
+		if x, ok := x.Command.(*PlannedCommand_Rerun); ok {
+			return x.Rerun
+		}
+	}
+	return nil
+}
+
 type isPlannedCommand_Command interface {
 	isPlannedCommand_Command()
 }
@@ -1412,6 +1431,10 @@ type PlannedCommand_GiveUp struct {
 	GiveUp *GiveUpRequest `protobuf:"bytes,8,opt,name=give_up,json=giveUp,proto3,oneof"`
 }
 
+type PlannedCommand_Rerun struct {
+	Rerun *RerunRequest `protobuf:"bytes,9,opt,name=rerun,proto3,oneof"`
+}
+
 func (*PlannedCommand_Cancel) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_Retry) isPlannedCommand_Command() {}
@@ -1427,6 +1450,8 @@ func (*PlannedCommand_RetryWith) isPlannedCommand_Command() {}
 func (*PlannedCommand_DismissMark) isPlannedCommand_Command() {}
 
 func (*PlannedCommand_GiveUp) isPlannedCommand_Command() {}
+
+func (*PlannedCommand_Rerun) isPlannedCommand_Command() {}
 
 type OperationServicePlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1489,8 +1514,10 @@ type Plan struct {
 	StartedRuns *StartedRuns `protobuf:"bytes,20,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
 	// How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel.
 	CancelsTakenBack int64 `protobuf:"varint,6,opt,name=cancels_taken_back,json=cancelsTakenBack,proto3" json:"cancels_taken_back,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more.
+	Resolved      int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Plan) Reset() {
@@ -1572,6 +1599,13 @@ func (x *Plan) GetCancelsTakenBack() int64 {
 	return 0
 }
 
+func (x *Plan) GetResolved() int64 {
+	if x != nil {
+		return x.Resolved
+	}
+	return 0
+}
+
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
@@ -1583,7 +1617,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x03all\x18\x03 \x01(\bR\x03all\x12\x1f\n" +
 	"\vwhole_flows\x18\x04 \x01(\bR\n" +
 	"wholeFlows\x12)\n" +
-	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\"\x84\x05\n" +
+	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\"\x9d\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1610,7 +1644,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x06trying\x18\x12 \x01(\bR\x06trying\x12\x14\n" +
 	"\x05force\x18\x13 \x01(\bR\x05force\x12\x16\n" +
 	"\x06signal\x18\x14 \x01(\tR\x06signal\x12\x1b\n" +
-	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\"\x8f\x02\n" +
+	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\x12\x17\n" +
+	"\ain_turn\x18\x16 \x01(\bR\x06inTurn\"\x8f\x02\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
@@ -1682,7 +1717,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
 	"\x1cOperationServiceStopResponse\"T\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\xeb\x03\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\x9c\x04\n" +
 	"\x0ePlannedCommand\x122\n" +
 	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
 	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
@@ -1692,10 +1727,11 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
 	"retry_with\x18\x06 \x01(\v2%.heddle.v1.JobServiceRetryWithRequestH\x00R\tretryWith\x12B\n" +
 	"\fdismiss_mark\x18\a \x01(\v2\x1d.heddle.v1.DismissMarkRequestH\x00R\vdismissMark\x123\n" +
-	"\agive_up\x18\b \x01(\v2\x18.heddle.v1.GiveUpRequestH\x00R\x06giveUpB\t\n" +
+	"\agive_up\x18\b \x01(\v2\x18.heddle.v1.GiveUpRequestH\x00R\x06giveUp\x12/\n" +
+	"\x05rerun\x18\t \x01(\v2\x17.heddle.v1.RerunRequestH\x00R\x05rerunB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xe1\x01\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xfd\x01\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -1703,7 +1739,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05notes\x18\x04 \x03(\tR\x05notes\x12\x18\n" +
 	"\arepeats\x18\x05 \x01(\x03R\arepeats\x129\n" +
 	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12,\n" +
-	"\x12cancels_taken_back\x18\x06 \x01(\x03R\x10cancelsTakenBack*\xc1\x01\n" +
+	"\x12cancels_taken_back\x18\x06 \x01(\x03R\x10cancelsTakenBack\x12\x1a\n" +
+	"\bresolved\x18\a \x01(\x03R\bresolved*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -1767,6 +1804,7 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*JobServiceRetryWithRequest)(nil),    // 27: heddle.v1.JobServiceRetryWithRequest
 	(*DismissMarkRequest)(nil),            // 28: heddle.v1.DismissMarkRequest
 	(*GiveUpRequest)(nil),                 // 29: heddle.v1.GiveUpRequest
+	(*RerunRequest)(nil),                  // 30: heddle.v1.RerunRequest
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
 	20, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
@@ -1793,25 +1831,26 @@ var file_heddle_v1_operation_proto_depIdxs = []int32{
 	27, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
 	28, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
 	29, // 23: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
-	18, // 24: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	5,  // 25: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	3,  // 26: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	15, // 27: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	7,  // 28: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	9,  // 29: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	11, // 30: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	13, // 31: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 32: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	17, // 33: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	8,  // 34: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	10, // 35: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	12, // 36: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	14, // 37: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	32, // [32:38] is the sub-list for method output_type
-	26, // [26:32] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 24: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
+	18, // 25: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	5,  // 26: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
+	3,  // 27: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 28: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 29: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 30: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 31: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 32: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 33: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 34: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 35: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 36: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 37: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 38: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	33, // [33:39] is the sub-list for method output_type
+	27, // [27:33] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -1830,6 +1869,7 @@ func file_heddle_v1_operation_proto_init() {
 		(*PlannedCommand_RetryWith)(nil),
 		(*PlannedCommand_DismissMark)(nil),
 		(*PlannedCommand_GiveUp)(nil),
+		(*PlannedCommand_Rerun)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

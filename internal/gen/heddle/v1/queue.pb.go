@@ -748,6 +748,9 @@ type JobFilter struct {
 	OpenAt *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=open_at,json=openAt,proto3" json:"open_at,omitempty"`
 	// Only open flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
+	// Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
+	// given up, cancelled singly or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
 	// Only the engine sets this, in a stored operation: the scope of the caller that
 	// has started it. An engine that does not know it refuses the filter.
 	StoredScope   string `protobuf:"bytes,70,opt,name=stored_scope,json=storedScope,proto3" json:"stored_scope,omitempty"`
@@ -991,6 +994,13 @@ func (x *JobFilter) GetOpenAt() *timestamppb.Timestamp {
 func (x *JobFilter) GetMailboxFilling() bool {
 	if x != nil {
 		return x.MailboxFilling
+	}
+	return false
+}
+
+func (x *JobFilter) GetResolved() bool {
+	if x != nil && x.Resolved != nil {
+		return *x.Resolved
 	}
 	return false
 }
@@ -2094,7 +2104,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	" \x01(\bR\rhideInternalsB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\xa2\n" +
+	"\f_workflow_id\"\xd0\n" +
 	"\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
@@ -2133,7 +2143,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\aundoing\x18\x1b \x01(\bH\x11R\aundoing\x88\x01\x01\x12\x17\n" +
 	"\acut_off\x18\x1c \x01(\bR\x06cutOff\x123\n" +
 	"\aopen_at\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x06openAt\x12'\n" +
-	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFilling\x12!\n" +
+	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFilling\x12\x1f\n" +
+	"\bresolved\x18\x1f \x01(\bH\x12R\bresolved\x88\x01\x01\x12!\n" +
 	"\fstored_scope\x18F \x01(\tR\vstoredScopeB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
@@ -2153,7 +2164,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x03_atB\x0e\n" +
 	"\f_waiting_forB\n" +
 	"\n" +
-	"\b_undoing\"m\n" +
+	"\b_undoingB\v\n" +
+	"\t_resolved\"m\n" +
 	"\x17JobServiceGroupsRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +

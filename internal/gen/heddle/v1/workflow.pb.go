@@ -1101,9 +1101,13 @@ type Workflow struct {
 	Error    string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
 	ErrorJob string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
 	// How many jobs of large additions have yet to join the root batch.
-	Incoming      int32 `protobuf:"varint,34,opt,name=incoming,proto3" json:"incoming,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Incoming int32 `protobuf:"varint,34,opt,name=incoming,proto3" json:"incoming,omitempty"`
+	// The numbers of the continuations that are out of date, at most 100; see Job.out_of_date. Lists leave it out.
+	OutOfDate []int32 `protobuf:"varint,35,rep,packed,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
+	// About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out.
+	MembersToUpdate int32 `protobuf:"varint,36,opt,name=members_to_update,json=membersToUpdate,proto3" json:"members_to_update,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1339,6 +1343,20 @@ func (x *Workflow) GetIncoming() int32 {
 	return 0
 }
 
+func (x *Workflow) GetOutOfDate() []int32 {
+	if x != nil {
+		return x.OutOfDate
+	}
+	return nil
+}
+
+func (x *Workflow) GetMembersToUpdate() int32 {
+	if x != nil {
+		return x.MembersToUpdate
+	}
+	return 0
+}
+
 type Batch struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Node             int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1367,8 +1385,10 @@ type Batch struct {
 	// How many of the members are producers, and how many of those have failed or were cancelled.
 	Producers       int32 `protobuf:"varint,19,opt,name=producers,proto3" json:"producers,omitempty"`
 	FailedProducers int32 `protobuf:"varint,20,opt,name=failed_producers,json=failedProducers,proto3" json:"failed_producers,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// How many of the members were replaced, because the job that added them has run again. They count in no tolerance.
+	Replaced      int32 `protobuf:"varint,21,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
@@ -1537,6 +1557,13 @@ func (x *Batch) GetProducers() int32 {
 func (x *Batch) GetFailedProducers() int32 {
 	if x != nil {
 		return x.FailedProducers
+	}
+	return 0
+}
+
+func (x *Batch) GetReplaced() int32 {
+	if x != nil {
+		return x.Replaced
 	}
 	return 0
 }
@@ -3712,6 +3739,148 @@ func (x *RetryRequest) GetExcept() []int32 {
 	return nil
 }
 
+type RerunRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// Path of the job or batch. If empty, the whole run is repeated.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// Number of the node, instead of the path.
+	Node int32 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
+	// Why, for the record.
+	Note string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	// New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments.
+	Args          []byte `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
+	ArgsJson      string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunRequest) Reset() {
+	*x = RerunRequest{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunRequest) ProtoMessage() {}
+
+func (x *RerunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
+func (*RerunRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *RerunRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *RerunRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *RerunRequest) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *RerunRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *RerunRequest) GetArgs() []byte {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+func (x *RerunRequest) GetArgsJson() string {
+	if x != nil {
+		return x.ArgsJson
+	}
+	return ""
+}
+
+type RerunResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Jobs that will run again, without those that they will add.
+	Jobs int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// As in RetryResponse.
+	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunResponse) Reset() {
+	*x = RerunResponse{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunResponse) ProtoMessage() {}
+
+func (x *RerunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunResponse.ProtoReflect.Descriptor instead.
+func (*RerunResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *RerunResponse) GetJobs() int32 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *RerunResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 type RetryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs that will run again.
@@ -3724,7 +3893,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3736,7 +3905,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3749,7 +3918,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -3785,7 +3954,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3797,7 +3966,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3810,7 +3979,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -3870,7 +4039,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3882,7 +4051,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3895,7 +4064,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 type DismissMarkRequest struct {
@@ -3913,7 +4082,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4094,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4107,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -3977,7 +4146,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3989,7 +4158,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4002,7 +4171,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 type SignalRequest struct {
@@ -4025,7 +4194,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4037,7 +4206,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4050,7 +4219,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -4120,7 +4289,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4301,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4314,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -4199,7 +4368,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4211,7 +4380,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4224,7 +4393,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -4331,7 +4500,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4512,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4525,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -4443,7 +4612,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4455,7 +4624,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4468,7 +4637,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -4507,7 +4676,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4688,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4701,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -4576,7 +4745,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4757,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4770,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -4640,7 +4809,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4652,7 +4821,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4665,7 +4834,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 type LeaveOutRequest struct {
@@ -4688,7 +4857,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4869,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4882,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -4771,7 +4940,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4952,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4965,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -4831,7 +5000,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +5012,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +5025,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -4888,7 +5057,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4900,7 +5069,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +5082,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 type PauseRequest struct {
@@ -4925,7 +5094,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4937,7 +5106,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4950,7 +5119,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -4968,7 +5137,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5149,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5162,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 type ResumeRequest struct {
@@ -5005,7 +5174,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5186,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5199,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -5048,7 +5217,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5060,7 +5229,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5073,7 +5242,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 type DeleteRequest struct {
@@ -5087,7 +5256,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5268,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5281,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -5139,7 +5308,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5151,7 +5320,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5164,7 +5333,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -5189,7 +5358,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5370,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5383,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -5271,7 +5440,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5452,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5465,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -5397,7 +5566,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xaf\a\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xfb\a\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5434,7 +5603,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06forced\x18\x1f \x01(\bR\x06forced\x12\x14\n" +
 	"\x05error\x18  \x01(\tR\x05error\x12\x1b\n" +
 	"\terror_job\x18! \x01(\tR\berrorJob\x12\x1a\n" +
-	"\bincoming\x18\" \x01(\x05R\bincoming\"\xb1\x05\n" +
+	"\bincoming\x18\" \x01(\x05R\bincoming\x12\x1e\n" +
+	"\vout_of_date\x18# \x03(\x05R\toutOfDate\x12*\n" +
+	"\x11members_to_update\x18$ \x01(\x05R\x0fmembersToUpdate\"\xcd\x05\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -5459,7 +5630,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x11waiting_for_place\x18\x11 \x01(\x05R\x0fwaitingForPlace\x12\x1a\n" +
 	"\bincoming\x18\x12 \x01(\x05R\bincoming\x12\x1c\n" +
 	"\tproducers\x18\x13 \x01(\x05R\tproducers\x12)\n" +
-	"\x10failed_producers\x18\x14 \x01(\x05R\x0ffailedProducers\"P\n" +
+	"\x10failed_producers\x18\x14 \x01(\x05R\x0ffailedProducers\x12\x1a\n" +
+	"\breplaced\x18\x15 \x01(\x05R\breplaced\"P\n" +
 	"\n" +
 	"GetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
@@ -5637,7 +5809,18 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
 	"\x05fresh\x18\x06 \x01(\bR\x05fresh\x12\x1b\n" +
 	"\tfrom_call\x18\a \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06except\x18\b \x03(\x05R\x06except\"9\n" +
+	"\x06except\x18\b \x03(\x05R\x06except\"\x9c\x01\n" +
+	"\fRerunRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\x12\x12\n" +
+	"\x04args\x18\x05 \x01(\fR\x04args\x12\x1b\n" +
+	"\targs_json\x18\x06 \x01(\tR\bargsJson\"9\n" +
+	"\rRerunResponse\x12\x12\n" +
+	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"9\n" +
 	"\rRetryResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\"\xba\x01\n" +
@@ -5787,7 +5970,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_REPLIED\x10\x03\x12\x1a\n" +
 	"\x16MESSAGE_STATE_REJECTED\x10\x04\x12\x1a\n" +
 	"\x16MESSAGE_STATE_NO_REPLY\x10\x05\x12\x18\n" +
-	"\x14MESSAGE_STATE_UNREAD\x10\x062\x8c\x13\n" +
+	"\x14MESSAGE_STATE_UNREAD\x10\x062\xc8\x13\n" +
 	"\x0fWorkflowService\x12=\n" +
 	"\x06Submit\x12\x18.heddle.v1.SubmitRequest\x1a\x19.heddle.v1.SubmitResponse\x12Q\n" +
 	"\fSubmitStream\x12\x1e.heddle.v1.SubmitStreamRequest\x1a\x1f.heddle.v1.SubmitStreamResponse(\x01\x12=\n" +
@@ -5808,7 +5991,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\aResults\x12\x19.heddle.v1.ResultsRequest\x1a\x1a.heddle.v1.ResultsResponse0\x01\x12Q\n" +
 	"\vListResults\x12\x1d.heddle.v1.ListResultsRequest\x1a\x1e.heddle.v1.ListResultsResponse\"\x03\x90\x02\x01\x12=\n" +
 	"\x06Cancel\x12\x18.heddle.v1.CancelRequest\x1a\x19.heddle.v1.CancelResponse\x12:\n" +
-	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12@\n" +
+	"\x05Retry\x12\x17.heddle.v1.RetryRequest\x1a\x18.heddle.v1.RetryResponse\x12:\n" +
+	"\x05Rerun\x12\x17.heddle.v1.RerunRequest\x1a\x18.heddle.v1.RerunResponse\x12@\n" +
 	"\aDismiss\x12\x19.heddle.v1.DismissRequest\x1a\x1a.heddle.v1.DismissResponse\x12L\n" +
 	"\vDismissMark\x12\x1d.heddle.v1.DismissMarkRequest\x1a\x1e.heddle.v1.DismissMarkResponse\x12=\n" +
 	"\x06Signal\x12\x18.heddle.v1.SignalRequest\x1a\x19.heddle.v1.SignalResponse\x127\n" +
@@ -5840,7 +6024,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -5888,198 +6072,202 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*CancelRequest)(nil),         // 43: heddle.v1.CancelRequest
 	(*CancelResponse)(nil),        // 44: heddle.v1.CancelResponse
 	(*RetryRequest)(nil),          // 45: heddle.v1.RetryRequest
-	(*RetryResponse)(nil),         // 46: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 47: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 48: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 49: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 50: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 51: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 52: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 53: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 54: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 55: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 56: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 57: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 58: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 59: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 60: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 61: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 62: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 63: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 64: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 65: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 66: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 67: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 68: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 69: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 70: heddle.v1.MembersResponse
-	nil,                           // 71: heddle.v1.Submission.HeadersEntry
-	nil,                           // 72: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 73: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 74: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 75: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 76: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 77: google.protobuf.Duration
-	(*NodeSpec)(nil),              // 78: heddle.v1.NodeSpec
-	(State)(0),                    // 79: heddle.v1.State
-	(*Counts)(nil),                // 80: heddle.v1.Counts
-	(Mark)(0),                     // 81: heddle.v1.Mark
-	(*Stuck)(nil),                 // 82: heddle.v1.Stuck
-	(*Standing)(nil),              // 83: heddle.v1.Standing
-	(*Target)(nil),                // 84: heddle.v1.Target
-	(*Job)(nil),                   // 85: heddle.v1.Job
-	(*Edge)(nil),                  // 86: heddle.v1.Edge
-	(Outcome)(0),                  // 87: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 88: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 89: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 90: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 91: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 92: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 93: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 94: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 95: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 96: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 97: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 98: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 99: heddle.v1.EventsResponse
+	(*RerunRequest)(nil),          // 46: heddle.v1.RerunRequest
+	(*RerunResponse)(nil),         // 47: heddle.v1.RerunResponse
+	(*RetryResponse)(nil),         // 48: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 49: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 50: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 51: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 52: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 53: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 54: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 55: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 56: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 57: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 58: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 59: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 60: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 61: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 62: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 63: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 64: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 65: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 66: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 67: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 68: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 69: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 70: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 71: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 72: heddle.v1.MembersResponse
+	nil,                           // 73: heddle.v1.Submission.HeadersEntry
+	nil,                           // 74: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 75: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 76: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 77: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 78: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 79: google.protobuf.Duration
+	(*NodeSpec)(nil),              // 80: heddle.v1.NodeSpec
+	(State)(0),                    // 81: heddle.v1.State
+	(*Counts)(nil),                // 82: heddle.v1.Counts
+	(Mark)(0),                     // 83: heddle.v1.Mark
+	(*Stuck)(nil),                 // 84: heddle.v1.Stuck
+	(*Standing)(nil),              // 85: heddle.v1.Standing
+	(*Target)(nil),                // 86: heddle.v1.Target
+	(*Job)(nil),                   // 87: heddle.v1.Job
+	(*Edge)(nil),                  // 88: heddle.v1.Edge
+	(Outcome)(0),                  // 89: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 90: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 91: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 92: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 93: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 94: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 95: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 96: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 97: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 98: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 99: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 100: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 101: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	73, // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	74, // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	73, // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	75, // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	71, // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	76, // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	77, // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
-	0,  // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
-	2,  // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
-	4,  // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
-	2,  // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	74, // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	74, // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
-	11, // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	78, // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
-	11, // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
-	79, // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	76, // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	76, // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	80, // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	80, // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
-	14, // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	81, // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	82, // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	83, // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	79, // 25: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	80, // 26: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	76, // 27: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	76, // 28: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	13, // 29: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	17, // 30: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	84, // 31: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	79, // 32: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	76, // 33: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	76, // 34: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	13, // 35: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	76, // 36: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	79, // 37: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	85, // 38: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	14, // 39: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	86, // 40: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	13, // 41: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	77, // 42: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11, // 43: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	79, // 44: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	35, // 45: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	77, // 46: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	37, // 47: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	87, // 48: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	39, // 49: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	39, // 50: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	79, // 51: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,  // 52: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	72, // 53: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	77, // 54: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,  // 55: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	79, // 56: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	85, // 57: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	14, // 58: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,  // 59: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,  // 60: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,  // 61: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,  // 62: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	15, // 63: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	18, // 64: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	20, // 65: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	22, // 66: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	24, // 67: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	26, // 68: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	88, // 69: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	28, // 70: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	30, // 71: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	32, // 72: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	34, // 73: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	38, // 74: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	41, // 75: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	43, // 76: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	45, // 77: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	47, // 78: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	49, // 79: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	51, // 80: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	53, // 81: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	55, // 82: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	57, // 83: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	59, // 84: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	61, // 85: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	63, // 86: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	65, // 87: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	67, // 88: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	89, // 89: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	69, // 90: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	90, // 91: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	91, // 92: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	92, // 93: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	93, // 94: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,  // 95: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,  // 96: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12, // 97: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10, // 98: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	16, // 99: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	19, // 100: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	21, // 101: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	23, // 102: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	25, // 103: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	27, // 104: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	94, // 105: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	29, // 106: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	31, // 107: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	33, // 108: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	36, // 109: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	40, // 110: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	42, // 111: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	44, // 112: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	46, // 113: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	48, // 114: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	50, // 115: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	52, // 116: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	54, // 117: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	56, // 118: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	58, // 119: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	60, // 120: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	62, // 121: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	64, // 122: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	66, // 123: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	68, // 124: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	95, // 125: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	70, // 126: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	96, // 127: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	97, // 128: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	98, // 129: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	99, // 130: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	95, // [95:131] is the sub-list for method output_type
-	59, // [59:95] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	75,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	76,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	75,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	77,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	73,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	78,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	79,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	0,   // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
+	2,   // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
+	4,   // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
+	2,   // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
+	76,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	76,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	11,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
+	80,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
+	11,  // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
+	81,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	78,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	78,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	82,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	82,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	14,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
+	83,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	84,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	85,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	81,  // 25: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	82,  // 26: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	78,  // 27: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 28: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	13,  // 29: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	17,  // 30: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	86,  // 31: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	81,  // 32: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	78,  // 33: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	78,  // 34: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13,  // 35: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	78,  // 36: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	81,  // 37: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	87,  // 38: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	14,  // 39: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	88,  // 40: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13,  // 41: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	79,  // 42: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 43: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	81,  // 44: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	35,  // 45: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	79,  // 46: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	37,  // 47: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	89,  // 48: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	39,  // 49: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	39,  // 50: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	81,  // 51: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 52: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	74,  // 53: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	79,  // 54: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 55: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	81,  // 56: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	87,  // 57: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	14,  // 58: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 59: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 60: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 61: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 62: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	15,  // 63: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	18,  // 64: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	20,  // 65: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	22,  // 66: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	24,  // 67: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	26,  // 68: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	90,  // 69: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	28,  // 70: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	30,  // 71: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	32,  // 72: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	34,  // 73: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	38,  // 74: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	41,  // 75: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	43,  // 76: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	45,  // 77: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	46,  // 78: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	49,  // 79: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	51,  // 80: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	53,  // 81: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	55,  // 82: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	57,  // 83: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	59,  // 84: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	61,  // 85: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	63,  // 86: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	65,  // 87: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	67,  // 88: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	69,  // 89: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	91,  // 90: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	71,  // 91: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	92,  // 92: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	93,  // 93: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	94,  // 94: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	95,  // 95: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 96: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 97: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 98: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 99: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	16,  // 100: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	19,  // 101: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	21,  // 102: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	23,  // 103: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	25,  // 104: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	27,  // 105: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	96,  // 106: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	29,  // 107: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	31,  // 108: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	33,  // 109: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	36,  // 110: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	40,  // 111: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	42,  // 112: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	44,  // 113: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	48,  // 114: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	47,  // 115: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	50,  // 116: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	52,  // 117: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	54,  // 118: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	56,  // 119: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	58,  // 120: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	60,  // 121: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	62,  // 122: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	64,  // 123: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	66,  // 124: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	68,  // 125: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	70,  // 126: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	97,  // 127: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	72,  // 128: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	98,  // 129: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	99,  // 130: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	100, // 131: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	101, // 132: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	96,  // [96:133] is the sub-list for method output_type
+	59,  // [59:96] is the sub-list for method input_type
+	59,  // [59:59] is the sub-list for extension type_name
+	59,  // [59:59] is the sub-list for extension extendee
+	0,   // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -6104,7 +6292,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   71,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -123,6 +123,16 @@ export class Run<R = unknown> {
     return (await this.#ask(methods.retry, options, { signal: options.signal, onceOnly: true })).jobs;
   }
 
+  /**
+   * Repeats the job or batch at the path, or the whole run, with everything inside and after it, and returns how many jobs run again.
+   * They get new idempotency keys, forget their steps, and what they had added is replaced. `args` replace the arguments of the job.
+   */
+  async rerun(options: PathOptions & { args?: unknown; note?: string } = {}): Promise<number> {
+    checkKeys("options", options, ["path", "args", "note", "signal"]);
+    const args = await this.#client.codecs.encode(encodeValue(options.args));
+    return (await this.#ask(methods.rerun, { ...options, args }, { signal: options.signal, onceOnly: true })).jobs;
+  }
+
   /** Marks a failed or cancelled job as succeeded, with a result if you like. It also replaces an answer that a flow cannot read. */
   async dismiss(options: PathOptions & { result?: unknown; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "result", "note", "signal"]);

@@ -467,6 +467,10 @@ export interface Job {
   producer?: boolean;
   /** Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair. */
   stopped?: boolean;
+  /** The job that added it has run again since, so it no longer counts. */
+  replaced?: boolean;
+  /** It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. Only JobService.Get sets it. */
+  outOfDate?: boolean;
   /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
   target?: Target;
   /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
@@ -893,6 +897,11 @@ export interface JobFilter {
   openAt?: Timestamp;
   /** Only open flows whose mailbox is filling up. */
   mailboxFilling?: boolean;
+  /**
+   * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
+   * given up, cancelled singly or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+   */
+  resolved?: boolean;
   /**
    * Only the engine sets this, in a stored operation: the scope of the caller that
    * has started it. An engine that does not know it refuses the filter.
@@ -1461,6 +1470,10 @@ export interface Workflow {
   errorJob?: string;
   /** How many jobs of large additions have yet to join the root batch. */
   incoming?: number;
+  /** The numbers of the continuations that are out of date, at most 100; see Job.out_of_date. Lists leave it out. */
+  outOfDate?: number[];
+  /** About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out. */
+  membersToUpdate?: number;
 }
 
 export interface Batch {
@@ -1490,6 +1503,8 @@ export interface Batch {
   /** How many of the members are producers, and how many of those have failed or were cancelled. */
   producers?: number;
   failedProducers?: number;
+  /** How many of the members were replaced, because the job that added them has run again. They count in no tolerance. */
+  replaced?: number;
 }
 
 export interface GetRequest {
@@ -1822,6 +1837,26 @@ export interface RetryRequest {
    * They end as cancelled. Not with downstream, fresh or from_call.
    */
   except?: number[];
+}
+
+export interface RerunRequest {
+  workflowId?: string;
+  /** Path of the job or batch. If empty, the whole run is repeated. */
+  path?: string;
+  /** Number of the node, instead of the path. */
+  node?: number;
+  /** Why, for the record. */
+  note?: string;
+  /** New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments. */
+  args?: Bytes;
+  argsJson?: string;
+}
+
+export interface RerunResponse {
+  /** Jobs that will run again, without those that they will add. */
+  jobs?: number;
+  /** As in RetryResponse. */
+  notes?: string[];
 }
 
 export interface RetryResponse {
@@ -3958,6 +3993,8 @@ export interface Operation {
   force?: boolean;
   signal?: string;
   fromCall?: string;
+  /** The remaining jobs are in runs of schedules that must not overlap. They are retried in turn, the earliest time first. */
+  inTurn?: boolean;
 }
 
 export interface OperationServiceCountRequest {
@@ -4099,6 +4136,7 @@ export interface PlannedCommand {
   retryWith?: JobServiceRetryWithRequest;
   dismissMark?: DismissMarkRequest;
   giveUp?: GiveUpRequest;
+  rerun?: RerunRequest;
 }
 
 export interface OperationServicePlanResponse {
@@ -4121,6 +4159,8 @@ export interface Plan {
   startedRuns?: StartedRuns;
   /** How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel. */
   cancelsTakenBack?: Int64;
+  /** How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more. */
+  resolved?: Int64;
 }
 
 export interface ProgressServiceGetRequest {
@@ -4735,6 +4775,7 @@ export interface Methods {
   "WorkflowService/ListResults": { request: ListResultsRequest; response: ListResultsResponse; stream: false };
   "WorkflowService/Cancel": { request: CancelRequest; response: CancelResponse; stream: false };
   "WorkflowService/Retry": { request: RetryRequest; response: RetryResponse; stream: false };
+  "WorkflowService/Rerun": { request: RerunRequest; response: RerunResponse; stream: false };
   "WorkflowService/Dismiss": { request: DismissRequest; response: DismissResponse; stream: false };
   "WorkflowService/DismissMark": { request: DismissMarkRequest; response: DismissMarkResponse; stream: false };
   "WorkflowService/Signal": { request: SignalRequest; response: SignalResponse; stream: false };

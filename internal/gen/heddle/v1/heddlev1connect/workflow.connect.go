@@ -77,6 +77,8 @@ const (
 	WorkflowServiceCancelProcedure = "/heddle.v1.WorkflowService/Cancel"
 	// WorkflowServiceRetryProcedure is the fully-qualified name of the WorkflowService's Retry RPC.
 	WorkflowServiceRetryProcedure = "/heddle.v1.WorkflowService/Retry"
+	// WorkflowServiceRerunProcedure is the fully-qualified name of the WorkflowService's Rerun RPC.
+	WorkflowServiceRerunProcedure = "/heddle.v1.WorkflowService/Rerun"
 	// WorkflowServiceDismissProcedure is the fully-qualified name of the WorkflowService's Dismiss RPC.
 	WorkflowServiceDismissProcedure = "/heddle.v1.WorkflowService/Dismiss"
 	// WorkflowServiceDismissMarkProcedure is the fully-qualified name of the WorkflowService's
@@ -162,7 +164,11 @@ type WorkflowServiceClient interface {
 	// ListResults is Results as a plain call. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
+	// Retry runs failed and cancelled jobs again. If it names a batch of a flow, or a member of one, it also works
+	// after the flow has gone on. The flow then keeps the answer that it had.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
+	// Rerun repeats a job or batch that has run, with everything inside and after it, under new idempotency keys.
+	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
 	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
 	// lets a flow that is stuck on its undo functions go on with those that it has.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
@@ -338,6 +344,12 @@ func NewWorkflowServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithSchema(workflowServiceMethods.ByName("Retry")),
 			connect.WithClientOptions(opts...),
 		),
+		rerun: connect.NewClient[v1.RerunRequest, v1.RerunResponse](
+			httpClient,
+			baseURL+WorkflowServiceRerunProcedure,
+			connect.WithSchema(workflowServiceMethods.ByName("Rerun")),
+			connect.WithClientOptions(opts...),
+		),
 		dismiss: connect.NewClient[v1.DismissRequest, v1.DismissResponse](
 			httpClient,
 			baseURL+WorkflowServiceDismissProcedure,
@@ -471,6 +483,7 @@ type workflowServiceClient struct {
 	listResults  *connect.Client[v1.ListResultsRequest, v1.ListResultsResponse]
 	cancel       *connect.Client[v1.CancelRequest, v1.CancelResponse]
 	retry        *connect.Client[v1.RetryRequest, v1.RetryResponse]
+	rerun        *connect.Client[v1.RerunRequest, v1.RerunResponse]
 	dismiss      *connect.Client[v1.DismissRequest, v1.DismissResponse]
 	dismissMark  *connect.Client[v1.DismissMarkRequest, v1.DismissMarkResponse]
 	signal       *connect.Client[v1.SignalRequest, v1.SignalResponse]
@@ -583,6 +596,11 @@ func (c *workflowServiceClient) Cancel(ctx context.Context, req *connect.Request
 // Retry calls heddle.v1.WorkflowService.Retry.
 func (c *workflowServiceClient) Retry(ctx context.Context, req *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error) {
 	return c.retry.CallUnary(ctx, req)
+}
+
+// Rerun calls heddle.v1.WorkflowService.Rerun.
+func (c *workflowServiceClient) Rerun(ctx context.Context, req *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error) {
+	return c.rerun.CallUnary(ctx, req)
 }
 
 // Dismiss calls heddle.v1.WorkflowService.Dismiss.
@@ -714,7 +732,11 @@ type WorkflowServiceHandler interface {
 	// ListResults is Results as a plain call. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
+	// Retry runs failed and cancelled jobs again. If it names a batch of a flow, or a member of one, it also works
+	// after the flow has gone on. The flow then keeps the answer that it had.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
+	// Rerun repeats a job or batch that has run, with everything inside and after it, under new idempotency keys.
+	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
 	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
 	// lets a flow that is stuck on its undo functions go on with those that it has.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
@@ -886,6 +908,12 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 		connect.WithSchema(workflowServiceMethods.ByName("Retry")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workflowServiceRerunHandler := connect.NewUnaryHandler(
+		WorkflowServiceRerunProcedure,
+		svc.Rerun,
+		connect.WithSchema(workflowServiceMethods.ByName("Rerun")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workflowServiceDismissHandler := connect.NewUnaryHandler(
 		WorkflowServiceDismissProcedure,
 		svc.Dismiss,
@@ -1035,6 +1063,8 @@ func NewWorkflowServiceHandler(svc WorkflowServiceHandler, opts ...connect.Handl
 			workflowServiceCancelHandler.ServeHTTP(w, r)
 		case WorkflowServiceRetryProcedure:
 			workflowServiceRetryHandler.ServeHTTP(w, r)
+		case WorkflowServiceRerunProcedure:
+			workflowServiceRerunHandler.ServeHTTP(w, r)
 		case WorkflowServiceDismissProcedure:
 			workflowServiceDismissHandler.ServeHTTP(w, r)
 		case WorkflowServiceDismissMarkProcedure:
@@ -1152,6 +1182,10 @@ func (UnimplementedWorkflowServiceHandler) Cancel(context.Context, *connect.Requ
 
 func (UnimplementedWorkflowServiceHandler) Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Retry is not implemented"))
+}
+
+func (UnimplementedWorkflowServiceHandler) Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkflowService.Rerun is not implemented"))
 }
 
 func (UnimplementedWorkflowServiceHandler) Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error) {

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/errtext"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
+)
+
+// updatePollInterval is how often the command asks how far the engine is with large batches.
+const updatePollInterval = time.Second
+
+// followLargeBatches shows on a terminal how far the engine has carried a change through the large batches of one run, until it
+// is done. Elsewhere, it only says that the engine is at it. The change does not depend on this, so errors are ignored.
+func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
+	if len(pl.named) != 1 || c.p.quiet || c.action == heddlev1.Action_ACTION_DELETE {
+		return
+	}
+	if s := pl.named[0]; s.workflow != nil && s.workflow.GetNodes() <= dag.CascadeLimit {
+		return
+	}
+	id := pl.named[0].node.workflow
+	line := c.p.progressLine()
+	defer line.Clear()
+	for {
+		res, err := c.e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))
+		if err != nil || res.Msg.GetWorkflow().GetMembersToUpdate() == 0 {
+			return
+		}
+		text := "the engine is updating about " + when.Number(int64(res.Msg.GetWorkflow().GetMembersToUpdate())) + " more jobs"
+		if !c.p.canAsk {
+			c.p.say(text + "; to see how far it is: " + c.p.commandLine("show", c.p.shortID(id)))
+			return
+		}
+		line.Show(text + "; it continues if you press Ctrl+C")
+		if pace.Sleep(ctx, updatePollInterval) != nil {
+			return
+		}
+	}
+}
+
+// awaitTurn waits until a run has ended that stands in the way of the retry or rerun of s, and reports whether it has done so.
+// refusal is the error of that command, and may be nil.
+func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool {
+	if connect.CodeOf(refusal) != connect.CodeFailedPrecondition {
+		return false
+	}
+	other := errtext.RunInTheWay(refusal.Error())
+	if other == "" || slices.Contains(c.awaitedRuns, other) { // a run may keep its unique key after its end
+		return false
+	}
+	c.awaitedRuns = append(c.awaitedRuns, other)
+	c.p.say(fmt.Sprintf("%s waits for its turn until %s has ended; if you stop this command, it is not %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
+	for {
+		run, err := readSnapshot(ctx, c.e, node{other, wholeRun}, maxPollInterval)
+		if err != nil || run.ended {
+			return err == nil
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/search"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// maxRerunsBySearch is how many jobs search words may select for a rerun, each of which takes a command of its own.
+const maxRerunsBySearch = 1000
+
+// rerunChange is one run of heddle rerun. It shares the flags for arguments and for waiting with heddle retry.
+type rerunChange struct{ retryChange }
+
+func (p *program) rerunCommand() *cobra.Command {
+	r := &rerunChange{}
+	r.change = change{
+		p: p, action: heddlev1.Action_ACTION_RETRY, verb: "rerun", pastTense: "rerun", repeatsOnPurpose: true,
+		allowedStates: append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
+	}
+	r.findIDs, r.review, r.afterwards = r.idsOfMatches, r.reviewPlan, r.followIfWaiting
+	r.buildRequest, r.sendRequest = r.rerunRequest, r.send
+	cmd := r.completeCommand(&cobra.Command{
+		Short: "repeat a job, a batch or a run, with all that follows it",
+		Long: `Repeats a job, a batch or a whole run that has run, with everything inside and after it, also what has succeeded.
+The jobs get new idempotency keys, so other systems take their work for new work. They forget their steps, flows forget
+their calls, and the jobs that they had added are replaced. Jobs that were left out stay out.
+
+It says how many jobs of each kind would be repeated and, on a terminal, asks. It is refused inside a flow, and while
+one of those jobs is under way. Several runs of a schedule that allows no overlap are repeated in turn, the oldest first;
+the command then has to keep running until the last one has begun.`,
+		Example: `heddle rerun 01a28975-77c2/report
+heddle rerun 01a28975-77c2/import --set file=fixed.csv --wait
+heddle rerun kind:transform created:7d --dry-run`,
+		SuggestFor: []string{"redo", "clear", "repeat"},
+	})
+	flags := cmd.Flags()
+	flags.BoolVar(&r.wait, "wait", false, "follow the run to its end, as \"heddle watch\" does; needs one id")
+	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the id of one job")
+	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the id of one job")
+	addTimeoutFlag(cmd, &r.followOptions.timeout)
+	return cmd
+}
+
+// idsOfMatches returns the ids of the jobs that search words select. Ids, and "-", are returned as they are.
+func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string, error) {
+	isWord := func(arg string) bool { return arg != "-" && !search.IsID(arg) }
+	switch hasWords := slices.ContainsFunc(args, isWord); {
+	case r.all || len(args) == 0:
+		return nil, usageErrorf("heddle rerun needs an id, or search words such as kind:report created:7d")
+	case !hasWords && len(r.states) > 0:
+		return nil, usageErrorf("--state needs search words; an id stands for everything inside and after it")
+	case !hasWords:
+		return args, nil
+	}
+	filter, err := r.p.parseFilter(ctx, r.e, args, nil)
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	err = r.eachJob(ctx, r.selectionFor(filter).GetFilter(), "jobs to rerun", func(j *heddlev1.Job) error {
+		if !j.GetReplaced() && !j.GetLeftOut() {
+			ids = append(ids, j.GetId())
+		}
+		if len(ids) > maxRerunsBySearch {
+			return fmt.Errorf("more than %d jobs match; name their batch or their run instead", maxRerunsBySearch)
+		}
+		return nil
+	})
+	if err == nil && len(ids) == 0 {
+		err = usageErrorf("no job that has ended matches, so there is nothing to rerun")
+	}
+	slices.Reverse(ids) // the list begins with the newest
+	r.states, r.idsCameFromSearch = nil, true
+	return ids, err
+}
+
+func (r *rerunChange) reviewPlan(_ context.Context, pl *changePlan) error {
+	pl.selections = nil // only the plans can count what a rerun repeats
+	changesArgs := r.args != "" || len(r.set) > 0
+	switch {
+	case len(pl.named) == 0:
+		return usageErrorf("standard input has no ids")
+	case r.args != "" && len(r.set) > 0:
+		return usageErrorf("give --args or --set, not both")
+	case changesArgs && (len(pl.named) != 1 || pl.named[0].hasMembers()):
+		return usageErrorf("--args and --set need the id of one job")
+	case r.wait && len(pl.named) != 1:
+		return usageErrorf(`--wait needs one id; without it, "heddle list" shows what becomes of the jobs`)
+	case r.followOptions.timeout > 0 && !r.wait:
+		return usageErrorf("--timeout needs --wait")
+	}
+	r.followsRun = true
+	return nil
+}
+
+func (r *rerunChange) rerunRequest(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
+	request := &heddlev1.RerunRequest{WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), Note: r.note}
+	if r.args != "" || len(r.set) > 0 {
+		var err error
+		request.ArgsJson, err = r.otherArgs(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: request}}, nil
+}
+
+func (r *rerunChange) send(ctx context.Context, _ snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+	res, err := r.e.Workflows.Rerun(ctx, connect.NewRequest(command.GetRerun()))
+	if err != nil {
+		return nil, "", err
+	}
+	return res.Msg, "running " + howMany(int64(res.Msg.GetJobs()), "job") + " again", nil
+}

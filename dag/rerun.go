@@ -1,0 +1,110 @@
+package dag
+
+// The values of the argument newKeys.
+const (
+	withOldKeys = false
+	withNewKeys = true
+)
+
+// applyRerun repeats a node with everything inside and after it. Unlike a retry with downstream, it begins at the
+// start of the node, and takes back the cancels of all that it reaches.
+func (d *decider) applyRerun(e *Event) error {
+	node, loaded := d.require(e.Node)
+	if !loaded {
+		return nil
+	}
+	replaced, err := d.replacedByRerun(e)
+	if err != nil {
+		return err
+	}
+	d.markReplaced(replaced)
+	if err := d.checkCanRerun(node); err != nil {
+		return err
+	}
+	d.resetFlows = d.resetFlows[:0]
+	d.markResetLater(e.WithReplaced)
+	affected := d.downstreamNodes([]nodeIndex{node}, nil)
+	for _, node := range affected {
+		if err := d.checkCanRestart(node, "a rerun"); err != nil {
+			return err
+		}
+	}
+	for _, node := range affected {
+		if n := &d.nodes[node]; n.IsBatch && n.Cancelled {
+			d.edit(node).Cascade = NoCascade
+			d.uncancelBatch(node)
+		}
+	}
+	for _, node := range affected {
+		if err := d.checkNotInCancelledBatch(node); err != nil && d.nodes[node].isChangedByRerun() {
+			return err
+		}
+	}
+	for _, node := range affected {
+		d.restartMembersLater(node, withNewKeys)
+		d.rerunNode(node)
+	}
+	d.replaceLater(e.WithReplaced)
+	d.dropAndReopen(replaced)
+	d.updateCallsOfResetFlows(forgetsCalls)
+	return nil
+}
+
+// replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way.
+func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
+	for _, id := range e.Replaced {
+		node, loaded := d.require(id)
+		if !loaded {
+			continue
+		}
+		if n := &d.nodes[node]; n.isUnderWay() && !faulty(faultRerunBesideAdded) {
+			return nil, refused("%s has not ended, and the rerun would add its work again; wait for it, or cancel it", label(n))
+		}
+		replaced = append(replaced, node)
+	}
+	return replaced, nil
+}
+
+// checkCanRerun returns a refusal unless a rerun may begin at a node.
+func (d *decider) checkCanRerun(node nodeIndex) error {
+	n := &d.nodes[node]
+	call, loaded := d.enclosingCall(node)
+	switch {
+	case !loaded:
+		return nil
+	case d.nodes[call].Call:
+		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry it from a call", label(n), d.nodes[call].Batch)
+	case n.Replaced || n.skippedByDrop():
+		return refused("%s was replaced when the job that added it ran again; rerun the node that has taken its place", label(n))
+	case n.LeftOut && !n.IsBatch:
+		return refused("%s was left out, so it never starts again", label(n))
+	case n.State == Blocked:
+		return refused("%s has not started yet, so there is nothing to repeat", label(n))
+	case !n.Released && n.Outcome == Cancelled:
+		return refused("%s was cancelled before it started; retry it instead", label(n))
+	case !n.Released:
+		return refused("%s was skipped, so there is nothing to repeat; rerun or retry what it waited for", label(n))
+	}
+	return d.checkNotAwaitingRestart(node)
+}
+
+// isChangedByRerun reports whether a rerun resets a node that it reaches. The others only go on waiting, or stay out.
+func (n *Node) isChangedByRerun() bool { return n.State != Blocked && !n.isEndedLeftOutLeaf() }
+
+// rerunNode applies a rerun to one of the nodes that it reaches.
+func (d *decider) rerunNode(node nodeIndex) {
+	n := &d.nodes[node]
+	switch {
+	case n.ID == Root: // it has nothing to wait for
+		d.reopenBatch(Root)
+		d.enqueue(node)
+	case n.isChangedByRerun():
+		d.restart(node)
+	case n.Queued:
+		d.scheduleRecount(node)
+	}
+	if !n.IsBatch && !n.Wait && !n.LeftOut && !faulty(faultRerunKeepsKeys) {
+		d.edit(node)
+		d.marks[node] |= markRerun
+	}
+}

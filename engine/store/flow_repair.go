@@ -1,0 +1,82 @@
+package store
+
+import (
+	"fmt"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// A retry may repair a batch of a flow that has gone on; see dag.Node.Answer. Rounds read the answer of a batch from its rows,
+// so the retry first copies that answer into the call.
+
+// checkRepairs refuses the repairs of a decision if a flow around them has begun to undo its work, has forgotten the call,
+// or has begun anew.
+func (cmd *lockedCommand) checkRepairs() error {
+	g := cmd.graph
+	if len(g.decision.Repairs) == 0 {
+		return nil
+	}
+	liveRun, err := cmd.tx.queries().LastRun(cmd.ctx, g.id)
+	if err != nil {
+		return err
+	}
+	if liveRun != g.id {
+		return fmt.Errorf("%w: the flow has begun anew as run %s, so nothing of this run can be repeated", model.ErrRefused, liveRun)
+	}
+	for _, batch := range g.decision.Repairs {
+		for id := batch; id > dag.Root; id = g.rows[id].before.Batch {
+			if err := cmd.checkRepairIn(g.rows[id].before); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkRepairIn returns a refusal if a node is a call, and its flow allows no repair in it.
+func (cmd *lockedCommand) checkRepairIn(node dag.Node) error {
+	if !node.Call {
+		return nil
+	}
+	calls, err := cmd.readCalls(node.Batch)
+	if err != nil {
+		return err
+	}
+	if why := flow.CheckRepair(calls, int32(node.ID)); why != nil {
+		return fmt.Errorf("%w: node %d is a call of flow %d, which has gone on after it; %w", model.ErrRefused, node.ID, node.Batch, why)
+	}
+	return nil
+}
+
+// keepAnswers stores the answers of the batches that the decision repairs for the first time. It must come before the
+// statements of the decisionWriter.
+func (cmd *lockedCommand) keepAnswers() error {
+	g := cmd.graph
+	for _, id := range g.decision.Repairs {
+		batch := g.rows[id].before
+		if batch.Answer != dag.None {
+			continue
+		}
+		calls, err := cmd.readCalls(batch.Batch)
+		if err != nil {
+			return err
+		}
+		answer, err := flows.EncodeAnswer(cmd.ctx, cmd.tx.queries(), g.id, calls[indexOfCallWithNode(calls, id)])
+		if err != nil {
+			return fmt.Errorf("keep the answer of batch %d: %w", id, err)
+		}
+		cmd.tx.queue(db.SetAnswerSQL, answer, g.id, int32(batch.Batch), int32(id))
+	}
+	return nil
+}
+
+// stopRepairs cancels the repairs inside a flow whose round begins to undo its work, or forgets its calls.
+func (p *roundPlanner) stopRepairs() {
+	if g := p.graph; g.rows[dag.Root].before.NumRepairs > 0 {
+		g.events = append(g.events, dag.Event{Kind: dag.StopRepairs, Node: p.id})
+	}
+}

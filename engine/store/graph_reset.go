@@ -1,0 +1,123 @@
+package store
+
+import (
+	"context"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// A retry or a rerun leaves the independent members of a large batch to later transactions; see dag.PendingReset.
+// AdvanceCascades carries those out, like the steps of a cascade.
+
+// findMembersToReset fills a chunk with the next members that the pending reset of its batch concerns, at most size.
+func (g *graph) findMembersToReset(ctx context.Context, tx *pipelinedTx, chunk *cascadeChunk, size int32) error {
+	batch, _ := g.region.Node(chunk.batch)
+	pending := batch.PendingReset
+	var replaced nodeRanges
+	if pending.Replaces {
+		const onlyReplaced = true
+		queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(row db.AdditionsView) {
+			replaced.add(dag.ID(row.FirstNode()), dag.ID(row.FirstNode()+row.Nodes()-1))
+		})
+	}
+	// A page may have only members to pass over. Since an event moves the cursor by its members, the search then goes on.
+	for from := pending.Next; len(chunk.members) == 0 && !chunk.isLast; {
+		read := int32(0)
+		queueQuery(tx, db.MembersToResetQuery, g.id, int32(pending.LastChild()), int32(pending.Restart.From), int32(pending.Restart.To),
+			int32(from), int32(batch.Hi), int32(batch.ID), pending.Replaces, size).forEach(func(row db.MembersToResetView) {
+			id := dag.ID(row.Node())
+			read++
+			from = id + 1
+			switch isExcepted := row.IsExcepted() && !pending.Restart.Has(id); {
+			case row.IsConnected():
+			case replaced.has(id):
+				chunk.members, chunk.replaced = append(chunk.members, id), append(chunk.replaced, id)
+			case row.IsDue() && !isExcepted:
+				chunk.members = append(chunk.members, id)
+			}
+		})
+		if err := tx.send(ctx); err != nil {
+			return err
+		}
+		chunk.isLast = read < size
+	}
+	return nil
+}
+
+// laterJobs counts the jobs that later steps will run again.
+type laterJobs struct {
+	all int64
+	// cancelled are those among them that were cancelled, other than by a batch that has failed fast, or by a flow.
+	cancelled int64
+}
+
+// countJobsResetLater counts the jobs that the decision runs again, but leaves to later steps. It works from the counters of the
+// batches, so it takes a left-out job for one that runs.
+func (g *graph) countJobsResetLater() (jobs laterJobs) {
+	var stale map[dag.ID]*memberCounts // by batch
+	for i := range g.decision.Changes {
+		if change := &g.decision.Changes[i]; change.RetriesLater || change.RestartsLater {
+			if stale == nil {
+				stale = map[dag.ID]*memberCounts{}
+			}
+			was := g.rows[change.Node.ID].before
+			stale[was.ID] = &memberCounts{
+				restarts: change.RestartsLater, succeeded: was.NumSucceeded - was.NumReplaced + was.NumReplacedSkipped,
+				failed: was.NumFailed, cancelled: was.NumCancelled, selfSkipped: was.NumSelfSkipped, stopped: was.NumStopped,
+			}
+		}
+	}
+	if stale == nil {
+		return jobs
+	}
+	g.subtractHandledMembers(stale)
+	for batch, counts := range stale {
+		jobs.all += int64(counts.failed + counts.cancelled)
+		if counts.restarts {
+			jobs.all += int64(counts.succeeded + counts.selfSkipped)
+		}
+		if !g.isInCall(batch) {
+			jobs.cancelled += int64(max(counts.cancelled-counts.stopped, 0))
+		}
+	}
+	return jobs
+}
+
+// memberCounts counts the ended members of a batch that are not replaced.
+type memberCounts struct {
+	restarts                                           bool
+	succeeded, failed, cancelled, selfSkipped, stopped int32
+}
+
+func (c *memberCounts) subtract(outcome dag.Outcome, members int32) {
+	switch outcome {
+	case dag.Succeeded:
+		c.succeeded -= members
+	case dag.Failed:
+		c.failed -= members
+	case dag.Cancelled:
+		c.cancelled -= members
+	}
+}
+
+// subtractHandledMembers subtracts the members that the decision has dealt with itself, and those that later steps will drop.
+func (g *graph) subtractHandledMembers(stale map[dag.ID]*memberCounts) {
+	for _, count := range g.replaced.unmarked {
+		if counts := stale[dag.ID(count.Batch)]; counts != nil {
+			counts.subtract(dag.Outcome(count.Outcome), count.Jobs)
+		}
+	}
+	for id := range g.rows {
+		member := g.rows[id].before
+		counts := stale[member.Batch]
+		isAmongUnmarked := len(g.replaced.unmarked) > 0 && !member.IsBatch && g.replaced.ranges.has(id)
+		if counts == nil || member.Replaced || isAmongUnmarked {
+			continue
+		}
+		counts.subtract(member.Outcome, 1)
+		if member.SelfSkipped {
+			counts.selfSkipped--
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package store
+
+import (
+	"context"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// This file finds the jobs that a repair would repeat although they have succeeded, and the work that it would not repeat.
+
+// readRepeatedJobs counts the jobs that have succeeded and would run again. Besides those that the decisions reset, these are the
+// members of large batches, those of the batches that flows would forget, and for a rerun the jobs that would be added again.
+func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
+	batchesOf := map[uid.Workflow][]dag.Node{}
+	if forget := &d.writer.flows.forgottenCalls; len(forget.Ids) > 0 {
+		rows, err := d.tx.queries().BatchesOfCallsFrom(ctx, db.BatchesOfCallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places})
+		if err != nil {
+			return err
+		}
+		for _, r := range rows {
+			batchesOf[r.WorkflowID] = append(batchesOf[r.WorkflowID], dag.Node{ID: dag.ID(r.Node), Lo: dag.ID(r.Lo), Hi: dag.ID(r.Hi)})
+		}
+	}
+	for _, g := range d.graphs {
+		ranges, batches := g.repeatedNodes()
+		batches = append(batches, batchesOf[g.id]...)
+		if len(batches) == 0 && !g.isRerun() {
+			d.tx.plan.RepeatedJobs += ranges.size()
+			continue
+		}
+		if g.isRerun() {
+			ranges = append(ranges, g.replaced.ranges...)
+		}
+		ranges.merge()
+		var ids, los, his []int32
+		for i := range batches {
+			ids, los, his = append(ids, int32(batches[i].ID)), append(los, int32(batches[i].Lo)), append(his, int32(batches[i].Hi))
+		}
+		d.tx.allowLongPlan()
+		queueQuery(d.tx, db.SucceededByKindQuery, ids, los, his, g.id, ranges.los(), ranges.his()).forEach(func(row db.SucceededByKindView) {
+			d.tx.plan.RepeatJobs(row.Kind(), row.Jobs())
+		})
+	}
+	return d.tx.send(ctx)
+}
+
+// repeatedNodes returns the succeeded jobs that the decision resets, and the large batches whose members later steps restart.
+// A flow is not among the jobs, since it repeats only the calls that it forgets.
+func (g *graph) repeatedNodes() (jobs nodeRanges, batches []dag.Node) {
+	for i := range g.decision.Changes {
+		change := &g.decision.Changes[i]
+		node := &change.Node
+		isPlainJob := !node.IsBatch && !node.Wait && !node.Flow
+		if change.RestartsLater {
+			batches = append(batches, *node)
+		} else if change.Reset && isPlainJob && !node.LeftOut && g.rows[node.ID].before.Outcome == dag.Succeeded {
+			jobs.add(node.ID, node.ID)
+		}
+	}
+	return jobs, batches
+}
+
+// describeKeptWork adds to the plan of a retry with other arguments what the job keeps of its work with the old ones.
+func (cmd *lockedCommand) describeKeptWork(plan *model.Plan, fresh bool) error {
+	id := cmd.graph.id
+	const onlyReplaced = false
+	queueQuery(cmd.tx, db.AdditionsQuery, id, onlyReplaced).forEach(func(row db.AdditionsView) {
+		if dag.ID(row.ByNode()) == cmd.node && !row.Replaced() {
+			plan.KeptAdditions += int64(row.Nodes())
+		}
+	})
+	if err := cmd.tx.send(cmd.ctx); err != nil || fresh {
+		return err
+	}
+	steps, err := cmd.tx.queries().CountStoredSteps(cmd.ctx, db.CountStoredStepsParams{Ids: []uid.Workflow{id}, Nodes: []int32{int32(cmd.node)}, MaxRows: maxPlanRows})
+	plan.KeptSteps = steps
+	return err
+}
+
+// addOutdatedContinuations names the continuations that have succeeded after a node which the decisions reset, and stay as they are.
+func addOutdatedContinuations(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph) error {
+	var parents nodeList
+	outdated := map[uid.Job]bool{}
+	for _, g := range graphs {
+		isReset := map[dag.ID]bool{}
+		for i := range g.decision.Changes {
+			isReset[g.decision.Changes[i].Node.ID] = g.decision.Changes[i].Reset
+		}
+		for i := range g.decision.Changes {
+			change := &g.decision.Changes[i]
+			edges, _ := g.region.Out(change.Node.ID)
+			for _, edge := range edges {
+				child := g.rows[edge.Child].before
+				readsResults := edge.On&dag.Succeeded != 0 && (child.Join == 0 || child.ReleasedBy == edge.Parent)
+				if change.Reset && readsResults && child.Outcome == dag.Succeeded && !child.Wait && !child.Replaced && !isReset[child.ID] && len(outdated) < maxFollowersRead {
+					outdated[uid.Job{Workflow: g.id, Node: int32(child.ID)}] = true
+					parents.add(g.id, edge.Parent)
+				}
+			}
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	continuations, err := tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead})
+	for _, c := range continuations {
+		if outdated[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
+			findings.OutOfDate.Add(nameOfContinuation(c))
+		}
+	}
+	return err
+}

@@ -1,0 +1,43 @@
+package flow
+
+import (
+	"errors"
+	"slices"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// CheckRepair returns nil if a flow with these calls allows a repair in the call that has a node.
+func CheckRepair(calls []*heddlev1.Call, node int32) error {
+	switch {
+	case !slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetNode() == node }):
+		return errors.New("the flow has forgotten this call, so there is nothing left to repeat")
+	case slices.ContainsFunc(calls, BeginsUndoing):
+		return errors.New("the flow has begun to undo its work, so it can only start over: retry the flow with fresh")
+	}
+	return nil
+}
+
+// UnreadBatches returns the batches and maps among the first calls of a flow on whose answers none of those calls rests.
+// If the flow runs again from its next call, it reads their current outcomes.
+func UnreadBatches(calls []*heddlev1.Call) (unread []*heddlev1.Call) {
+	isRead := map[int32]bool{}
+	for _, c := range calls {
+		for _, place := range c.GetAfter() {
+			isRead[place] = true
+		}
+	}
+	for _, c := range calls {
+		isBatch := c.GetType() == heddlev1.CallType_CALL_TYPE_BATCH || c.GetType() == heddlev1.CallType_CALL_TYPE_MAP
+		if isBatch && !isRead[c.GetPlace()] {
+			unread = append(unread, c)
+		}
+	}
+	return unread
+}
+
+// CopyAnswer gives the call of a batch the answer that was kept for it before a repair.
+func CopyAnswer(c, kept *heddlev1.Call) {
+	c.Outcome, c.EndedUs, c.CancelRequested = kept.GetOutcome(), kept.GetEndedUs(), kept.GetCancelRequested()
+	c.Counts, c.Members = kept.GetCounts(), kept.GetMembers()
+}

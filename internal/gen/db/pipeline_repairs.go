@@ -1,0 +1,10 @@
+package db
+
+// The SQL text of what reruns, repairs and retries in turn write.
+const (
+	AddTurnsSQL         = addTurns
+	NoteRetriedLaterSQL = noteRetriedLater
+	RemoveTurnsSQL      = removeTurns
+	SetAnswerSQL        = setAnswer
+	SetOptionsSQL       = setOptions
+)

@@ -1,0 +1,247 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// partsScene has parts that return their numbers, and a report that adds them up. Parts above limit fail.
+type partsScene struct {
+	*scene
+	part   heddle.Kind[int, int]
+	list   heddle.Kind[int, heddle.None]
+	report heddle.Kind[heddle.None, int]
+	limit  atomic.Int32
+}
+
+func beginParts(host *scene, limit int32) *partsScene {
+	s := &partsScene{
+		scene: host, part: heddle.NewKind[int, int](host.name + ".part"), list: heddle.NewKind[int, heddle.None](host.name + ".list"),
+		report: heddle.NewKind[heddle.None, int](host.name + ".report"),
+	}
+	s.limit.Store(limit)
+	s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		s.part.Handle(w, func(_ context.Context, n int) (int, error) {
+			if n > int(s.limit.Load()) {
+				return 0, heddle.NoRetry(errors.New("the server is down"))
+			}
+			return n, nil
+		})
+		s.list.Do(w, func(ctx context.Context, parts int) error {
+			for n := 1; n <= parts; n++ {
+				heddle.Then(ctx).Add(s.part.Job(n, heddle.JobOptions{Name: fmt.Sprint("part", n)}))
+			}
+			return nil
+		})
+		s.report.Handle(w, func(ctx context.Context, _ heddle.None) (total int, _ error) {
+			for member, err := range s.part.AllResults(ctx, "parts") {
+				if err != nil {
+					return 0, err
+				}
+				total += member.Value
+			}
+			return total, nil
+		})
+	})
+	return s
+}
+
+// addUp submits a producer of some parts, and the report. It waits for the end of the run.
+func (s *partsScene) addUp(parts int, options heddle.BatchOptions) *heddle.Run {
+	wf := heddle.NewWorkflow(s.name)
+	batch := wf.Batch("parts", options)
+	batch.AddFrom(s.list.Job(parts, heddle.JobOptions{Name: "list"}))
+	wf.Add(s.report.Job(heddle.None{}, heddle.JobOptions{Name: "report"})).After(batch.On(heddle.Finished))
+	run := s.submit(wf)
+	must(run.Wait(s.ctx))
+	return run
+}
+
+// wantTotal waits for the end of a run, and compares its report, and whether that is out of date.
+func (s *partsScene) wantTotal(run *heddle.Run, want int, isOutOfDate bool) {
+	s.t.Helper()
+	must(run.Wait(s.ctx))
+	outOfDate := must(s.rawAPI().Get(s.ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: run.ID()}))).Msg.GetWorkflow().GetOutOfDate()
+	if total := must(s.report.ResultOf(s.ctx, run, "report")); total != want || (len(outOfDate) > 0) != isOutOfDate {
+		s.t.Errorf("the total is %d, and the nodes %v are out of date; want %d and %t", total, outOfDate, want, isOutOfDate)
+	}
+}
+
+func (s *partsScene) namesOf(filter heddle.JobFilter) (names []string) {
+	for _, job := range s.jobs(filter) {
+		names = append(names, job.Name)
+	}
+	return slices.Sorted(slices.Values(names))
+}
+
+func TestRerun(t *testing.T) {
+	playScenes(t, map[string]func(*scene){
+		"a total is out of date after a retry, until it is rerun": func(host *scene) {
+			s := beginParts(host, 8)
+			run := s.addUp(10, heddle.BatchOptions{})
+			s.wantTotal(run, 36, false)
+			s.limit.Store(10)
+			s.retrySays(run, `will be out of date: "report"`)
+			s.wantTotal(run, 36, true)
+			must(run.Rerun(s.ctx, "report"))
+			s.wantTotal(run, 55, false)
+		},
+		"the plan counts the repeated jobs by kind": func(host *scene) {
+			s := beginParts(host, 3)
+			run := s.addUp(4, heddle.BatchOptions{})
+			plan := s.planSays(&heddlev1.RerunRequest{WorkflowId: run.ID(), Path: "parts/list"},
+				fmt.Sprintf("5 jobs that had succeeded would run again: 3 %q, 1 %q, 1 %q.", s.part.Name(), s.list.Name(), s.report.Name()))
+			if jobs := must(run.Rerun(s.ctx, "parts/list", heddle.RerunOptions{Args: 2})); jobs != 2 || plan.GetJobs() != 2 {
+				s.t.Errorf("the plan counts %d jobs and the rerun %d, want the producer and the report", plan.GetJobs(), jobs)
+			}
+			s.wantTotal(run, 3, false)
+			s.ends(run, heddle.Succeeded)
+		},
+		"replaced jobs do not dilute a percentage": func(host *scene) {
+			s := beginParts(host, 8)
+			run := s.addUp(8, heddle.BatchOptions{Tolerance: heddle.Percent(20)})
+			s.limit.Store(1)
+			must(run.Rerun(s.ctx, "parts/list", heddle.RerunOptions{Args: 2}))
+			s.ends(run, heddle.Failed)
+		},
+		"each rerun of a lone job is a life of its own, as done_jobs requires": func(s *scene) {
+			var calls atomic.Int32
+			kind := heddle.NewKind[heddle.None, heddle.None](s.name + ".once")
+			s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+				kind.Do(w, func(context.Context, heddle.None) error { calls.Add(1); return nil })
+			})
+			run := s.submit(kind.Job(heddle.None{}))
+			for range 2 {
+				s.ends(run, heddle.Succeeded)
+				must(run.Rerun(s.ctx, ""))
+			}
+			s.ends(run, heddle.Succeeded)
+			if life := s.count(`SELECT life FROM finished_jobs WHERE workflow_id = $1`, run.ID()); calls.Load() != 3 || life != 2 {
+				s.t.Errorf("the job has run %d times, and has life %d; want 3 and 2", calls.Load(), life)
+			}
+		},
+	})
+}
+
+func TestResolvedJobs(t *testing.T) {
+	playScenes(t, map[string]func(*scene){
+		"a retry of the unresolved jobs omits what was given up": func(host *scene) {
+			s := beginParts(host, 1)
+			run := s.addUp(3, heddle.BatchOptions{})
+			s.ok(run.GiveUp(s.ctx, "parts/part2"))
+			failures := func(resolved bool) heddle.JobFilter {
+				return heddle.JobFilter{WorkflowID: run.ID(), States: []heddle.State{heddle.StateFailed}, Resolved: &resolved}
+			}
+			if got := s.namesOf(failures(true)); !slices.Equal(got, []string{"part2"}) {
+				s.t.Errorf("the resolved jobs are %v", got)
+			}
+			if plan := s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID()}, "1 job that somebody has given up"); plan.GetResolved() != 1 {
+				s.t.Errorf("the plan is %v", plan)
+			}
+			s.limit.Store(3)
+			s.operated(s.c.RetryJobs(s.ctx, failures(false)))
+			s.ends(run, heddle.Failed)
+			s.limit.Store(0)
+			s.retry(run, heddle.RetryOptions{})
+			s.ends(run, heddle.Failed)
+			if got := s.namesOf(failures(false)); !slices.Equal(got, []string{"part2"}) {
+				s.t.Errorf("after a retry and another failure, the unresolved jobs are %v", got)
+			}
+			s.ok(run.GiveUp(s.ctx, ""))
+			if got := s.namesOf(failures(false)); len(got) > 0 {
+				s.t.Errorf("in a run that was given up, the unresolved jobs are %v", got)
+			}
+		},
+		"only a single cancel resolves a job": func(host *scene) {
+			s := beginParts(host, 0)
+			wf := heddle.NewWorkflow(s.name)
+			for _, name := range []string{"singly", "with the run"} {
+				wf.Add(s.part.Job(1, heddle.JobOptions{Name: name, Delay: time.Hour}))
+			}
+			run := s.submit(wf)
+			s.ok(run.Cancel(s.ctx, "singly", ""))
+			resolved := heddle.JobFilter{WorkflowID: run.ID(), Resolved: new(true)}
+			if got := s.namesOf(resolved); !slices.Equal(got, []string{"singly"}) {
+				s.t.Errorf("the resolved jobs are %v", got)
+			}
+			s.retry(run, heddle.RetryOptions{})
+			s.ok(run.Cancel(s.ctx))
+			if got := s.namesOf(resolved); len(got) > 0 {
+				s.t.Errorf("after a retry, the resolved jobs are %v", got)
+			}
+		},
+		"a flow does not take a resolved call along": func(s *scene) {
+			s.breaks("ship")
+			run := s.start(func(f *heddle.Flow) error { return s.do(f, "ship") })
+			s.ends(run, heddle.Failed)
+			s.ok(run.GiveUp(s.ctx, "ship"))
+			if status := s.operated(s.c.RetryJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID(), Resolved: new(false)})); status.Changed > 0 {
+				s.t.Errorf("the operation has retried %d jobs", status.Changed)
+			}
+		},
+	})
+}
+
+func TestFailedTimesAreRetriedInTurn(t *testing.T) {
+	playScenes(t, map[string]func(*scene){
+		"the earliest first": func(host *scene) {
+			s := &yearlyScene{scene: host, load: heddle.NewKind[heddle.None, string](host.name + ".load")}
+			var mu sync.Mutex
+			var isRepaired bool
+			var years []int
+			s.work(heddle.WorkerConfig{Slots: 4}, func(w *heddle.Worker) {
+				s.load.Handle(w, func(ctx context.Context, _ heddle.None) (string, error) {
+					mu.Lock()
+					defer mu.Unlock()
+					if !isRepaired {
+						return "", heddle.NoRetry(errors.New("the server is down"))
+					}
+					at, _ := heddle.FireTime(ctx)
+					years = append(years, at.UTC().Year())
+					if open := s.countOpenJobs(); open != 1 {
+						s.t.Errorf("%d runs of the schedule are open", open)
+					}
+					return "", nil
+				})
+			})
+			s.putImports("@yearly")
+			s.backfill(s.name, yearsAgo(4), yearsAgo(1))
+			mu.Lock()
+			isRepaired = true
+			mu.Unlock()
+			failed := heddle.JobFilter{Kind: s.load.Name(), States: []heddle.State{heddle.StateFailed}}
+			if status := s.operated(s.c.RetryJobs(s.ctx, failed)); status.Changed != 3 || status.PassedOver+status.Failed > 0 {
+				s.t.Errorf("the operation is %+v, want 3 changed jobs", status)
+			}
+			s.until("all times have succeeded", func() bool {
+				return len(s.jobs(heddle.JobFilter{Kind: s.load.Name(), States: []heddle.State{heddle.StateSucceeded}})) == 3
+			})
+			mu.Lock()
+			defer mu.Unlock()
+			if first := yearsAgo(4).Year(); !slices.Equal(years, []int{first, first + 1, first + 2}) {
+				s.t.Errorf("the years have run in the order %v", years)
+			}
+		},
+	})
+}
+
+// countOpenJobs counts the jobs of the import that have not ended.
+func (s *yearlyScene) countOpenJobs() (open int) {
+	for job, err := range s.c.Jobs(s.ctx, heddle.JobFilter{Kind: s.load.Name()}) {
+		if err == nil && job.State != heddle.StateFailed && job.State != heddle.StateSucceeded {
+			open++
+		}
+	}
+	return open
+}
