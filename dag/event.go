@@ -98,6 +98,8 @@ type Event struct {
 	Incoming int32
 	// Members are the nodes of a Step, ResetStep, Retry, Drop, Use, Park or Attach.
 	Members []ID
+	// Next is the number at which the ResetStep after this one begins.
+	Next ID
 	// Last says that no members are left after those of this Step or ResetStep.
 	Last bool
 }

@@ -98,3 +98,6 @@ func (d *decider) applyStopRepairs(e *Event) {
 		}
 	}
 }
+
+// OnlyAwaitsRepairs reports whether n is a root whose members have all ended, and that only repairs keep open.
+func (n *Node) OnlyAwaitsRepairs() bool { return n.NumRepairs > 0 && n.openMembers() == 0 }

@@ -1,6 +1,6 @@
 package dag
 
-// The values of the argument mayRepair.
+// withoutRepair is the argument mayRepair for an event that never repairs.
 const withoutRepair = false
 
 // checkFlowsOrRepair refuses to take back an outcome on which a flow may have acted: that of a call, or of a node in
@@ -58,8 +58,8 @@ func checkFlowHasNotActed(flow, call, retried *Node) error {
 	return nil
 }
 
-// forgetsCalls is the argument of updateCallsOfResetFlows for flows that start over.
-const forgetsCalls = true
+// allStartOver is the argument of updateCallsOfResetFlows for a rerun.
+const allStartOver = true
 
 // updateCallsOfResetFlows completes the reset of flows. Those that start over, or wait for their parents again,
 // are to forget their calls, so their repairs are cancelled. The others get their failed calls back.

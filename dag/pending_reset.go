@@ -237,8 +237,8 @@ func (d *decider) advanceReset(e *Event) {
 	fresh := pending.Fresh
 	if e.Last {
 		*pending = PendingReset{}
-	} else if len(e.Members) > 0 {
-		pending.Next = e.Members[len(e.Members)-1] + 1
+	} else {
+		pending.Next = max(pending.Next, e.Next)
 		pending.Retry, pending.Restart = pending.Retry.from(pending.Next), pending.Restart.from(pending.Next)
 	}
 	d.marks[batch] |= markInResetStep

@@ -46,7 +46,7 @@ func (d *decider) applyRerun(e *Event) error {
 	}
 	d.replaceLater(e.WithReplaced)
 	d.dropAndReopen(replaced)
-	d.updateCallsOfResetFlows(forgetsCalls)
+	d.updateCallsOfResetFlows(allStartOver)
 	return nil
 }
 

@@ -115,13 +115,14 @@ SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = 
       FROM audit a
      WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
  WHERE d.settled_at > j.finished_at
-    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at > coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END;
+    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END;
 
 -- name: MembersWithDecisions :many
--- The members of a large batch that may be resolved: those that the audit names, and the first that has failed.
+-- The members of a large batch that may be resolved: those that the audit names, and the first with each of some outcomes.
 (SELECT f.node FROM audit a
   CROSS JOIN LATERAL (SELECT i.node FROM finished_jobs i WHERE i.workflow_id = @id AND i.node = a.node AND i.batch = @batch::int4 LIMIT 1) f
   WHERE a.workflow_id = @id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_rows)
 UNION
-(SELECT f.node FROM finished_jobs f
-  WHERE @has_failed::bool AND f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.outcome + 0 = 2 LIMIT 1);
+SELECT f.node FROM unnest(@outcomes::int2[]) o (outcome) CROSS JOIN LATERAL (
+    SELECT i.node FROM finished_jobs i
+     WHERE i.workflow_id = @id AND i.node BETWEEN @low::int4 AND @high::int4 AND i.batch = @batch::int4 AND i.outcome + 0 = o.outcome LIMIT 1) f;

@@ -59,15 +59,15 @@ INSERT INTO operation_turns (operation_id, schedule, fire_at, workflow_id, node)
 SELECT @operation_id, unnest(@schedules::int8[]), unnest(@fire_ats::timestamptz[]), unnest(@ids::uuid[]), unnest(@nodes::int4[])
 ON CONFLICT DO NOTHING;
 
--- name: HasTurns :one
-SELECT EXISTS (SELECT FROM operation_turns WHERE operation_id = @operation_id);
-
 -- name: DueTurns :many
+-- Waits for other runs (route -4) come last, since they would fail in a trial.
 SELECT t.schedule, t.fire_at, t.workflow_id, t.node FROM due_turns d
  CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at, i.workflow_id, i.node FROM operation_turns i
                       WHERE i.operation_id = d.operation_id AND i.schedule = d.schedule AND i.fire_at = d.fire_at AND i.workflow_id = d.workflow_id
                       ORDER BY i.node LIMIT @max_rows) t
- WHERE d.operation_id = @operation_id LIMIT @max_rows;
+ WHERE d.operation_id = @operation_id
+ ORDER BY EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = t.node AND f.route = -4 OFFSET 0), t.fire_at, t.workflow_id, t.node
+ LIMIT @max_rows;
 
 -- name: RemoveTurns :exec
 DELETE FROM operation_turns t

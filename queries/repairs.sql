@@ -45,9 +45,8 @@ UPDATE cascades c SET retried_at = clock_timestamp(), excepted = @excepted::int4
  WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node;
 
 -- name: MembersToReset :many
--- The next independent members that a pending reset may concern. With replaces, those are all. Otherwise they are those in the
+-- The next members that a pending reset may concern: those up to last_replaced, and the due ones. Due are those in the
 -- range of its restart, the skipped and the stopped ones, and those that had failed or were cancelled when the retry came.
--- is_due says whether one of these conditions holds.
 WITH c AS (SELECT x.retried_at, coalesce(x.excepted, '{}') AS excepted FROM cascades x WHERE x.workflow_id = @id AND x.node = @batch::int4)
 SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
            EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = m.node OFFSET 0)
@@ -61,10 +60,10 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
                    OR f.outcome + 0 <> 1 AND coalesce(f.finished_at <= (SELECT c.retried_at FROM c), false) AS is_due
           FROM finished_jobs f
          WHERE f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0) d
-      WHERE @replaces::bool OR d.is_due ORDER BY d.node LIMIT @lim)
+      WHERE d.node <= @last_replaced::int4 OR d.is_due ORDER BY d.node LIMIT @lim)
     UNION ALL
     (SELECT j.node, coalesce(j.flags, 0), false FROM jobs j
-      WHERE @replaces::bool AND j.workflow_id = @id AND j.node BETWEEN @low::int4 AND @high::int4 AND j.batch = @batch::int4 AND j.route + 0 > 0
+      WHERE j.workflow_id = @id AND j.node BETWEEN @low::int4 AND least(@high::int4, @last_replaced::int4) AND j.batch = @batch::int4 AND j.route + 0 > 0
       ORDER BY j.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;
 

@@ -26,7 +26,7 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 		}
 		switch {
 		case plan.GetRefused() != "": // as for a call of an open flow
-		case plan.GetResolved() > 0:
+		case plan.GetResolved() > 0, plan.GetMore() && advice.IsOfGroup(facts): // an incomplete plan may have missed them
 			return p.adviceWithoutResolved(ctx, e, n, advice.IsOfGroup(facts))
 		default:
 			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, p.nameOfNode(ctx, e, n, key))
@@ -41,7 +41,7 @@ func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
 	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry})
 }
 
-// adviceWithoutResolved returns the advice for a node whose plain retry would repeat what a person has resolved. It is empty
+// adviceWithoutResolved returns the advice for a node whose plain retry may repeat what a person has resolved. It is empty
 // unless the node is a batch or a graph with other failures.
 func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n node, isGroup bool) string {
 	if !isGroup {

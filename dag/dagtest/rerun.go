@@ -79,7 +79,7 @@ func (s *Sim) nextResetStep(batch dag.ID, chunk int) dag.Event {
 			continue
 		}
 		if len(event.Members) == chunk {
-			event.Last = false
+			event.Last, event.Next = false, id
 			break
 		}
 		event.Members = append(event.Members, id)

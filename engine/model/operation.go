@@ -20,8 +20,6 @@ type Operation struct {
 	Snapshot string
 	// Cursor says where its next page begins.
 	Cursor string
-	// HasChanged says that it has changed a job before this step.
-	HasChanged bool
 }
 
 // InTurnCursor is the cursor of an operation that has been through its selection, and has only turns left.

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -125,7 +126,16 @@ func TestRetryAndOverlap(t *testing.T) {
 			for _, id := range runs[2:] {
 				all.Jobs = append(all.Jobs, uid.Job{Workflow: id, Node: 1})
 			}
-			op := &model.Operation{Request: &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RETRY}}
+			op := &model.Operation{Request: &heddlev1.OperationServiceStartRequest{Id: uid.New().String(), Action: heddlev1.Action_ACTION_RETRY}}
+			var err error
+			op.ID, err = l.store.StartOperation(l.ctx, op.Request, "", anySelection{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if eff, err := l.store.Operate(l.ctx, l.reign, op, all); err != nil || len(eff.Ready) > 0 {
+				t.Errorf("a retry of many starts %v before it knows all runs: %v", eff.Ready, err)
+			}
+			op.Cursor = model.InTurnCursor
 			if eff, err := l.store.Operate(l.ctx, l.reign, op, all); err != nil || len(eff.Ready) != 1 || eff.Ready[0].Job.Workflow != runs[2] {
 				t.Errorf("a retry of many starts %v: %v", eff.Ready, err)
 			}
@@ -135,6 +145,17 @@ func TestRetryAndOverlap(t *testing.T) {
 			}
 		})
 	}
+}
+
+// anySelection lets a test store an operation whose steps it makes itself.
+type anySelection struct{}
+
+func (anySelection) Freeze(_ heddlev1.Action, selection *heddlev1.Selection) (*heddlev1.Selection, bool, error) {
+	return selection, false, nil
+}
+
+func (anySelection) CountSelected(context.Context, heddlev1.Action, *heddlev1.Selection) (int64, bool, error) {
+	return 0, false, nil
 }
 
 // Jobs that are appended to a run that has ended bring it back, as a retry does.

@@ -166,7 +166,7 @@ func (cmd *lockedCommand) decideAndCommit(c *command) error {
 			return err
 		}
 	}
-	if err := cmd.keepAnswers(); err != nil {
+	if err := cmd.storeAnswers(); err != nil {
 		return err
 	}
 	cmd.writer.queue(tx)
@@ -207,7 +207,7 @@ func (cmd *lockedCommand) decide(c *command) error {
 	if err := cmd.checkRepairs(); err != nil {
 		return err
 	}
-	refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, nil, leasesOf)
+	refused, err = cmd.graphs.completeRetries(cmd.ctx, cmd.tx, withoutTurns, leasesOf)
 	if err := cmp.Or(err, refused[c.id]); err != nil {
 		return err
 	}

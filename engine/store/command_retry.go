@@ -30,6 +30,9 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, n
 func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leases Leases) (jobs int, effects model.Effects, err error) {
 	c := command{name: nameRetry, id: id, node: node, leases: leases}
 	c.prepare = func(cmd *lockedCommand) error {
+		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) { // so they count as cancelled singly, and stay resolved
+			tx.queue(db.AddAuditsSQL, nameCancel, access.Note(ctx), access.From(ctx).Name, repeatID(id, len(except)), cmd.writer.excepted)
+		}
 		if err := cmd.loadNodes(except...); err != nil {
 			return err
 		}
@@ -64,6 +67,7 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 			return fmt.Errorf("%w: %s", model.ErrRefused, why)
 		}
 		cmd.changeArgs(args)
+		cmd.checkDecision = cmd.checkArgsAreNotInAnswer
 		if plan := cmd.tx.plan; plan != nil {
 			if err := cmd.describeKeptWork(plan, fresh); err != nil {
 				return err
@@ -146,8 +150,7 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 
 // completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
 // add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
-// turns is nil for a command, and for an operation that cannot wait.
-func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, turns *turnPolicy, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
+func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, turns turnPolicy, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
 	refused, err = runsBeingFilled(ctx, tx, graphs.sorted())
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ func (g *graph) revivesRun() bool {
 // rejoinSchedules counts revived runs among the open runs of their schedules again, so that a schedule starts no run
 // beside them that it should not. It returns the runs that must not be revived, because they would overlap another one.
 // Those that turns lets wait have a *notItsTurnError. The order of locks is runs, then schedules, then unique keys.
-func rejoinSchedules(ctx context.Context, tx *pipelinedTx, turns *turnPolicy, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
+func rejoinSchedules(ctx context.Context, tx *pipelinedTx, turns turnPolicy, graphs ...*graph) (refused map[uid.Workflow]error, err error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
 		if g.revivesRun() {

@@ -8,6 +8,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // A retry may repair a batch of a flow that has gone on; see dag.Node.Answer. Rounds read the answer of a batch from its rows,
@@ -52,9 +53,24 @@ func (cmd *lockedCommand) checkRepairIn(node dag.Node) error {
 	return nil
 }
 
-// keepAnswers stores the answers of the batches that the decision repairs for the first time. It must come before the
+// checkArgsAreNotInAnswer refuses other arguments for a job of a Map that the decision repairs. Rounds compare them with those
+// that the flow passes, and would be stuck.
+func (cmd *lockedCommand) checkArgsAreNotInAnswer() error {
+	g := cmd.graph
+	batch := g.rows[g.rows[cmd.node].before.Batch].before
+	if len(g.decision.Repairs) == 0 || !batch.Call || !batch.IsBatch {
+		return nil
+	}
+	calls, err := cmd.readCalls(batch.Batch)
+	if i := indexOfCallWithNode(calls, batch.ID); i >= 0 && calls[i].GetType() == heddlev1.CallType_CALL_TYPE_MAP {
+		return fmt.Errorf("%w: the job is part of a Map, so the code of its flow decides its arguments; retry it as it is, or submit a new job", model.ErrRefused)
+	}
+	return err
+}
+
+// storeAnswers stores the answers of the batches that the decision repairs for the first time. It must come before the
 // statements of the decisionWriter.
-func (cmd *lockedCommand) keepAnswers() error {
+func (cmd *lockedCommand) storeAnswers() error {
 	g := cmd.graph
 	for _, id := range g.decision.Repairs {
 		batch := g.rows[id].before

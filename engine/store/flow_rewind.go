@@ -81,12 +81,12 @@ func (cmd *lockedCommand) planRewind(request rewindRequest) error {
 	}
 	g := cmd.graph
 	node := g.rows[request.flow].before
-	kept, forgotten, err := cmd.callsToForget(request, node)
+	remaining, forgotten, err := cmd.callsToForget(request, node)
 	if err != nil {
 		return err
 	}
 	children := nodesOfCalls(forgotten)
-	attach := dag.Event{Kind: dag.Attach, Node: request.flow, Members: nodesOfCalls(flow.UnreadBatches(kept))}
+	attach := dag.Event{Kind: dag.Attach, Node: request.flow, Members: nodesOfCalls(flow.UnreadBatches(remaining))}
 	if err := cmd.loadNodes(slices.Concat(children, attach.Members)...); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func nodesOfCalls(calls []*heddlev1.Call) (nodes []dag.ID) {
 
 // callsToForget returns the calls that a rewind leaves, and those that it makes the flow forget, at least one.
 // The error says why the rewind is refused.
-func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (kept, forgotten []*heddlev1.Call, err error) {
+func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (remaining, forgotten []*heddlev1.Call, err error) {
 	isOpen := node.State != dag.Ended
 	switch {
 	case !node.Flow:

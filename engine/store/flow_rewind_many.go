@@ -44,7 +44,7 @@ func (s *Store) rewindFlows(ctx context.Context, tx *pipelinedTx, graphs *graphS
 	if _, err := graphs.decide(ctx, tx, leasesOf); err != nil {
 		return model.Effects{}, err
 	}
-	refused, err := s.completeRetriesOfStep(ctx, tx, graphs, op, step)
+	refused, err := graphs.completeRetries(ctx, tx, s.turnPolicyOf(op), leasesOf)
 	if err != nil {
 		return model.Effects{}, err
 	}

@@ -57,6 +57,7 @@ type cascadeChunk struct {
 	isLast   bool
 	isReset  bool     // the chunk advances the pending reset of the batch, and not its cascade
 	replaced []dag.ID // the members that such a chunk drops
+	next     dag.ID   // where the chunk after it begins
 }
 
 // advanceCascadesOf advances the cascades of some batches of a workflow in one transaction: the first one, and those
@@ -90,7 +91,7 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 		advanced = append(advanced, chunk.batch)
 		event := dag.Event{Kind: dag.Step, Node: chunk.batch, Members: chunk.members, Last: chunk.isLast}
 		if chunk.isReset {
-			event.Kind, event.Replaced = dag.ResetStep, chunk.replaced
+			event.Kind, event.Replaced, event.Next = dag.ResetStep, chunk.replaced, chunk.next
 		}
 		g.events = append(g.events, event)
 	}
@@ -110,6 +111,7 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 		}
 	}
 	writer.queue(tx)
+	g.queueWaitCleanup(tx)
 	if err := tx.commit(ctx); err != nil {
 		return effects, nil, err
 	}

@@ -15,34 +15,34 @@ func (g *graph) findMembersToReset(ctx context.Context, tx *pipelinedTx, chunk *
 	batch, _ := g.region.Node(chunk.batch)
 	pending := batch.PendingReset
 	var replaced nodeRanges
+	var lastReplaced dag.ID
 	if pending.Replaces {
 		const onlyReplaced = true
 		queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(row db.AdditionsView) {
-			replaced.add(dag.ID(row.FirstNode()), dag.ID(row.FirstNode()+row.Nodes()-1))
-		})
-	}
-	// A page may have only members to pass over. Since an event moves the cursor by its members, the search then goes on.
-	for from := pending.Next; len(chunk.members) == 0 && !chunk.isLast; {
-		read := int32(0)
-		queueQuery(tx, db.MembersToResetQuery, g.id, int32(pending.LastChild()), int32(pending.Restart.From), int32(pending.Restart.To),
-			int32(from), int32(batch.Hi), int32(batch.ID), pending.Replaces, size).forEach(func(row db.MembersToResetView) {
-			id := dag.ID(row.Node())
-			read++
-			from = id + 1
-			switch isExcepted := row.IsExcepted() && !pending.Restart.Has(id); {
-			case row.IsConnected():
-			case replaced.has(id):
-				chunk.members, chunk.replaced = append(chunk.members, id), append(chunk.replaced, id)
-			case row.IsDue() && !isExcepted:
-				chunk.members = append(chunk.members, id)
-			}
+			lastReplaced = dag.ID(row.FirstNode() + row.Nodes() - 1)
+			replaced.add(dag.ID(row.FirstNode()), lastReplaced)
 		})
 		if err := tx.send(ctx); err != nil {
 			return err
 		}
-		chunk.isLast = read < size
 	}
-	return nil
+	read := int32(0)
+	queueQuery(tx, db.MembersToResetQuery, g.id, int32(pending.LastChild()), int32(pending.Restart.From), int32(pending.Restart.To),
+		int32(pending.Next), int32(batch.Hi), int32(batch.ID), int32(lastReplaced), size).forEach(func(row db.MembersToResetView) {
+		id := dag.ID(row.Node())
+		read++
+		chunk.next = id + 1
+		switch isExcepted := row.IsExcepted() && !pending.Restart.Has(id); {
+		case row.IsConnected():
+		case replaced.has(id):
+			chunk.members, chunk.replaced = append(chunk.members, id), append(chunk.replaced, id)
+		case row.IsDue() && !isExcepted:
+			chunk.members = append(chunk.members, id)
+		}
+	})
+	err := tx.send(ctx)
+	chunk.isLast = read < size
+	return err
 }
 
 // laterJobs counts the jobs that later steps will run again.

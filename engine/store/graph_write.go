@@ -1,6 +1,8 @@
 package store
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/dag"
@@ -131,11 +133,23 @@ func (w *decisionWriter) noteEndOrRevivalOfRun(g *graph, change *dag.Change, row
 	isEnded := root.State == dag.Ended
 	wasEnded := row.before.State == dag.Ended
 	switch {
-	case isEnded && (change.Ended || !wasEnded):
+	case isEnded && (change.Ended || !wasEnded), !g.needsKey(root) && g.needsKey(&row.before):
 		w.uniqueKeys.Ended(g.id, row.flags)
-	case !isEnded && wasEnded:
+	case g.needsKey(root) && !g.needsKey(&row.before):
 		w.uniqueKeys.Revived(g.id, row.flags)
 	}
+}
+
+// needsKey reports whether a run with this root holds its unique key. A flow that was submitted alone holds it only until
+// it ends, even if a repair keeps its run open. Submissions and messages would otherwise go to a flow that never takes them.
+func (g *graph) needsKey(root *dag.Node) bool {
+	return root.State != dag.Ended && (!g.isTopLevelFlow(topLevelFlowNode) || !root.OnlyAwaitsRepairs())
+}
+
+// takesKeyAgain reports whether the decision makes the run need its unique key again.
+func (g *graph) takesKeyAgain() bool {
+	before := g.rows[dag.Root].before
+	return g.decided && !g.needsKey(&before) && slices.ContainsFunc(g.decision.Changes, func(c dag.Change) bool { return c.Node.ID == dag.Root && g.needsKey(&c.Node) })
 }
 
 func (w *decisionWriter) addWorkflowUpdate(id uid.Workflow, root *dag.Node, row *nodeRow) {

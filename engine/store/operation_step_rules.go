@@ -30,7 +30,11 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 			return model.Effects{}, err
 		}
 	}
-	refused, err := s.completeRetriesOfStep(ctx, tx, graphs, op, step)
+	turns := withoutTurns // a dismissal may revive a run too
+	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY {
+		turns = s.turnPolicyOf(op)
+	}
+	refused, err := graphs.completeRetries(ctx, tx, turns, leasesOf)
 	if err != nil {
 		return model.Effects{}, err
 	}
@@ -50,19 +54,6 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 		}
 	}
 	return effects, err
-}
-
-// completeRetriesOfStep is completeRetries for the step of an operation.
-func (s *Store) completeRetriesOfStep(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep) (refused map[uid.Workflow]error, err error) {
-	var turns *turnPolicy
-	mayWait := op.Request.GetAction() == heddlev1.Action_ACTION_RETRY || op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM
-	if mayWait && slices.ContainsFunc(graphs.sorted(), (*graph).revivesRun) {
-		turns, err = s.turnPolicyOf(ctx, tx, op, step)
-		if err != nil {
-			return nil, err
-		}
-	}
-	return graphs.completeRetries(ctx, tx, turns, func(id uid.Workflow) (Leases, error) { return step.Leased[id], nil })
 }
 
 // addStepEvents adds the operation's event for each job that it applies to, and passes over the other jobs.

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -14,40 +13,32 @@ import (
 // An operation may retry several runs of a schedule whose runs must not overlap. While it goes through its selection,
 // it only stores their jobs as turns. Then it retries one run of each schedule at a time, the earliest first.
 
-// turnPolicy says which runs of such schedules the step of an operation lets wait.
-type turnPolicy struct {
-	// isDue is true if the runs of the step go now, unless another run of their schedule is open.
-	isDue bool
-	// waitsForOpenRuns is false until the operation has done something. Until then, it passes over the runs beside an open one.
-	waitsForOpenRuns bool
-}
+// turnPolicy says what becomes of a run of such a schedule that a transaction would revive.
+type turnPolicy int
 
-// turnPolicyOf returns the policy for a step, or nil if an engine that does not know turns may lead.
-func (s *Store) turnPolicyOf(ctx context.Context, tx *pipelinedTx, op *model.Operation, step *OperationStep) (*turnPolicy, error) {
-	if !s.canRepair() {
-		return nil, nil //nolint:nilnil // a nil policy lets nothing wait
+const (
+	// withoutTurns revives the run, or refuses that if another one is open. Commands do so.
+	withoutTurns turnPolicy = iota
+	// storeTurns lets the run wait for its turn, but refuses it if another one is open.
+	storeTurns
+	// takeTurns revives the run, or lets it go on waiting if another one is open.
+	takeTurns
+)
+
+// turnPolicyOf returns the policy for the next step of an operation.
+func (s *Store) turnPolicyOf(op *model.Operation) turnPolicy {
+	switch {
+	case op.Cursor == model.InTurnCursor:
+		return takeTurns
+	case s.canRepair():
+		return storeTurns
 	}
-	policy := &turnPolicy{isDue: step.Trying || op.Cursor == model.InTurnCursor, waitsForOpenRuns: op.HasChanged || step.Trying}
-	if tx.plan != nil || policy.waitsForOpenRuns {
-		return policy, nil
-	}
-	if err := tx.send(ctx); err != nil {
-		return nil, err
-	}
-	hasTurns, err := tx.queries().HasTurns(ctx, op.ID)
-	policy.waitsForOpenRuns = hasTurns
-	return policy, err
+	return withoutTurns
 }
 
 // makesWait reports whether a run has to wait for its turn.
-func (p *turnPolicy) makesWait(hasOpenRun bool) bool {
-	if p == nil {
-		return false
-	}
-	if hasOpenRun {
-		return p.waitsForOpenRuns
-	}
-	return !p.isDue
+func (p turnPolicy) makesWait(hasOpenRun bool) bool {
+	return p == storeTurns && !hasOpenRun || p == takeTurns && hasOpenRun
 }
 
 // notItsTurnError is the reason for which a step does not revive a run yet.

@@ -80,7 +80,7 @@ func (g *graph) isForcedCancel() bool {
 func runsWithTakenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (map[uid.Workflow]error, error) {
 	var ids []uid.Workflow
 	for _, g := range graphs {
-		if g.revivesRun() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
+		if g.takesKeyAgain() && g.rows[dag.Root].flags&tables.FlagUnique != 0 {
 			ids = append(ids, g.id)
 		}
 	}

@@ -48,7 +48,7 @@ func (g *graph) outermostFlowOf(id dag.ID) dag.ID {
 	return outermost
 }
 
-// readResolved counts the resolved jobs that would run again. Of a large batch, it finds at least one if there is any.
+// readResolved counts the resolved jobs that would run again. Of a large batch, it examines only a sample.
 func (d *planDescriber) readResolved(ctx context.Context) error {
 	var jobs nodeList
 	for _, g := range d.graphs {
@@ -57,7 +57,7 @@ func (d *planDescriber) readResolved(ctx context.Context) error {
 		for i := range g.decision.Changes {
 			change := &g.decision.Changes[i]
 			if batch := &change.Node; change.RetriesLater {
-				queueQuery(d.tx, db.MembersWithDecisionsQuery, g.id, int32(batch.ID), int32(batch.Lo), int32(batch.Hi), maxResolvedRead, batch.NumFailed > 0).
+				queueQuery(d.tx, db.MembersWithDecisionsQuery, g.id, int32(batch.ID), int32(batch.Lo), int32(batch.Hi), maxResolvedRead, failuresIn(batch)).
 					forEach(func(row db.MembersWithDecisionsView) {
 						if _, isLoaded := g.rows[dag.ID(row.Node())]; !isLoaded {
 							jobs.add(g.id, dag.ID(row.Node()))
@@ -72,6 +72,17 @@ func (d *planDescriber) readResolved(ctx context.Context) error {
 	resolved, err := d.tx.queries().ResolvedAmong(ctx, db.ResolvedAmongParams{Ids: jobs.ids, Nodes: jobs.nodes})
 	d.tx.plan.Resolved += int64(len(resolved))
 	return err
+}
+
+// failuresIn returns which of the outcomes failed and cancelled the members of a batch have.
+func failuresIn(batch *dag.Node) (outcomes []int16) {
+	if batch.NumFailed > 0 {
+		outcomes = append(outcomes, int16(dag.Failed))
+	}
+	if batch.NumCancelled > 0 {
+		outcomes = append(outcomes, int16(dag.Cancelled))
+	}
+	return outcomes
 }
 
 // maxResolvedRead bounds the members of a large batch that readResolved examines.

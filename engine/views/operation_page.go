@@ -52,7 +52,6 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			StartedAt:     r.CreatedAt.Time,
 			Snapshot:      r.Seen,
 			Cursor:        r.Cursor,
-			HasChanged:    r.Changed > 0,
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
 		ops[i].failed = r.Failed
@@ -85,7 +84,7 @@ func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model
 
 // pageOfTurns returns the jobs of the runs whose turn has come. Each such page counts as the last, and ends the operation if no turn is left.
 func (v *Views) pageOfTurns(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	rows, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: operationPageSize})
+	rows, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: int32(op.pageSize())})
 	if err != nil {
 		return nil, err
 	}

@@ -40,8 +40,8 @@ func lastRun(ctx context.Context, c *heddle.Client) (*heddle.Run, error) {
 			if err != nil {
 				return nil, err
 			}
-			if s.Name == "nightly" && len(s.Fires) > 0 && s.Fires[0].Run != nil {
-				return s.Fires[0].Run, nil
+			if s.Name == "nightly" && len(s.Fires) > 0 && s.Fires[0].Run != "" {
+				return c.Run(s.Fires[0].Run), nil
 			}
 		}
 		select {

@@ -13,6 +13,7 @@ import (
 
 // boundedLists has each list of the API that has a bound, and says why nothing goes wrong beyond it.
 var boundedLists = map[string]string{
+	"Workflow.out_of_date":               onlyShown,
 	"Workflow.batches":                   "see readersOfBatches",
 	"BatchServiceGetResponse.nested":     "see readersOfBatches",
 	"BatchServiceGetResponse.before":     onlyShown,
@@ -97,6 +98,7 @@ func TestEveryBoundedListIsKnown(t *testing.T) {
 // readersOfBatches has the files that read the batches of an answer, and says how each gets those beyond the bound.
 // TestCommandsSeeAllBatches in cmd/heddle tries them.
 var readersOfBatches = map[string]string{
+	"cmd/heddle/advice.go":                      "it names any other by its number",
 	"cmd/heddle/export.go":                      fromLoad,
 	"cmd/heddle/export_results.go":              fromLoad,
 	"cmd/heddle/leave_out_scan.go":              fromLoad,

@@ -37,7 +37,7 @@ func UnreadBatches(calls []*heddlev1.Call) (unread []*heddlev1.Call) {
 }
 
 // CopyAnswer gives the call of a batch the answer that was kept for it before a repair.
-func CopyAnswer(c, kept *heddlev1.Call) {
-	c.Outcome, c.EndedUs, c.CancelRequested = kept.GetOutcome(), kept.GetEndedUs(), kept.GetCancelRequested()
-	c.Counts, c.Members = kept.GetCounts(), kept.GetMembers()
+func CopyAnswer(c, stored *heddlev1.Call) {
+	c.Outcome, c.EndedUs, c.CancelRequested = stored.GetOutcome(), stored.GetEndedUs(), stored.GetCancelRequested()
+	c.Counts, c.Members = stored.GetCounts(), stored.GetMembers()
 }

@@ -124,7 +124,7 @@ func (h *holder) wait(r *Run) *Run {
 // free gives the key of a run that has ended to the one that waits for it.
 func (r *Run) free() {
 	h := r.e.holders[r.unique.GetUnique()]
-	if h == nil || h.run.state != r.state || !r.over() {
+	if h == nil || h.run.state != r.state || r.needsKey() {
 		return
 	}
 	if next := h.next; next != nil {
@@ -147,7 +147,7 @@ func (r *Run) free() {
 func (r *Run) keep() {
 	r.e.t.Helper()
 	key := r.unique.GetUnique()
-	if key == "" || r.over() {
+	if key == "" || !r.needsKey() {
 		return
 	}
 	h := r.e.holders[key]
@@ -166,6 +166,12 @@ func (r *Run) since() time.Time {
 		return r.e.now.Add(d)
 	}
 	return time.Time{}
+}
+
+// needsKey reports whether the run is open, other than only for the repair in a flow that was submitted alone.
+func (r *Run) needsKey() bool {
+	root := r.sim.Node(dag.Root)
+	return !r.over() && (!r.isSingle(1) || !root.OnlyAwaitsRepairs())
 }
 
 func (r *Run) over() bool { return r.sim.Node(dag.Root).State == dag.Ended }

@@ -195,7 +195,22 @@ func TestResolvedJobs(t *testing.T) {
 
 func TestFailedTimesAreRetriedInTurn(t *testing.T) {
 	playScenes(t, map[string]func(*scene){
-		"the earliest first": func(host *scene) {
+		"a report whose import fails again does not hold up the next": func(host *scene) {
+			s := beginYears(host, "@yearly", yearsAgo(3))
+			s.wantReports("failed", fmt.Sprint(yearsAgo(4).Year(), "-01-01"), "failed", fmt.Sprint(yearsAgo(2).Year(), "-01-01"))
+			s.backfill(s.name+"-report", yearsAgo(1), time.Now().AddDate(0, 0, -1)) // these have no import either
+			var ids []string
+			for _, job := range s.jobs(heddle.JobFilter{States: []heddle.State{heddle.StateFailed}}) {
+				if s.count(`SELECT count(*) FROM schedule_fires f JOIN schedules s ON s.id = f.schedule WHERE s.name LIKE $1 || '%' AND f.run = $2`, s.name, job.WorkflowID) > 0 {
+					ids = append(ids, job.ID)
+				}
+			}
+			operation := s.carryOut(&heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Ids: ids}})
+			if int(operation.GetChanged()) != len(ids) || len(ids) < 4 {
+				s.t.Errorf("the operation has retried %d of %d jobs", operation.GetChanged(), len(ids))
+			}
+		},
+		"the earliest first, also in a trial": func(host *scene) {
 			s := &yearlyScene{scene: host, load: heddle.NewKind[heddle.None, string](host.name + ".load")}
 			var mu sync.Mutex
 			var isRepaired bool
@@ -221,7 +236,7 @@ func TestFailedTimesAreRetriedInTurn(t *testing.T) {
 			isRepaired = true
 			mu.Unlock()
 			failed := heddle.JobFilter{Kind: s.load.Name(), States: []heddle.State{heddle.StateFailed}}
-			if status := s.operated(s.c.RetryJobs(s.ctx, failed)); status.Changed != 3 || status.PassedOver+status.Failed > 0 {
+			if status := s.operated(s.c.RetryJobs(s.ctx, failed, heddle.RetryJobsOptions{TryFirst: 1})); status.Changed != 3 || status.PassedOver+status.Failed > 0 {
 				s.t.Errorf("the operation is %+v, want 3 changed jobs", status)
 			}
 			s.until("all times have succeeded", func() bool {

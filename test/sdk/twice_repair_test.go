@@ -135,7 +135,7 @@ var twiceRepairCases = []twiceCase{
 	{"a waiting flow keeps the answer of a repaired Map", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
 		_, err := a.kind.MapN(f, 1, []script{{Name: "x"}, {Name: "y", Does: []string{"final", "key"}}}, heddle.JobOptions{Name: "emails", Retry: thrice.Retry})
 		a.say(f, "waiting")
-		_, _ = bell.Receive(f)
+		bell.Receive(f)
 		a.say(f, "%s", describeSkip(err))
 		return 0, nil
 	}, repairsWhileWaiting("new")), "ok, ok, = 0 | x#1/3 y#1/3 waiting y#2/4 new failed:never"},
@@ -143,13 +143,39 @@ var twiceRepairCases = []twiceCase{
 		a.undo(f, "refund")
 		_, _ = sendEmails(f, a, heddle.Count(1), "snooze long")
 		a.say(f, "waiting")
-		_, _ = bell.Receive(f)
+		bell.Receive(f)
 		return 0, errors.New("called off")
 	}, func(s stage, a *actor, r staged) []string {
 		seen := repairsWhileWaiting("y#2/4")(s, a, r)
 		r.end("")
 		return append(seen, r.end("emails/y"), r.retryWith(heddle.RetryOptions{Path: "emails"}))
 	}), "ok, ok, cancelled, refused, failed: called off | x#1/3 y#1/3 waiting y#2/4 refund#1/3"},
+	{"a repair does not hold the key of a flow that has ended", keyed(func(f *heddle.Flow, a *actor, n int) (int, error) {
+		if n > 0 {
+			return n, nil
+		}
+		return sendEmails(f, a, heddle.Count(1), "snooze long")
+	}, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
+		first := s.put(job(0))
+		seen := []string{first.result(a, ""), first.retryWith(heddle.RetryOptions{Path: "emails"})}
+		s.until(a, "y#2/4")
+		return append(seen, s.put(job(7)).result(a, ""))
+	}), "= 1, ok, = 7 | x#1/3 y#1/3 y#2/4"},
+	{"a flow that ends during a repair frees its key", keyed(func(f *heddle.Flow, a *actor, n int) (int, error) {
+		if n == 0 {
+			_, _ = sendEmails(f, a, heddle.Count(1), "snooze long")
+			a.say(f, "waiting")
+			bell.Receive(f)
+		}
+		a.say(f, "done %d", n)
+		return n, nil
+	}, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
+		first := s.put(job(0))
+		s.until(a, "waiting")
+		next := s.put(job(7, heddle.JobOptions{OnConflict: heddle.ConflictRunAgain}))
+		seen := repairsWhileWaiting("y#2/4")(s, a, first)
+		return append(seen, next.result(a, ""))
+	}), "ok, ok, = 7 | x#1/3 y#1/3 waiting y#2/4 done 0 done 7"},
 	{"a cancel reaches the repair in a flow that has ended", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
 		return sendEmails(f, a, heddle.Count(1), "snooze long")
 	}, func(s stage, a *actor, r staged) []string {

@@ -41,11 +41,11 @@ func EncodeAnswer(ctx context.Context, q *db.Queries, id uid.Workflow, call *hed
 
 // useAnswer gives a call the answer that EncodeAnswer has returned for it.
 func useAnswer(call *heddlev1.Call, encoded []byte) error {
-	kept := &heddlev1.Call{}
-	if err := proto.Unmarshal(encoded, kept); err != nil {
+	stored := &heddlev1.Call{}
+	if err := proto.Unmarshal(encoded, stored); err != nil {
 		return fmt.Errorf("the answer of call %q: %w", call.GetName(), err)
 	}
-	flow.CopyAnswer(call, kept)
+	flow.CopyAnswer(call, stored)
 	return nil
 }
 
@@ -56,9 +56,9 @@ func readJobsOfMap(ctx context.Context, q *db.Queries, id uid.Workflow, call *he
 	if err != nil || len(rows) > 0 || call.GetCounts().GetTotal() == 0 {
 		return addMembers(call, rows), err
 	}
-	kept, err := q.KeptAnswer(ctx, db.KeptAnswerParams{ID: id, Batch: call.GetNode()})
-	if err != nil || len(kept) == 0 {
+	stored, err := q.KeptAnswer(ctx, db.KeptAnswerParams{ID: id, Batch: call.GetNode()})
+	if err != nil || len(stored) == 0 {
 		return 0, err
 	}
-	return len(kept[0]), useAnswer(call, kept[0])
+	return len(stored[0]), useAnswer(call, stored[0])
 }

@@ -263,20 +263,21 @@ const membersWithDecisions = `-- name: MembersWithDecisions :many
   CROSS JOIN LATERAL (SELECT i.node FROM finished_jobs i WHERE i.workflow_id = $1 AND i.node = a.node AND i.batch = $2::int4 LIMIT 1) f
   WHERE a.workflow_id = $1 AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node BETWEEN $3::int4 AND $4::int4 LIMIT $5)
 UNION
-(SELECT f.node FROM finished_jobs f
-  WHERE $6::bool AND f.workflow_id = $1 AND f.node BETWEEN $3::int4 AND $4::int4 AND f.batch = $2::int4 AND f.outcome + 0 = 2 LIMIT 1)
+SELECT f.node FROM unnest($6::int2[]) o (outcome) CROSS JOIN LATERAL (
+    SELECT i.node FROM finished_jobs i
+     WHERE i.workflow_id = $1 AND i.node BETWEEN $3::int4 AND $4::int4 AND i.batch = $2::int4 AND i.outcome + 0 = o.outcome LIMIT 1) f
 `
 
 type MembersWithDecisionsParams struct {
-	ID        uid.Workflow
-	Batch     int32
-	Low       int32
-	High      int32
-	MaxRows   int32
-	HasFailed bool
+	ID       uid.Workflow
+	Batch    int32
+	Low      int32
+	High     int32
+	MaxRows  int32
+	Outcomes []int16
 }
 
-// The members of a large batch that may be resolved: those that the audit names, and the first that has failed.
+// The members of a large batch that may be resolved: those that the audit names, and the first with each of some outcomes.
 func (q *Queries) MembersWithDecisions(ctx context.Context, arg MembersWithDecisionsParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, membersWithDecisions,
 		arg.ID,
@@ -284,7 +285,7 @@ func (q *Queries) MembersWithDecisions(ctx context.Context, arg MembersWithDecis
 		arg.Low,
 		arg.High,
 		arg.MaxRows,
-		arg.HasFailed,
+		arg.Outcomes,
 	)
 	if err != nil {
 		return nil, err
@@ -387,7 +388,7 @@ SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = 
       FROM audit a
      WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
  WHERE d.settled_at > j.finished_at
-    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at > coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END
+    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END
 `
 
 type ResolvedAmongParams struct {

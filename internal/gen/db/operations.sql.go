@@ -183,7 +183,9 @@ SELECT t.schedule, t.fire_at, t.workflow_id, t.node FROM due_turns d
  CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at, i.workflow_id, i.node FROM operation_turns i
                       WHERE i.operation_id = d.operation_id AND i.schedule = d.schedule AND i.fire_at = d.fire_at AND i.workflow_id = d.workflow_id
                       ORDER BY i.node LIMIT $1) t
- WHERE d.operation_id = $2 LIMIT $1
+ WHERE d.operation_id = $2
+ ORDER BY EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = t.node AND f.route = -4 OFFSET 0), t.fire_at, t.workflow_id, t.node
+ LIMIT $1
 `
 
 type DueTurnsParams struct {
@@ -198,6 +200,7 @@ type DueTurnsRow struct {
 	Node       int32
 }
 
+// Waits for other runs (route -4) come last, since they would fail in a trial.
 func (q *Queries) DueTurns(ctx context.Context, arg DueTurnsParams) ([]DueTurnsRow, error) {
 	rows, err := q.db.Query(ctx, dueTurns, arg.MaxRows, arg.OperationID)
 	if err != nil {
@@ -390,17 +393,6 @@ func (q *Queries) GetOperation(ctx context.Context, id uid.Workflow) ([]Operatio
 		return nil, err
 	}
 	return items, nil
-}
-
-const hasTurns = `-- name: HasTurns :one
-SELECT EXISTS (SELECT FROM operation_turns WHERE operation_id = $1)
-`
-
-func (q *Queries) HasTurns(ctx context.Context, operationID uid.Workflow) (bool, error) {
-	row := q.db.QueryRow(ctx, hasTurns, operationID)
-	var exists bool
-	err := row.Scan(&exists)
-	return exists, err
 }
 
 const listOperations = `-- name: ListOperations :many

@@ -214,24 +214,24 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
                    OR f.outcome + 0 <> 1 AND coalesce(f.finished_at <= (SELECT c.retried_at FROM c), false) AS is_due
           FROM finished_jobs f
          WHERE f.workflow_id = $1 AND f.node BETWEEN $5::int4 AND $6::int4 AND f.batch = $7::int4 AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0) d
-      WHERE $8::bool OR d.is_due ORDER BY d.node LIMIT $9)
+      WHERE d.node <= $8::int4 OR d.is_due ORDER BY d.node LIMIT $9)
     UNION ALL
     (SELECT j.node, coalesce(j.flags, 0), false FROM jobs j
-      WHERE $8::bool AND j.workflow_id = $1 AND j.node BETWEEN $5::int4 AND $6::int4 AND j.batch = $7::int4 AND j.route + 0 > 0
+      WHERE j.workflow_id = $1 AND j.node BETWEEN $5::int4 AND least($6::int4, $8::int4) AND j.batch = $7::int4 AND j.route + 0 > 0
       ORDER BY j.node LIMIT $9)
 ) m ORDER BY m.node LIMIT $9
 `
 
 type MembersToResetParams struct {
-	ID          uid.Workflow
-	LastChild   int32
-	RestartFrom int32
-	RestartTo   int32
-	Low         int32
-	High        int32
-	Batch       int32
-	Replaces    bool
-	Lim         int32
+	ID           uid.Workflow
+	LastChild    int32
+	RestartFrom  int32
+	RestartTo    int32
+	Low          int32
+	High         int32
+	Batch        int32
+	LastReplaced int32
+	Lim          int32
 }
 
 type MembersToResetRow struct {
@@ -241,9 +241,8 @@ type MembersToResetRow struct {
 	IsExcepted  bool
 }
 
-// The next independent members that a pending reset may concern. With replaces, those are all. Otherwise they are those in the
+// The next members that a pending reset may concern: those up to last_replaced, and the due ones. Due are those in the
 // range of its restart, the skipped and the stopped ones, and those that had failed or were cancelled when the retry came.
-// is_due says whether one of these conditions holds.
 func (q *Queries) MembersToReset(ctx context.Context, arg MembersToResetParams) ([]MembersToResetRow, error) {
 	rows, err := q.db.Query(ctx, membersToReset,
 		arg.ID,
@@ -253,7 +252,7 @@ func (q *Queries) MembersToReset(ctx context.Context, arg MembersToResetParams) 
 		arg.Low,
 		arg.High,
 		arg.Batch,
-		arg.Replaces,
+		arg.LastReplaced,
 		arg.Lim,
 	)
 	if err != nil {

@@ -283,6 +283,7 @@ SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000
        coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
        EXISTS (SELECT FROM operations o
                 WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
+                  AND (o.cursor <> 'in turn' OR EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = o.id AND t.workflow_id = w.target OFFSET 0))
                   AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at >= o.created_at OFFSET 0)
                OFFSET 0)::bool AS is_being_repaired
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
@@ -317,6 +318,7 @@ type ReadRunWaitsRow struct {
 
 // state is that of the wait's job, or 2 if it has ended. is_being_repaired: an operation is under way, and the wait's run has been
 // retried since that began. An operation that waits for the jobs which it has tried first does not count, since these may need the wait.
+// One that has only turns left counts if the target is among those, since its other turns may need the wait to end.
 func (q *Queries) ReadRunWaits(ctx context.Context, arg ReadRunWaitsParams) ([]ReadRunWaitsRow, error) {
 	rows, err := q.db.Query(ctx, readRunWaits, arg.Ids, arg.Nodes)
 	if err != nil {

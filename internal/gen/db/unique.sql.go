@@ -77,7 +77,9 @@ func (q *Queries) ForgetOldKeyed(ctx context.Context, before uid.Workflow) error
 
 const freeKeys = `-- name: FreeKeys :exec
 DELETE FROM unique_keys k
- WHERE k.workflow_id = ANY($1::uuid[]) AND heddle_ended(k.workflow_id)
+ WHERE k.workflow_id = ANY($1::uuid[])
+   AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow (4096) that has ended, and only a repair keeps its run open
+        SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & 4096 <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
    AND CASE WHEN k.expires_at IS NULL OR k.expires_at <= now() THEN true
             WHEN EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY($1::uuid[]) AND d.workflow_id = k.workflow_id AND d.held_until IS NOT NULL) THEN heddle_failed(k.workflow_id)
             ELSE false END
@@ -528,7 +530,8 @@ WITH ended AS (
            coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id), k.work) AS next_work
       FROM unique_keys k
      WHERE k.workflow_id = ANY($1::uuid[]) AND k.next_id IS NOT NULL
-       AND heddle_ended(k.workflow_id)
+       AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow (4096) that has ended, and only a repair keeps its run open
+            SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & 4096 <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
 ), passed AS (
     UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL, work = e.next_work
       FROM ended e WHERE k.key = e.key
