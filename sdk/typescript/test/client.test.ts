@@ -40,6 +40,19 @@ test("a run can be cancelled, retried and dismissed", async () => {
   await assert.rejects(client.run(newRunId()).status(), NotFoundError);
 });
 
+test("a rerun repeats a job that has succeeded, also with other arguments", async (t) => {
+  const Double = job<number>("double");
+  const seen: number[] = [];
+  const { queue } = await startWorker(t, [Double.handle((n) => seen.push(n) && 2 * n)]);
+  const run = await client.submit(Double.job(1, { queue }));
+  assert.equal(await run.result(), 2);
+  assert.equal(await run.rerun(), 1);
+  assert.equal(await run.result(), 2);
+  await run.rerun({ args: 4 });
+  assert.equal(await run.result(), 8);
+  assert.deepEqual(seen, [1, 1, 4]);
+});
+
 test("ids and unique keys make work exist once", async () => {
   const id = newRunId();
   for (let i = 0; i < 2; i++) assert.equal((await client.submit(Idle.job(1), { id })).id, id);

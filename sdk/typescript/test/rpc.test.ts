@@ -47,7 +47,7 @@ test("a lost answer does nothing twice", async (t) => {
   await client.deleteLimit(name);
 
   await run.cancel();
-  for (const unsafe of [() => run.retry(), () => run.dismiss({ path: "a" }), () => client.raw.workflows.retry({ workflowId: run.id })]) {
+  for (const unsafe of [() => run.retry(), () => run.rerun(), () => run.dismiss({ path: "a" }), () => client.raw.workflows.retry({ workflowId: run.id })]) {
     spoilNext("lose");
     await assert.rejects(unsafe, UnavailableError);
   }

@@ -89,6 +89,7 @@ test("a change that cannot be part of a transaction refuses one", async () => {
     () => Note.request(run, 1, options),
     () => run.cancel(options),
     () => run.retry(options),
+    () => run.rerun(options),
     () => run.dismiss(options),
     () => run.giveUp("node", options),
     () => run.append(() => {}, options),

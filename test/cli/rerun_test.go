@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/test/await"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// repairScene has an engine, and a worker whose parts fail if their number is above limit.
+type repairScene struct {
+	*office
+	client *heddle.Client
+	worker *heddle.Worker
+	part   heddle.Kind[partArgs, int]
+	limit  atomic.Int32
+	calls  atomic.Int32
+}
+
+type partArgs struct {
+	Number int32 `json:"number"`
+}
+
+func newRepairScene(t *testing.T) *repairScene {
+	url, _ := startEngine(t, func(*engine.Config) {})
+	s := &repairScene{office: &office{t: t, url: url}, client: sdkClient(t, url), part: heddle.NewKind[partArgs, int]("part")}
+	s.worker = heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	s.part.Handle(s.worker, func(_ context.Context, args partArgs) (int, error) {
+		s.calls.Add(1)
+		if args.Number > s.limit.Load() {
+			return 0, heddle.NoRetry(errors.New("the server is down"))
+		}
+		return int(args.Number), nil
+	})
+	return s
+}
+
+func (s *repairScene) parts(count int32) (jobs []heddle.Job) {
+	for n := range count {
+		jobs = append(jobs, s.part.Job(partArgs{n + 1}, heddle.JobOptions{Name: fmt.Sprint("part", n+1)}))
+	}
+	return jobs
+}
+
+// runToEnd submits work, waits for its end, and returns the id of the run.
+func (s *repairScene) runToEnd(work heddle.Work) string {
+	s.t.Helper()
+	run, err := s.client.Submit(s.t.Context(), work)
+	if err == nil {
+		_, err = run.Wait(s.t.Context())
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return run.ID()
+}
+
+func TestRetryThenRerunOfATotal(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	report := heddle.NewKind[heddle.None, int]("report")
+	report.Handle(s.worker, func(ctx context.Context, _ heddle.None) (total int, _ error) {
+		for member, err := range s.part.AllResults(ctx, "parts") {
+			if err != nil {
+				return 0, err
+			}
+			total += member.Value
+		}
+		return total, nil
+	})
+	works(t, s.worker)
+	s.limit.Store(2)
+	wf := heddle.NewWorkflow("sum")
+	batch := wf.Batch("parts")
+	batch.AddAll(slices.Values(s.parts(4)))
+	wf.Add(report.Job(heddle.None{}, heddle.JobOptions{Name: "report"})).After(batch.On(heddle.Finished))
+	id := s.runToEnd(wf)
+	run := func(line string) said { return s.line(strings.ReplaceAll(line, "RUN", id)) }
+
+	s.want(run("give-up RUN/parts/part4"), exitDone)
+	s.want(run("show RUN"), exitDone, "retry the failures that nobody has resolved: heddle retry workflow:", "resolved:no --state failed")
+	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody has given up", `out of date: "report"`)
+	s.limit.Store(4)
+	s.want(run("retry workflow:RUN resolved:no --state failed -y"), exitDone, "retried 1 job")
+	s.until("show "+id, "report (ran before a parent was retried; if it is safe to repeat: heddle rerun ")
+	s.want(run("watch RUN"), exitFailed)
+	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
+
+	s.want(s.heddle("n\n", "rerun", id+"/report"), exitRefused, "1 job that had succeeded would run again", "nothing was changed")
+	s.want(run("rerun RUN/report --wait"), exitFailed, "running 1 job again")
+	s.want(run("watch RUN/report"), exitDone, "6")
+	if shown := run("show RUN").out; strings.Contains(shown, "out of date") {
+		t.Errorf("the report is still out of date:\n%s", shown)
+	}
+	s.want(run("rerun RUN/parts/part4 --set number:=1 --wait"), exitDone, "running 2 jobs again")
+	s.want(run("watch RUN/report"), exitDone, "7")
+	if calls := s.calls.Load(); calls != 6 {
+		t.Errorf("the parts have run %d times, want 4 and one for each repair", calls)
+	}
+
+	for line, complaint := range map[string]string{
+		"rerun":                            "needs an id",
+		"rerun RUN --state failed":         "--state needs search words",
+		"rerun RUN/parts --set number:=1":  "need the id of one job",
+		"rerun kind:unknown":               "nothing to rerun",
+		"rerun kind:part --wait":           "--wait needs one id",
+		"rerun RUN/report --timeout 1s":    "--timeout needs --wait",
+		"retry workflow:RUN resolved:sure": "neither yes nor no",
+	} {
+		s.want(run(line), exitUsage, complaint)
+	}
+}
+
+func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	campaign := heddle.NewFlowKind[heddle.None, heddle.None]("campaign")
+	campaign.Do(s.worker, func(f *heddle.Flow, _ heddle.None) error {
+		emails := f.Batch("emails", func(_ context.Context, g *heddle.Group) { g.AddAll(slices.Values(s.parts(5))) })
+		_, _ = emails.Get() // the flow accepts failures
+		return nil
+	})
+	works(t, s.worker)
+	s.limit.Store(3)
+	id := s.runToEnd(campaign.Job(heddle.None{}))
+
+	_, advised, _ := strings.Cut(s.line("show "+id).out, "retry the 2 failed jobs in emails: heddle ")
+	advised, _, _ = strings.Cut(advised, "\n")
+	s.limit.Store(5)
+	s.want(s.line(advised+" --wait"), exitDone, "retried 2 jobs")
+	if calls := s.calls.Load(); calls != 7 {
+		t.Errorf("after %q, the parts have run %d times, want 5 and 2", advised, calls)
+	}
+	s.want(s.line("rerun "+id+"/emails"), exitRefused, "flow")
+}
+
+func TestScheduledRunsAreRerunInTurn(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	var mu sync.Mutex
+	var years []int
+	gate := make(chan struct{}, 3)
+	load := heddle.NewKind[heddle.None, heddle.None]("load")
+	load.Do(s.worker, func(ctx context.Context, _ heddle.None) error {
+		at, _ := heddle.FireTime(ctx)
+		mu.Lock()
+		years = append(years, at.UTC().Year())
+		mu.Unlock()
+		select {
+		case <-gate:
+		case <-ctx.Done():
+		}
+		return nil
+	})
+	works(t, s.worker)
+	wantYears := func(want ...int) {
+		t.Helper()
+		await.NoError(t, "the years have begun", func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if fmt.Sprint(years) != fmt.Sprint(want) {
+				return fmt.Errorf("the years are %v, want %v", years, want)
+			}
+			return nil
+		})
+	}
+	first := time.Now().UTC().Year() - 3
+	s.want(s.line("schedule set yearly --cron @yearly load"), exitDone)
+	s.want(s.line(fmt.Sprintf("schedule backfill yearly --from %d-12-01 --to %d-02-01 -y", first-1, first+1)), exitDone)
+	gate <- struct{}{}
+	gate <- struct{}{}
+	wantYears(first, first+1)
+	await.Until(t, "both runs have ended", func() bool { return strings.Count(s.line("list kind:load --state succeeded").out, "succeeded") == 2 })
+
+	printed, _, exitCode := background(t, "-e", s.url, "rerun", "kind:load", "-y")
+	printed.await(t, "waits for its turn")
+	wantYears(first, first+1, first)
+	gate <- struct{}{}
+	wantYears(first, first+1, first, first+1)
+	if code := await.Receive(t, "the end of the command", exitCode); code != exitDone {
+		t.Errorf("the exit code is %d:\n%s", code, printed)
+	}
+	gate <- struct{}{}
+}
