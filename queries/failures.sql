@@ -23,9 +23,10 @@ SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS du
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
-  FROM jobs j
+  FROM (SELECT * FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
- WHERE j.state = 1 AND j.attempt > 0 AND (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
+ WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND a.how IN (1, 2, 5)
  ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
 

@@ -66,10 +66,14 @@ SELECT j.workflow_id, j.node FROM jobs j WHERE (j.workflow_id, j.node) < (@workf
  ORDER BY j.workflow_id DESC, j.node DESC OFFSET @rows LIMIT 1;
 
 -- name: OpenJobsBetween :many
+-- A row comparison ends an index scan only by its first column, so the scan would continue to the first node of the run.
+-- The inner LIMIT prevents that. No chunk has more rows than that, if its bound was read in the same snapshot.
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
-  FROM jobs j WHERE (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
+  FROM (SELECT * FROM jobs i WHERE (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
+ WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(j.batch, 0) = @batch::int4)
    AND (@name::text = '' OR j.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN j.opts) > 0)
    AND (@lane::text = '' OR strpos(j.key, @lane::text) > 0)
@@ -89,7 +93,9 @@ SELECT j.workflow_id, j.node FROM jobs j WHERE j.state = 1 AND j.attempt > 0 AND
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
-  FROM jobs j WHERE j.state = 1 AND j.attempt > 0 AND (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
+  FROM (SELECT * FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
+ WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(j.batch, 0) = @batch::int4)
    AND (@name::text = '' OR j.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN j.opts) > 0)
    AND (@lane::text = '' OR strpos(j.key, @lane::text) > 0)
@@ -105,8 +111,9 @@ SELECT f.workflow_id, f.node FROM finished_jobs f WHERE f.workflow_id <= @workfl
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
-  FROM finished_jobs f WHERE f.workflow_id <= @workflow_id AND f.workflow_id >= @low_workflow_id
-   AND (f.workflow_id, f.node) < (@workflow_id, @node::int4) AND (f.workflow_id, f.node) >= (@low_workflow_id, @low_node::int4)
+  FROM (SELECT * FROM finished_jobs i WHERE i.workflow_id <= @workflow_id AND i.workflow_id >= @low_workflow_id AND (i.workflow_id, i.node) < (@workflow_id, @node::int4)
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) f
+ WHERE (f.workflow_id, f.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR f.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(f.batch, 0) = @batch::int4)
    AND (@name::text = '' OR f.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN f.opts) > 0)
    AND (@lane::text = '' OR strpos(f.key, @lane::text) > 0)

@@ -173,6 +173,7 @@ func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter
 				LowNode:       low.Node,
 				AnyRoute:      f.anyRoute,
 				Routes:        f.routes,
+				ChunkRows:     paging.MaxChunkRows,
 				MaxRows:       int32(limit),
 			})
 		},

@@ -110,6 +110,7 @@ func attemptedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.
 			Lane:          f.laneHint,
 			Args:          f.argsHint,
 			Now:           tables.TimeParam(f.now),
+			ChunkRows:     paging.MaxChunkRows,
 			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
@@ -140,6 +141,7 @@ func openBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.Key, 
 			Scheduled:     f.states.Scheduled || f.states.Running,
 			Retryable:     f.states.Retryable || f.states.Running,
 			Now:           tables.TimeParam(f.now),
+			ChunkRows:     paging.MaxChunkRows,
 			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))
@@ -169,6 +171,7 @@ func finishedBetween(q *db.Queries, f *jobFilter) func(context.Context, paging.K
 			Outcomes:      f.states.Outcomes,
 			EndedFrom:     timeOrInfinity(cmp.Or(f.endedFrom, f.openAt), pgtype.NegativeInfinity),
 			EndedTo:       timeOrInfinity(f.endedTo, pgtype.Infinity),
+			ChunkRows:     paging.MaxChunkRows,
 			MaxRows:       int32(limit),
 		})
 		converted := make([]jobRow, len(rows))

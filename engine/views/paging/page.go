@@ -25,6 +25,9 @@ const (
 	Budget         = 200 * time.Millisecond // how long the search for one page may take
 )
 
+// MaxChunkRows is the most rows between the two ends of a chunk, its lower end included.
+const MaxChunkRows = maxScanRows + 1
+
 // Size checks the page size that a caller has asked for. It returns DefaultSize for 0.
 func Size(asked int32) (int32, error) {
 	switch {

@@ -545,21 +545,23 @@ const finishedJobsBetween = `-- name: FinishedJobsBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
-  FROM finished_jobs f WHERE f.workflow_id <= $1 AND f.workflow_id >= $2
-   AND (f.workflow_id, f.node) < ($1, $3::int4) AND (f.workflow_id, f.node) >= ($2, $4::int4)
-   AND ($5::bool OR f.route = ANY($6::int4[])) AND ($7::bool OR COALESCE(f.batch, 0) = $8::int4)
-   AND ($9::text = '' OR f.name = $9::text) AND ($10::bytea = ''::bytea OR position($10::bytea IN f.opts) > 0)
-   AND ($11::text = '' OR strpos(f.key, $11::text) > 0)
-   AND ($12::text = '' OR f.flags & 64 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), $12::text) > 0)
-   AND (cardinality($13::text[]) = 0 OR f.error ILIKE ALL ($13::text[])) AND f.outcome & $14::int4 <> 0
-   AND f.finished_at >= $15::timestamptz AND f.finished_at < $16::timestamptz
- ORDER BY f.workflow_id DESC, f.node DESC LIMIT $17
+  FROM (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes FROM finished_jobs i WHERE i.workflow_id <= $1 AND i.workflow_id >= $2 AND (i.workflow_id, i.node) < ($1, $3::int4)
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) f
+ WHERE (f.workflow_id, f.node) >= ($2, $5::int4)
+   AND ($6::bool OR f.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(f.batch, 0) = $9::int4)
+   AND ($10::text = '' OR f.name = $10::text) AND ($11::bytea = ''::bytea OR position($11::bytea IN f.opts) > 0)
+   AND ($12::text = '' OR strpos(f.key, $12::text) > 0)
+   AND ($13::text = '' OR f.flags & 64 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), $13::text) > 0)
+   AND (cardinality($14::text[]) = 0 OR f.error ILIKE ALL ($14::text[])) AND f.outcome & $15::int4 <> 0
+   AND f.finished_at >= $16::timestamptz AND f.finished_at < $17::timestamptz
+ ORDER BY f.workflow_id DESC, f.node DESC LIMIT $18
 `
 
 type FinishedJobsBetweenParams struct {
 	WorkflowID    uid.Workflow
 	LowWorkflowID uid.Workflow
 	Node          int32
+	ChunkRows     int32
 	LowNode       int32
 	AnyRoute      bool
 	Routes        []int32
@@ -603,6 +605,7 @@ func (q *Queries) FinishedJobsBetween(ctx context.Context, arg FinishedJobsBetwe
 		arg.WorkflowID,
 		arg.LowWorkflowID,
 		arg.Node,
+		arg.ChunkRows,
 		arg.LowNode,
 		arg.AnyRoute,
 		arg.Routes,
@@ -960,19 +963,22 @@ const jobsAgainBetween = `-- name: JobsAgainBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
-  FROM jobs j WHERE j.state = 1 AND j.attempt > 0 AND (j.workflow_id, j.node) < ($1, $2::int4) AND (j.workflow_id, j.node) >= ($3, $4::int4)
-   AND ($5::bool OR j.route = ANY($6::int4[])) AND ($7::bool OR COALESCE(j.batch, 0) = $8::int4)
-   AND ($9::text = '' OR j.name = $9::text) AND ($10::bytea = ''::bytea OR position($10::bytea IN j.opts) > 0)
-   AND ($11::text = '' OR strpos(j.key, $11::text) > 0)
-   AND ($12::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $12::text) > 0)
-   AND j.run_at > $13::timestamptz
- ORDER BY j.workflow_id DESC, j.node DESC LIMIT $14
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
+ WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
+   AND ($6::bool OR j.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(j.batch, 0) = $9::int4)
+   AND ($10::text = '' OR j.name = $10::text) AND ($11::bytea = ''::bytea OR position($11::bytea IN j.opts) > 0)
+   AND ($12::text = '' OR strpos(j.key, $12::text) > 0)
+   AND ($13::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $13::text) > 0)
+   AND j.run_at > $14::timestamptz
+ ORDER BY j.workflow_id DESC, j.node DESC LIMIT $15
 `
 
 type JobsAgainBetweenParams struct {
 	WorkflowID    uid.Workflow
 	Node          int32
 	LowWorkflowID uid.Workflow
+	ChunkRows     int32
 	LowNode       int32
 	AnyRoute      bool
 	Routes        []int32
@@ -1013,6 +1019,7 @@ func (q *Queries) JobsAgainBetween(ctx context.Context, arg JobsAgainBetweenPara
 		arg.WorkflowID,
 		arg.Node,
 		arg.LowWorkflowID,
+		arg.ChunkRows,
 		arg.LowNode,
 		arg.AnyRoute,
 		arg.Routes,
@@ -1734,22 +1741,25 @@ const openJobsBetween = `-- name: OpenJobsBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
-  FROM jobs j WHERE (j.workflow_id, j.node) < ($1, $2::int4) AND (j.workflow_id, j.node) >= ($3, $4::int4)
-   AND ($5::bool OR j.route = ANY($6::int4[])) AND ($7::bool OR COALESCE(j.batch, 0) = $8::int4)
-   AND ($9::text = '' OR j.name = $9::text) AND ($10::bytea = ''::bytea OR position($10::bytea IN j.opts) > 0)
-   AND ($11::text = '' OR strpos(j.key, $11::text) > 0)
-   AND ($12::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $12::text) > 0)
-   AND (j.state = 0 AND $13::bool
-     OR j.state = 1 AND (j.run_at <= $14::timestamptz AND $15::bool
-                      OR j.run_at > $14::timestamptz AND j.attempt = 0 AND $16::bool
-                      OR j.run_at > $14::timestamptz AND j.attempt > 0 AND $17::bool))
- ORDER BY j.workflow_id DESC, j.node DESC LIMIT $18
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
+ WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
+   AND ($6::bool OR j.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(j.batch, 0) = $9::int4)
+   AND ($10::text = '' OR j.name = $10::text) AND ($11::bytea = ''::bytea OR position($11::bytea IN j.opts) > 0)
+   AND ($12::text = '' OR strpos(j.key, $12::text) > 0)
+   AND ($13::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $13::text) > 0)
+   AND (j.state = 0 AND $14::bool
+     OR j.state = 1 AND (j.run_at <= $15::timestamptz AND $16::bool
+                      OR j.run_at > $15::timestamptz AND j.attempt = 0 AND $17::bool
+                      OR j.run_at > $15::timestamptz AND j.attempt > 0 AND $18::bool))
+ ORDER BY j.workflow_id DESC, j.node DESC LIMIT $19
 `
 
 type OpenJobsBetweenParams struct {
 	WorkflowID    uid.Workflow
 	Node          int32
 	LowWorkflowID uid.Workflow
+	ChunkRows     int32
 	LowNode       int32
 	AnyRoute      bool
 	Routes        []int32
@@ -1789,11 +1799,14 @@ type OpenJobsBetweenRow struct {
 	Opts        []byte
 }
 
+// A row comparison ends an index scan only by its first column, so the scan would continue to the first node of the run.
+// The inner LIMIT prevents that. No chunk has more rows than that, if its bound was read in the same snapshot.
 func (q *Queries) OpenJobsBetween(ctx context.Context, arg OpenJobsBetweenParams) ([]OpenJobsBetweenRow, error) {
 	rows, err := q.db.Query(ctx, openJobsBetween,
 		arg.WorkflowID,
 		arg.Node,
 		arg.LowWorkflowID,
+		arg.ChunkRows,
 		arg.LowNode,
 		arg.AnyRoute,
 		arg.Routes,
