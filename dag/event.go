@@ -96,7 +96,7 @@ type Event struct {
 	// Incoming is how many more jobs an Append announces for the batch Node. A new batch announces its own in
 	// Node.Incoming. Until they have all arrived, their batch neither ends nor fails fast.
 	Incoming int32
-	// Members are the nodes of a Step, ResetStep, Retry, Drop, Use, Park or Attach.
+	// Members are the nodes of a Step, ResetStep, Retry, Drop, Use, Park or Attach, and those that a Rerun repeats besides Node.
 	Members []ID
 	// Next is the number at which the ResetStep after this one begins.
 	Next ID

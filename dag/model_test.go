@@ -270,7 +270,7 @@ func (m *model) apply(e dag.Event) bool {
 	case dag.Retry:
 		ok = m.retry(e.Node, e.Downstream)
 	case dag.Rerun:
-		ok = m.rerun(e.Node)
+		ok = m.rerun(append([]dag.ID{e.Node}, e.Members...))
 	case dag.Dismiss:
 		n.dismissed = true
 		ok = !n.def.IsBatch && m.retry(e.Node, false)

@@ -1,16 +1,23 @@
 package dag
 
+import "slices"
+
 // The values of the argument newKeys.
 const (
 	withOldKeys = false
 	withNewKeys = true
 )
 
-// applyRerun repeats a node with everything inside and after it. Unlike a retry with downstream, it begins at the
-// start of the node, and takes back the cancels of all that it reaches.
+// applyRerun repeats the event's Node and Members, with everything inside and after them. Unlike a retry with downstream,
+// it begins at their starts, and takes back the cancels of all that it reaches.
 func (d *decider) applyRerun(e *Event) error {
-	node, loaded := d.require(e.Node)
-	if !loaded {
+	var starts []nodeIndex
+	for id := range concat([]ID{e.Node}, e.Members) {
+		if node, loaded := d.require(id); loaded {
+			starts = append(starts, node)
+		}
+	}
+	if len(starts) <= len(e.Members) {
 		return nil
 	}
 	replaced, err := d.replacedByRerun(e)
@@ -18,12 +25,14 @@ func (d *decider) applyRerun(e *Event) error {
 		return err
 	}
 	d.markReplaced(replaced)
-	if err := d.checkCanRerun(node); err != nil {
-		return err
+	for _, node := range starts {
+		if err := d.checkCanRerun(node); err != nil {
+			return err
+		}
 	}
 	d.resetFlows = d.resetFlows[:0]
 	d.markResetLater(e.WithReplaced)
-	affected := d.downstreamNodes([]nodeIndex{node}, nil)
+	affected := d.withoutMembersRestartedLater(d.downstreamNodes(starts, nil), starts)
 	for _, node := range affected {
 		if err := d.checkCanRestart(node, "a rerun"); err != nil {
 			return err
@@ -48,6 +57,26 @@ func (d *decider) applyRerun(e *Event) error {
 	d.dropAndReopen(replaced)
 	d.updateCallsOfResetFlows(allStartOver)
 	return nil
+}
+
+// withoutMembersRestartedLater removes those starts from the affected nodes that ResetStep events will restart with their batch.
+func (d *decider) withoutMembersRestartedLater(affected, starts []nodeIndex) []nodeIndex {
+	isLeftToSteps := map[ID]bool{}
+	for _, node := range starts {
+		isLeftToSteps[d.nodes[node].ID] = true
+	}
+	restartsLater := map[ID]bool{}
+	for _, batch := range affected {
+		if d.hasMark(batch, markResetsLater) {
+			restartsLater[d.nodes[batch].ID] = true
+			for id := range d.connectedMembersOf(batch) {
+				delete(isLeftToSteps, id)
+			}
+		}
+	}
+	return slices.DeleteFunc(affected, func(node nodeIndex) bool {
+		return isLeftToSteps[d.nodes[node].ID] && restartsLater[d.nodes[node].Batch]
+	})
 }
 
 // replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way.

@@ -22,7 +22,11 @@ var (
 func eventOrRerun(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
 	switch intn(8) {
 	case 0:
-		return dag.Event{Kind: dag.Rerun, Node: dag.ID(intn(len(sim.Nodes())))}, 0
+		event = dag.Event{Kind: dag.Rerun, Node: dag.ID(intn(len(sim.Nodes())))}
+		for intn(3) == 0 {
+			event.Members = append(event.Members, dag.ID(intn(len(sim.Nodes()))))
+		}
+		return event, 0
 	case 1:
 		return dag.Event{Kind: dag.Retry, Node: dag.Root, Downstream: intn(3) == 0}, 0
 	}
@@ -40,11 +44,13 @@ func survivesCommandsAmongResets(intn intn) error {
 }
 
 // rerun is the model's form of the event, for graphs to which no job has added nodes.
-func (m *model) rerun(id dag.ID) bool {
-	if n := &m.nodes[id]; !n.released || n.leftOut && !n.def.IsBatch {
-		return false
+func (m *model) rerun(starts []dag.ID) bool {
+	for _, id := range starts {
+		if n := &m.nodes[id]; !n.released || n.leftOut && !n.def.IsBatch {
+			return false
+		}
 	}
-	affected, _ := m.reach([]dag.ID{id}, false)
+	affected, _ := m.reach(starts, false)
 	var restarting []dag.ID
 	for _, i := range affected {
 		n := &m.nodes[i]

@@ -138,6 +138,13 @@ SELECT DISTINCT e.child AS node
      WHERE p.life > 0 AND b.workflow_id = @id AND b.node = e.child AND b.outcome = 1 AND b.flags & 8388608 = 0
     LIMIT 1) c
  WHERE (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
+UNION
+-- So are the waits that have succeeded before their other run was retried. Calls of flows and replaced waits cannot be rerun.
+SELECT w.node
+  FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = @id AND i.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_edges) w
+ CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
+                      WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 + 268435456) = 0 LIMIT 1) ended
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
  ORDER BY 1 LIMIT @max_rows;
 
 -- name: MembersToUpdate :many

@@ -48,7 +48,7 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 		return ""
 	}
 	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: []heddlev1.State{heddlev1.State_STATE_FAILED}, Resolved: new(false)}
-	words := []string{"retry", "workflow:" + p.shortID(n.workflow)}
+	words := []string{"workflow:" + p.shortID(n.workflow)}
 	if n.number > 0 {
 		filter.Batch = &n.number
 		words = append(words, "batch:"+decimal(n.number))
@@ -57,7 +57,12 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 	if err != nil || len(res.Msg.GetJobs()) == 0 && res.Msg.GetNextPageToken() == "" {
 		return ""
 	}
-	return "retry the failures that nobody has resolved: " + p.commandLine(append(words, "resolved:no", "--state", "failed")...)
+	words = append(words, "resolved:no", "--state", "failed")
+	command := p.commandLine(slices.Concat([]string{"retry"}, words)...)
+	if slices.ContainsFunc(res.Msg.GetJobs(), (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
+		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"-q"})...) + " | " + p.commandLine("retry", "-")
+	}
+	return "retry the failures that nobody has resolved: " + command
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.
@@ -68,8 +73,15 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 			continue
 		}
 		batch := node{j.GetWorkflowId(), call.GetNode()}
-		if plan := planOfRetry(ctx, e, batch); plan != nil && plan.GetRefused() == "" && plan.GetResolved() == 0 {
+		switch plan := planOfRetry(ctx, e, batch); {
+		case plan == nil || plan.GetRefused() != "":
+		case plan.GetResolved() == 0:
 			return fmt.Sprintf("retry the %s in %s: %s", howMany(failed, "failed job"), call.GetName(), p.commandLine("retry", p.shortID(batch.String())))
+		case j.GetState() != heddlev1.State_STATE_FAILED: // a retry of a failed flow would take the resolved jobs along
+			const isGroup = true
+			if text := p.adviceWithoutResolved(ctx, e, batch, isGroup); text != "" {
+				return "in " + call.GetName() + ", " + text
+			}
 		}
 	}
 	return ""
@@ -97,7 +109,7 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 
 // rerunOffer says why a node is out of date, and how to repeat it. That is no advice, since the node may have sent emails.
 func (p *program) rerunOffer(n node) string {
-	return "(ran before a parent was retried; if it is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
+	return "(its input was repeated after it ran; if it is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.

@@ -61,6 +61,9 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 	c.p.say(fmt.Sprintf("%s waits for its turn until %s has ended; if you stop this command, it is not %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
 	for {
 		run, err := readSnapshot(ctx, c.e, node{other, wholeRun}, maxPollInterval)
+		if run.ended && run.state != heddlev1.State_STATE_SUCCEEDED {
+			c.p.say(fmt.Sprintf("%s has ended as %s; to see why: %s", c.p.shortID(other), stateName(run.state), c.p.commandLine("show", c.p.shortID(other))))
+		}
 		if err != nil || run.ended {
 			return err == nil
 		}

@@ -1,23 +1,31 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxRerunsBySearch is how many jobs search words may select for a rerun, each of which takes a command of its own.
+// maxRerunsBySearch is how many jobs search words may select for a rerun. The command reads each of them.
 const maxRerunsBySearch = 1000
 
 // rerunChange is one run of heddle rerun. It shares the flags for arguments and for waiting with heddle retry.
-type rerunChange struct{ retryChange }
+type rerunChange struct {
+	retryChange
+	// otherNodes has, by run, the nodes that are rerun together with the first one that was named.
+	otherNodes map[string][]int32
+}
 
 func (p *program) rerunCommand() *cobra.Command {
 	r := &rerunChange{}
@@ -38,7 +46,8 @@ one of those jobs is under way. Several runs of a schedule that allows no overla
 the command then has to keep running until the last one has begun.`,
 		Example: `heddle rerun 01a28975-77c2/report
 heddle rerun 01a28975-77c2/import --set file=fixed.csv --wait
-heddle rerun kind:transform created:7d --dry-run`,
+heddle rerun kind:transform created:7d --dry-run
+heddle schedule runs import --from 7d -q | heddle rerun - --yes`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()
@@ -82,7 +91,7 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 	return ids, err
 }
 
-func (r *rerunChange) reviewPlan(_ context.Context, pl *changePlan) error {
+func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	pl.selections = nil // only the plans can count what a rerun repeats
 	changesArgs := r.args != "" || len(r.set) > 0
 	switch {
@@ -98,11 +107,67 @@ func (r *rerunChange) reviewPlan(_ context.Context, pl *changePlan) error {
 		return usageErrorf("--timeout needs --wait")
 	}
 	r.followsRun = true
+	r.groupByRun(pl)
+	return r.reviewRuns(ctx, pl)
+}
+
+// groupByRun leaves one named node for each run. If they were rerun one by one, what follows them could start in between.
+func (r *rerunChange) groupByRun(pl *changePlan) {
+	r.otherNodes = map[string][]int32{}
+	var firsts []snapshot
+	indexOfRun := map[string]int{}
+	for _, s := range pl.named {
+		run := s.node.workflow
+		switch i, seen := indexOfRun[run]; {
+		case !seen:
+			indexOfRun[run] = len(firsts)
+			firsts = append(firsts, s)
+		case s.node.number <= 0:
+			firsts[i], r.otherNodes[run] = s, nil
+		case firsts[i].node.number > 0:
+			r.otherNodes[run] = append(r.otherNodes[run], s.node.number)
+		}
+	}
+	pl.named = firsts
+}
+
+// reviewRuns says which times of schedules the runs are for, and warns of waits whose old results would be read again.
+func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
+	timesOf := map[string][]*timestamppb.Timestamp{}
+	for _, s := range pl.named {
+		res, err := r.e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: s.node.workflow}))
+		if err != nil {
+			return err
+		}
+		w := res.Msg.GetWorkflow()
+		if w.GetSchedule() != "" {
+			timesOf[w.GetSchedule()] = append(timesOf[w.GetSchedule()], w.GetFireTime())
+		}
+		for _, number := range w.GetOutOfDate() {
+			if s.node.number <= 0 || number == s.node.number || slices.Contains(r.otherNodes[w.GetId()], number) {
+				continue
+			}
+			wait := node{w.GetId(), number}
+			if j, _ := getJob(ctx, r.e, wait); j.GetKind() == builtin.EndedKind { // a batch is no job, and no wait
+				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s keeps what it has received before its other run was repeated; to read that anew: %s",
+					cmp.Or(j.GetName(), decimal(number)), r.p.commandLine("rerun", r.p.shortID(wait.String()))))
+			}
+		}
+	}
+	for _, schedule := range slices.Sorted(maps.Keys(timesOf)) {
+		times := timesOf[schedule]
+		slices.SortFunc(times, func(a, b *timestamppb.Timestamp) int { return a.AsTime().Compare(b.AsTime()) })
+		span := r.p.timeText(times[0])
+		if len(times) > 1 {
+			span += " to " + r.p.timeText(times[len(times)-1])
+		}
+		pl.warnings = append(pl.warnings, fmt.Sprintf("%s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
+	}
 	return nil
 }
 
 func (r *rerunChange) rerunRequest(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
-	request := &heddlev1.RerunRequest{WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), Note: r.note}
+	request := &heddlev1.RerunRequest{WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), OtherNodes: r.otherNodes[s.node.workflow], Note: r.note}
 	if r.args != "" || len(r.set) > 0 {
 		var err error
 		request.ArgsJson, err = r.otherArgs(ctx, s)
@@ -118,5 +183,9 @@ func (r *rerunChange) send(ctx context.Context, _ snapshot, command *heddlev1.Pl
 	if err != nil {
 		return nil, "", err
 	}
-	return res.Msg, "running " + howMany(int64(res.Msg.GetJobs()), "job") + " again", nil
+	text := "running " + howMany(int64(res.Msg.GetJobs()), "job") + " again"
+	if others := len(command.GetRerun().GetOtherNodes()); others > 0 {
+		text = "with " + howMany(int64(others), "other node") + " of its run, " + text
+	}
+	return res.Msg, text, nil
 }

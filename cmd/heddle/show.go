@@ -99,6 +99,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"paused", yesOrEmpty(w.GetPaused())},
 		{"open", yesOrEmpty(w.GetOpen())},
 		{"unique", w.GetUnique()},
+		{"schedule", p.scheduleText(w)},
 		{"tags", strings.Join(w.GetTags(), ", ")},
 		{"created", p.timeText(w.GetCreatedAt())},
 		{"ended", p.timeText(w.GetFinishedAt())},
@@ -197,6 +198,8 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"advice", advised},
 		{"batches", repair},
 		{"cancelled by", cancelledByText(j)},
+		{"given up by", givenUpByText(j)},
+		{"schedule", p.scheduleText(run)},
 		{"at", p.waitingAtText(j.GetStanding())},
 		{"why", f.GetWaiting()},
 		{"attempts", attempts},
@@ -329,6 +332,22 @@ func cancelledByText(j *heddlev1.Job) (text string) {
 		}
 	}
 	return text
+}
+
+// givenUpByText says who has given up a job, if that was the last thing that anybody did to it.
+func givenUpByText(j *heddlev1.Job) string {
+	if actions := j.GetActions(); len(actions) > 0 && actions[0].GetWhat() == "give up" {
+		return authorAndNote(actions[0].GetAuthor(), actions[0].GetNote())
+	}
+	return ""
+}
+
+// scheduleText names the schedule that has started a run, and the time for which it did. The run may be nil.
+func (p *program) scheduleText(run *heddlev1.Workflow) string {
+	if run.GetSchedule() == "" {
+		return ""
+	}
+	return run.GetSchedule() + ", for " + p.timeText(run.GetFireTime())
 }
 
 // forceSuffix returns what follows the author of a cancel.

@@ -198,8 +198,8 @@ type Commander interface {
 	Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error)
 	// RetryExcept retries a batch or a workflow without some of its jobs, which end as cancelled.
 	RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error)
-	// Rerun repeats a node with all that follows it, and returns how many jobs run again. Unless args is empty, it replaces the arguments.
-	Rerun(ctx context.Context, id uid.Workflow, node dag.ID, args []byte) (jobs int, err error)
+	// Rerun repeats nodes with all that follows them, and returns how many jobs run again. Unless args is empty, it replaces the arguments.
+	Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, args []byte) (jobs int, err error)
 	// RetryWith retries a job with other arguments.
 	RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) error
 	// RetryFrom lets a flow forget a call and all later ones, and run again.

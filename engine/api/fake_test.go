@@ -323,8 +323,8 @@ func (f *fake) LeftOutKeys(_ context.Context, _ uid.Workflow, keys []string) ([]
 	return keys, nil
 }
 
-func (f *fake) Rerun(ctx context.Context, _ uid.Workflow, node dag.ID, args []byte) (int, error) {
-	return 1, f.ask(command{"rerun", node, len(args) > 0, access.Note(ctx)})
+func (f *fake) Rerun(ctx context.Context, _ uid.Workflow, nodes []dag.ID, args []byte) (int, error) {
+	return 1, f.ask(command{"rerun", nodes[0], len(args) > 0, access.Note(ctx)})
 }
 
 func (f *fake) GiveUp(ctx context.Context, _ uid.Workflow, node dag.ID) error {

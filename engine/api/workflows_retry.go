@@ -26,12 +26,23 @@ func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddle
 	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
 }
 
+// maxOtherNodes bounds RerunRequest.other_nodes.
+const maxOtherNodes = 10_000
+
 // Rerun repeats a job or a batch that has run, with everything inside and after it.
 func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddlev1.RerunRequest]) (*connect.Response[heddlev1.RerunResponse], error) {
 	m := req.Msg
 	args, err := s.limits.Args(m.GetArgs(), m.GetArgsJson())
 	if err != nil {
 		return nil, err
+	}
+	switch others := m.GetOtherNodes(); {
+	case len(others) > maxOtherNodes:
+		return nil, wire.Invalid("other_nodes", "has %d nodes, but at most %d are allowed; name their batch instead", len(others), maxOtherNodes)
+	case len(others) > 0 && slices.Min(others) < 1:
+		return nil, wire.Invalid("other_nodes", "has %d, but the numbers of nodes begin at 1", slices.Min(others))
+	case len(others) > 0 && len(args) > 0:
+		return nil, wire.Invalid("other_nodes", "is set, but so are the arguments, which are for one job; set only one of them")
 	}
 	ctx, err = withAuditNote(ctx, m)
 	if err != nil {
@@ -41,8 +52,14 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
+	nodes := []dag.ID{node}
+	for _, other := range slices.Compact(slices.Sorted(slices.Values(m.GetOtherNodes()))) {
+		if dag.ID(other) != node {
+			nodes = append(nodes, dag.ID(other))
+		}
+	}
 	var findings model.RetryFindings
-	jobs, err := s.commander.Rerun(model.WithRetryFindings(ctx, &findings), id, node, args)
+	jobs, err := s.commander.Rerun(model.WithRetryFindings(ctx, &findings), id, nodes, args)
 	return respond(&heddlev1.RerunResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
 }
 

@@ -171,16 +171,16 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, down
 }
 
 // Rerun implements api.Commander.
-func (c commander) Rerun(ctx context.Context, id uid.Workflow, node dag.ID, args []byte) (jobs int, err error) {
+func (c commander) Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, args []byte) (jobs int, err error) {
 	if err := c.leader.RequireLevel(ctx, ability.Batches, "reruns"); err != nil {
 		return 0, err
 	}
-	id, err = c.leader.liveRunOf(ctx, id, node)
+	id, err = c.leader.liveRunOf(ctx, id, slices.Max(nodes))
 	if err != nil {
 		return 0, err
 	}
 	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.leader.store.Rerun(ctx, reign, id, node, args, leased)
+		jobs, eff, err = c.leader.store.Rerun(ctx, reign, id, nodes, args, leased)
 		return eff, err
 	})
 	return jobs, err

@@ -56,6 +56,10 @@ type Plan struct {
 	// Retry has what the answer of a retry says too.
 	Retry RetryFindings
 
+	// KeepsKeys is true if a retry would repeat jobs under their old idempotency keys.
+	KeepsKeys bool
+	// ReplacesAdditions is true if a rerun would replace jobs that other jobs have added.
+	ReplacesAdditions bool
 	// ReadersOfZero are the continuations, flows and other runs that can read the result of a job which is dismissed without one.
 	ReadersOfZero Names
 	// DismissedProducers counts the dismissed jobs that were to fill their batches.
@@ -208,6 +212,12 @@ func (p *Plan) Notes() []string {
 		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again: "+p.repeatedKindsText()+".")
 	} else {
 		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	}
+	if p.KeepsKeys {
+		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a receiver that honours these ignores the repeat. To get new keys, use heddle rerun.")
+	}
+	if p.ReplacesAdditions {
+		notes = append(notes, "Jobs that other jobs had added would be replaced by what those add now, and are not among the jobs that the command resets.")
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
 	noteCount(p.KeptAdditions, "node", "The job would keep %s that it has added with its old arguments. To replace them, use heddle rerun with the same change.")

@@ -140,7 +140,12 @@ func (g *graph) eventsWithReplaced() []dag.Event {
 		events[i].WithReplaced = batches
 	}
 	if g.isRerun() {
-		events[0].Replaced = g.replaced.listed
+		rerun := &events[0]
+		rerun.Replaced = g.replaced.listed
+		// A node need not be rerun if another start of the same rerun replaces it.
+		if starts := slices.DeleteFunc(append([]dag.ID{rerun.Node}, rerun.Members...), g.replaced.ranges.has); len(starts) > 0 {
+			rerun.Node, rerun.Members = starts[0], starts[1:]
+		}
 		return events
 	}
 	return append(events, dag.Event{Kind: dag.Drop, Members: g.replaced.listed, WithReplaced: batches})

@@ -80,18 +80,33 @@ func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, a
 	return effects, err
 }
 
-// Rerun repeats a job or a batch that has run, with everything inside and after it, under new idempotency keys; node 0
-// is the workflow. Unless args is empty, they replace the arguments of the job. It returns how many jobs run again.
-func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, args []byte, leases Leases) (jobs int, effects model.Effects, err error) {
-	c := command{name: nameRerun, id: id, node: node, leases: leases}
+// Rerun repeats jobs or batches that have run, with everything inside and after them, under new idempotency keys; node 0
+// is the workflow. Unless args is empty, they replace the arguments of the first node. It returns how many jobs run again.
+func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, nodes []dag.ID, args []byte, leases Leases) (jobs int, effects model.Effects, err error) {
+	c := command{name: nameRerun, id: id, node: nodes[0], leases: leases}
+	others := nodes[1:]
+	if len(others) > 0 {
+		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) {
+			numbers := make([]int32, len(others))
+			for i, node := range others {
+				numbers[i] = int32(node)
+			}
+			tx.queue(db.AddAuditsSQL, nameRerun, access.Note(ctx), access.From(ctx).Name, repeatID(id, len(others)), numbers)
+		}
+	}
 	c.prepare = func(cmd *lockedCommand) error {
 		if len(args) > 0 {
 			if err := cmd.narrowToFlow(); err != nil { // it finds any job from SubmitAfter
 				return err
 			}
 		}
-		if err := cmd.loadNodes(cmd.node); err != nil {
+		if err := cmd.loadNodes(append([]dag.ID{cmd.node}, others...)...); err != nil {
 			return err
+		}
+		for _, node := range others {
+			if _, known := cmd.graph.rows[node]; !known {
+				return fmt.Errorf("%w: node %d", model.ErrNotFound, node)
+			}
 		}
 		switch row, known := cmd.graph.rows[cmd.node]; {
 		case !known:
@@ -103,7 +118,7 @@ func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, n
 		case len(args) > 0:
 			cmd.changeArgs(args)
 		}
-		cmd.graph.events = []dag.Event{{Kind: dag.Rerun, Node: cmd.node}}
+		cmd.graph.events = []dag.Event{{Kind: dag.Rerun, Node: cmd.node, Members: others}}
 		return nil
 	}
 	effects, jobs, err = s.runCommand(ctx, reign, &c)

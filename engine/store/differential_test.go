@@ -99,7 +99,7 @@ func (tw *twin) event(intn func(int) int) {
 	switch intn(17) {
 	case 14, 15:
 		tw.command(dag.Event{Kind: dag.Rerun, Node: node}, func(ctx context.Context) error {
-			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, node, nil, leasesOf(tw.leased()...))
+			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, []dag.ID{node}, nil, leasesOf(tw.leased()...))
 			return err
 		})
 	case 0, 1, 2:

@@ -128,7 +128,7 @@ func TestResetInSteps(t *testing.T) {
 		b := newLargeBatch(t)
 		b.end(largeBatchJobs, model.EndSucceeded)
 		plan := b.wantJobs(largeBatchJobs, func(plan *model.Plan) (int, model.Effects, error) {
-			return b.s.Rerun(model.WithPlan(t.Context(), plan), b.reign, b.id, dag.Root, nil, nil)
+			return b.s.Rerun(model.WithPlan(t.Context(), plan), b.reign, b.id, []dag.ID{dag.Root}, nil, nil)
 		})
 		if plan.RepeatedJobs != 6 {
 			t.Errorf("the plan counts %d repeated jobs, want 6", plan.RepeatedJobs)

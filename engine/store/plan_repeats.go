@@ -26,9 +26,12 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 	}
 	for _, g := range d.graphs {
 		ranges, batches := g.repeatedNodes()
+		plan := d.tx.plan
+		plan.KeepsKeys = plan.KeepsKeys || g.retriesDownstream() && (len(ranges) > 0 || len(batches) > 0)
+		plan.ReplacesAdditions = plan.ReplacesAdditions || g.isRerun() && len(g.replaced.ranges) > 0
 		batches = append(batches, batchesOf[g.id]...)
 		if len(batches) == 0 && !g.isRerun() {
-			d.tx.plan.RepeatedJobs += ranges.size()
+			plan.RepeatedJobs += ranges.size()
 			continue
 		}
 		if g.isRerun() {
@@ -41,7 +44,7 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		}
 		d.tx.allowLongPlan()
 		queueQuery(d.tx, db.SucceededByKindQuery, ids, los, his, g.id, ranges.los(), ranges.his()).forEach(func(row db.SucceededByKindView) {
-			d.tx.plan.RepeatJobs(row.Kind(), row.Jobs())
+			plan.RepeatJobs(row.Kind(), row.Jobs())
 		})
 	}
 	return d.tx.send(ctx)

@@ -103,7 +103,7 @@ func (d *dryRun) withoutSettledCalls(ctx context.Context, rows []jobRow) ([]jobR
 		case unhandled:
 			return false
 		case handled:
-			why = "it is a call of a flow that has gone on after it; what is left to repair is the flow, not its call"
+			why = "it is a call of a flow that has gone on after it; if it is in a batch of the flow, retry it or the batch by its id, and otherwise repair the flow"
 		case undecided:
 			why = "it is a call of a flow that is still running and may have acted on its outcome; wait until the flow ends, or run the flow again from that call"
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -59,7 +60,7 @@ func (v *Views) showRepairs(ctx context.Context, id uid.Workflow, w *heddlev1.Wo
 
 // showIfOutOfDate sets OutOfDate of a job.
 func (v *Views) showIfOutOfDate(ctx context.Context, id uid.Job, job *heddlev1.Job) error {
-	if job.GetState() != heddlev1.State_STATE_SUCCEEDED || job.GetReleasedBy() == 0 && id.Node == 1 {
+	if job.GetState() != heddlev1.State_STATE_SUCCEEDED || job.GetReleasedBy() == 0 && id.Node == 1 && job.GetKind() != model.KindEnded {
 		return nil
 	}
 	found, err := v.readDB.OutOfDateNodes(ctx, db.OutOfDateNodesParams{ID: id.Workflow, Low: id.Node, High: id.Node, MaxEdges: maxEdgesForOutOfDate, MaxRows: 1})

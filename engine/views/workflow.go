@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -38,10 +39,19 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	ids := []uid.Workflow{id}
 	one := []*heddlev1.Workflow{w}
 	const onlyFlows = false
-	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w)); err != nil {
+	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w), v.showSchedule(ctx, id, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, v.showWhoCancelled(ctx, id, w)
+}
+
+// showSchedule sets Schedule and FireTime of a workflow that a schedule has started.
+func (v *Views) showSchedule(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+	fires, err := v.readDB.FiresOfRun(ctx, &id)
+	if len(fires) > 0 {
+		w.Schedule, w.FireTime = fires[0].Name, timestamppb.New(fires[0].FireAt.Time)
+	}
+	return err
 }
 
 func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {

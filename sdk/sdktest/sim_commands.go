@@ -121,6 +121,9 @@ func (s *simServer) rerun(req *heddlev1.RerunRequest) (*heddlev1.RerunResponse, 
 	if err != nil {
 		return nil, err
 	}
+	if len(req.GetOtherNodes()) > 0 {
+		return nil, notSimulated("other_nodes in a rerun")
+	}
 	before := slices.Clone(r.sim.Nodes())
 	if err := r.rerun(req.GetPath(), req.GetArgs()); err != nil {
 		return nil, err

@@ -87,11 +87,13 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	run := func(line string) said { return s.line(strings.ReplaceAll(line, "RUN", id)) }
 
 	s.want(run("give-up RUN/parts/part4"), exitDone)
+	s.want(run("show RUN/parts/part4"), exitDone, "given up by")
+	s.want(run("retry RUN --downstream --dry-run"), exitDone, "keep their idempotency keys")
 	s.want(run("show RUN"), exitDone, "retry the failures that nobody has resolved: heddle retry workflow:", "resolved:no --state failed")
 	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody has given up", `out of date: "report"`)
 	s.limit.Store(4)
 	s.want(run("retry workflow:RUN resolved:no --state failed -y"), exitDone, "retried 1 job")
-	s.until("show "+id, "report (ran before a parent was retried; if it is safe to repeat: heddle rerun ")
+	s.until("show "+id, "report (its input was repeated after it ran; if it is safe to repeat: heddle rerun ")
 	s.want(run("watch RUN"), exitFailed)
 	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
 
@@ -106,6 +108,15 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	if calls := s.calls.Load(); calls != 6 {
 		t.Errorf("the parts have run %d times, want 4 and one for each repair", calls)
 	}
+	s.want(run("rerun kind:part workflow:RUN --dry-run"), exitDone, "would rerun 5 jobs")
+	s.want(run("rerun kind:part workflow:RUN -y"), exitDone, "with 3 other nodes of its run, running 5 jobs again")
+	s.want(run("watch RUN"), exitDone)
+
+	s.want(run("submit part number:=1 --after RUN --wait"), exitDone)
+	s.want(run("rerun RUN/report --wait"), exitDone)
+	waiter := strings.TrimSpace(run("list --by workflow -q --limit 1").out)
+	s.want(run("show "+waiter), exitDone, "out of date")
+	s.want(run("rerun "+waiter+"/2 --dry-run"), exitDone, "keeps what it has received before its other run was repeated")
 
 	for line, complaint := range map[string]string{
 		"rerun":                            "needs an id",
@@ -131,6 +142,10 @@ func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
 	})
 	works(t, s.worker)
 	s.limit.Store(3)
+	partlyResolved := s.runToEnd(campaign.Job(heddle.None{}))
+	s.want(s.line("give-up "+partlyResolved+"/emails/part4"), exitDone)
+	s.want(s.line("show "+partlyResolved), exitDone, "resolved:no --state failed -q | heddle retry -")
+	s.calls.Store(0)
 	id := s.runToEnd(campaign.Job(heddle.None{}))
 
 	_, advised, _ := strings.Cut(s.line("show "+id).out, "retry the 2 failed jobs in emails: heddle ")
@@ -181,7 +196,10 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	wantYears(first, first+1)
 	await.Until(t, "both runs have ended", func() bool { return strings.Count(s.line("list kind:load --state succeeded").out, "succeeded") == 2 })
 
+	latest := strings.Fields(s.line("schedule runs yearly -q").out)[0]
+	s.want(s.line("show "+latest), exitDone, "yearly, for ")
 	printed, _, exitCode := background(t, "-e", s.url, "rerun", "kind:load", "-y")
+	printed.await(t, "2 runs of the schedule yearly, for ")
 	printed.await(t, "waits for its turn")
 	wantYears(first, first+1, first)
 	gate <- struct{}{}

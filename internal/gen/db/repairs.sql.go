@@ -368,45 +368,52 @@ func (q *Queries) OpenRepairs(ctx context.Context, id uid.Workflow) ([]int32, er
 const outOfDateNodes = `-- name: OutOfDateNodes :many
 SELECT DISTINCT e.child AS node
   FROM (SELECT i.parent, i.child FROM edges i
-         WHERE i.workflow_id = $1 AND i.child BETWEEN $2::int4 AND $3::int4
-           AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action IN ('retry', 'rerun', 'dismiss'))
-         LIMIT $4) e
+         WHERE i.workflow_id = $2 AND i.child BETWEEN $3::int4 AND $4::int4
+           AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = $2 AND a.action IN ('retry', 'rerun', 'dismiss'))
+         LIMIT $5) e
  CROSS JOIN LATERAL (
-    SELECT j.life, NULL::timestamptz AS finished_at FROM jobs j WHERE j.workflow_id = $1 AND j.node = e.parent
+    SELECT j.life, NULL::timestamptz AS finished_at FROM jobs j WHERE j.workflow_id = $2 AND j.node = e.parent
     UNION ALL
-    SELECT f.life, f.finished_at FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = e.parent
+    SELECT f.life, f.finished_at FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = e.parent
     UNION ALL
-    SELECT b.life, b.finished_at FROM batches b WHERE b.workflow_id = $1 AND b.node = e.parent
+    SELECT b.life, b.finished_at FROM batches b WHERE b.workflow_id = $2 AND b.node = e.parent
     LIMIT 1) p
  CROSS JOIN LATERAL (
     SELECT f.join_k, f.released_by, least(f.finished_at, f.started_at + interval '1 second') AS started_at FROM finished_jobs f
-     WHERE p.life > 0 AND f.workflow_id = $1 AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & 16 = 0
+     WHERE p.life > 0 AND f.workflow_id = $2 AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & 16 = 0
     UNION ALL
     SELECT b.join_k, b.released_by, b.started_at FROM batches b
-     WHERE p.life > 0 AND b.workflow_id = $1 AND b.node = e.child AND b.outcome = 1 AND b.flags & 8388608 = 0
+     WHERE p.life > 0 AND b.workflow_id = $2 AND b.node = e.child AND b.outcome = 1 AND b.flags & 8388608 = 0
     LIMIT 1) c
  WHERE (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
- ORDER BY 1 LIMIT $5
+UNION
+SELECT w.node
+  FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = $2 AND i.node BETWEEN $3::int4 AND $4::int4 LIMIT $5) w
+ CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
+                      WHERE f.workflow_id = $2 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 + 268435456) = 0 LIMIT 1) ended
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
+ ORDER BY 1 LIMIT $1
 `
 
 type OutOfDateNodesParams struct {
+	MaxRows  int32
 	ID       uid.Workflow
 	Low      int32
 	High     int32
 	MaxEdges int32
-	MaxRows  int32
 }
 
 // The continuations that have succeeded, and whose parent has been reset since they started. One that needs only some of its parents
 // depends on the parent that has released it. The times of jobs are estimates, so a second of overlap does not count.
 // It reads at most max_edges edges, and none unless somebody has reset a node of the workflow.
+// So are the waits that have succeeded before their other run was retried. Calls of flows and replaced waits cannot be rerun.
 func (q *Queries) OutOfDateNodes(ctx context.Context, arg OutOfDateNodesParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, outOfDateNodes,
+		arg.MaxRows,
 		arg.ID,
 		arg.Low,
 		arg.High,
 		arg.MaxEdges,
-		arg.MaxRows,
 	)
 	if err != nil {
 		return nil, err

@@ -1901,7 +1901,8 @@ type Job struct {
 	Stopped bool `protobuf:"varint,53,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// The job that added it has run again since, so it no longer counts.
 	Replaced bool `protobuf:"varint,54,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	// It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. Only JobService.Get sets it.
+	// It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
+	// out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
 	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`

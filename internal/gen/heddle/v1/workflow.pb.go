@@ -1106,8 +1106,11 @@ type Workflow struct {
 	OutOfDate []int32 `protobuf:"varint,35,rep,packed,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out.
 	MembersToUpdate int32 `protobuf:"varint,36,opt,name=members_to_update,json=membersToUpdate,proto3" json:"members_to_update,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The schedule that has started the run, and the time for which it did. Lists leave them out.
+	Schedule      string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	FireTime      *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1355,6 +1358,20 @@ func (x *Workflow) GetMembersToUpdate() int32 {
 		return x.MembersToUpdate
 	}
 	return 0
+}
+
+func (x *Workflow) GetSchedule() string {
+	if x != nil {
+		return x.Schedule
+	}
+	return ""
+}
+
+func (x *Workflow) GetFireTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FireTime
+	}
+	return nil
 }
 
 type Batch struct {
@@ -3749,8 +3766,10 @@ type RerunRequest struct {
 	// Why, for the record.
 	Note string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	// New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments.
-	Args          []byte `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
-	ArgsJson      string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	Args     []byte `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
+	ArgsJson string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
+	// Numbers of further nodes of the run, at most 10,000. They are reset in the same transaction, so what follows them runs once.
+	OtherNodes    []int32 `protobuf:"varint,7,rep,packed,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3825,6 +3844,13 @@ func (x *RerunRequest) GetArgsJson() string {
 		return x.ArgsJson
 	}
 	return ""
+}
+
+func (x *RerunRequest) GetOtherNodes() []int32 {
+	if x != nil {
+		return x.OtherNodes
+	}
+	return nil
 }
 
 type RerunResponse struct {
@@ -5566,7 +5592,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xfb\a\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xd0\b\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5605,7 +5631,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\terror_job\x18! \x01(\tR\berrorJob\x12\x1a\n" +
 	"\bincoming\x18\" \x01(\x05R\bincoming\x12\x1e\n" +
 	"\vout_of_date\x18# \x03(\x05R\toutOfDate\x12*\n" +
-	"\x11members_to_update\x18$ \x01(\x05R\x0fmembersToUpdate\"\xcd\x05\n" +
+	"\x11members_to_update\x18$ \x01(\x05R\x0fmembersToUpdate\x12\x1a\n" +
+	"\bschedule\x18% \x01(\tR\bschedule\x127\n" +
+	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\"\xcd\x05\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -5809,7 +5837,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
 	"\x05fresh\x18\x06 \x01(\bR\x05fresh\x12\x1b\n" +
 	"\tfrom_call\x18\a \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06except\x18\b \x03(\x05R\x06except\"\x9c\x01\n" +
+	"\x06except\x18\b \x03(\x05R\x06except\"\xbd\x01\n" +
 	"\fRerunRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -5817,7 +5845,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04note\x18\x04 \x01(\tR\x04note\x12\x12\n" +
 	"\x04args\x18\x05 \x01(\fR\x04args\x12\x1b\n" +
-	"\targs_json\x18\x06 \x01(\tR\bargsJson\"9\n" +
+	"\targs_json\x18\x06 \x01(\tR\bargsJson\x12\x1f\n" +
+	"\vother_nodes\x18\a \x03(\x05R\n" +
+	"otherNodes\"9\n" +
 	"\rRerunResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\"9\n" +
@@ -6155,119 +6185,120 @@ var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	83,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
 	84,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
 	85,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	81,  // 25: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	82,  // 26: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	78,  // 27: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 28: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	13,  // 29: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	17,  // 30: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	86,  // 31: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	81,  // 32: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	78,  // 33: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	78,  // 34: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	13,  // 35: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	78,  // 36: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	81,  // 37: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	87,  // 38: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	14,  // 39: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	88,  // 40: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	13,  // 41: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	79,  // 42: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 43: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	81,  // 44: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	35,  // 45: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	79,  // 46: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	37,  // 47: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	89,  // 48: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	39,  // 49: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	39,  // 50: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	81,  // 51: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,   // 52: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	74,  // 53: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	79,  // 54: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,   // 55: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	81,  // 56: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	87,  // 57: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	14,  // 58: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,   // 59: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,   // 60: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,   // 61: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,   // 62: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	15,  // 63: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	18,  // 64: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	20,  // 65: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	22,  // 66: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	24,  // 67: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	26,  // 68: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	90,  // 69: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	28,  // 70: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	30,  // 71: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	32,  // 72: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	34,  // 73: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	38,  // 74: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	41,  // 75: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	43,  // 76: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	45,  // 77: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	46,  // 78: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
-	49,  // 79: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	51,  // 80: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	53,  // 81: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	55,  // 82: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	57,  // 83: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	59,  // 84: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	61,  // 85: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	63,  // 86: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	65,  // 87: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	67,  // 88: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	69,  // 89: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	91,  // 90: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	71,  // 91: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	92,  // 92: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	93,  // 93: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	94,  // 94: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	95,  // 95: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,   // 96: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,   // 97: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12,  // 98: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10,  // 99: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	16,  // 100: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	19,  // 101: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	21,  // 102: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	23,  // 103: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	25,  // 104: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	27,  // 105: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	96,  // 106: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	29,  // 107: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	31,  // 108: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	33,  // 109: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	36,  // 110: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	40,  // 111: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	42,  // 112: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	44,  // 113: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	48,  // 114: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	47,  // 115: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
-	50,  // 116: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	52,  // 117: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	54,  // 118: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	56,  // 119: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	58,  // 120: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	60,  // 121: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	62,  // 122: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	64,  // 123: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	66,  // 124: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	68,  // 125: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	70,  // 126: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	97,  // 127: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	72,  // 128: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	98,  // 129: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	99,  // 130: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	100, // 131: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	101, // 132: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	96,  // [96:133] is the sub-list for method output_type
-	59,  // [59:96] is the sub-list for method input_type
-	59,  // [59:59] is the sub-list for extension type_name
-	59,  // [59:59] is the sub-list for extension extendee
-	0,   // [0:59] is the sub-list for field type_name
+	78,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
+	81,  // 26: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	82,  // 27: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	78,  // 28: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	78,  // 29: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	13,  // 30: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	17,  // 31: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	86,  // 32: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	81,  // 33: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	78,  // 34: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	78,  // 35: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13,  // 36: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	78,  // 37: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	81,  // 38: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	87,  // 39: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	14,  // 40: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	88,  // 41: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13,  // 42: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	79,  // 43: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 44: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	81,  // 45: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	35,  // 46: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	79,  // 47: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	37,  // 48: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	89,  // 49: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	39,  // 50: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	39,  // 51: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	81,  // 52: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 53: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	74,  // 54: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	79,  // 55: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 56: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	81,  // 57: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	87,  // 58: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	14,  // 59: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 60: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 61: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 62: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 63: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	15,  // 64: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	18,  // 65: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	20,  // 66: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	22,  // 67: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	24,  // 68: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	26,  // 69: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	90,  // 70: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	28,  // 71: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	30,  // 72: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	32,  // 73: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	34,  // 74: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	38,  // 75: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	41,  // 76: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	43,  // 77: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	45,  // 78: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	46,  // 79: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	49,  // 80: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	51,  // 81: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	53,  // 82: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	55,  // 83: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	57,  // 84: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	59,  // 85: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	61,  // 86: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	63,  // 87: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	65,  // 88: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	67,  // 89: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	69,  // 90: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	91,  // 91: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	71,  // 92: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	92,  // 93: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	93,  // 94: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	94,  // 95: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	95,  // 96: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 97: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 98: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 99: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 100: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	16,  // 101: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	19,  // 102: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	21,  // 103: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	23,  // 104: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	25,  // 105: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	27,  // 106: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	96,  // 107: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	29,  // 108: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	31,  // 109: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	33,  // 110: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	36,  // 111: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	40,  // 112: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	42,  // 113: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	44,  // 114: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	48,  // 115: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	47,  // 116: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	50,  // 117: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	52,  // 118: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	54,  // 119: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	56,  // 120: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	58,  // 121: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	60,  // 122: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	62,  // 123: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	64,  // 124: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	66,  // 125: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	68,  // 126: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	70,  // 127: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	97,  // 128: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	72,  // 129: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	98,  // 130: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	99,  // 131: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	100, // 132: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	101, // 133: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	97,  // [97:134] is the sub-list for method output_type
+	60,  // [60:97] is the sub-list for method input_type
+	60,  // [60:60] is the sub-list for extension type_name
+	60,  // [60:60] is the sub-list for extension extendee
+	0,   // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }

@@ -469,7 +469,10 @@ export interface Job {
   stopped?: boolean;
   /** The job that added it has run again since, so it no longer counts. */
   replaced?: boolean;
-  /** It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. Only JobService.Get sets it. */
+  /**
+   * It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
+   * out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
+   */
   outOfDate?: boolean;
   /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
   target?: Target;
@@ -1474,6 +1477,9 @@ export interface Workflow {
   outOfDate?: number[];
   /** About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out. */
   membersToUpdate?: number;
+  /** The schedule that has started the run, and the time for which it did. Lists leave them out. */
+  schedule?: string;
+  fireTime?: Timestamp;
 }
 
 export interface Batch {
@@ -1850,6 +1856,8 @@ export interface RerunRequest {
   /** New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments. */
   args?: Bytes;
   argsJson?: string;
+  /** Numbers of further nodes of the run, at most 10,000. They are reset in the same transaction, so what follows them runs once. */
+  otherNodes?: number[];
 }
 
 export interface RerunResponse {

@@ -1144,7 +1144,8 @@ export type Job = Message<"heddle.v1.Job"> & {
   replaced: boolean;
 
   /**
-   * It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. Only JobService.Get sets it.
+   * It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
+   * out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
    *
    * @generated from field: bool out_of_date = 55;
    */
