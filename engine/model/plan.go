@@ -40,6 +40,8 @@ type Plan struct {
 	KeptSteps, KeptAdditions int64
 	// Resolved counts the jobs that would run again, although a person has resolved them.
 	Resolved int64
+	// HasUncountedResolved is true if only a sample of a large batch was examined for them.
+	HasUncountedResolved bool
 	turns    map[int64]map[uid.Workflow]bool // the runs that would be retried in turn, by schedule
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
@@ -221,7 +223,11 @@ func (p *Plan) Notes() []string {
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
 	noteCount(p.KeptAdditions, "node", "The job would keep %s that it has added with its old arguments. To replace them, use heddle rerun with the same change.")
-	noteCount(p.Resolved, "job", "%s that somebody has given up, cancelled singly or marked as dealt with would run again. To omit such jobs, search with resolved:no.")
+	resolved := "%s that somebody has given up, cancelled singly or marked as dealt with would run again. To omit such jobs, search with resolved:no."
+	if p.HasUncountedResolved {
+		resolved = "At least " + resolved
+	}
+	noteCount(p.Resolved, "job", resolved)
 	noteCount(p.runsInTurn(), "run", "%s of schedules that allow no overlap would be retried in turn, the earliest time first.")
 	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")

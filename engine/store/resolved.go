@@ -57,6 +57,7 @@ func (d *planDescriber) readResolved(ctx context.Context) error {
 		for i := range g.decision.Changes {
 			change := &g.decision.Changes[i]
 			if batch := &change.Node; change.RetriesLater {
+				d.tx.plan.HasUncountedResolved = true
 				queueQuery(d.tx, db.MembersWithDecisionsQuery, g.id, int32(batch.ID), int32(batch.Lo), int32(batch.Hi), maxResolvedRead, failuresIn(batch)).
 					forEach(func(row db.MembersWithDecisionsView) {
 						if _, isLoaded := g.rows[dag.ID(row.Node())]; !isLoaded {

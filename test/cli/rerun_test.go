@@ -112,11 +112,16 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	s.want(run("rerun kind:part workflow:RUN -y"), exitDone, "with 3 other nodes of its run, running 5 jobs again")
 	s.want(run("watch RUN"), exitDone)
 
-	s.want(run("submit part number:=1 --after RUN --wait"), exitDone)
+	follower := heddle.NewWorkflow("follower")
+	follower.Add(s.parts(1)[0]).After(follower.Add(heddle.Ended(id, heddle.EndedOptions{Name: "sum"})))
+	followerID := s.runToEnd(follower)
 	s.want(run("rerun RUN/report --wait"), exitDone)
-	waiter := strings.TrimSpace(run("list --by workflow -q --limit 1").out)
-	s.want(run("show "+waiter), exitDone, "out of date")
-	s.want(run("rerun "+waiter+"/2 --dry-run"), exitDone, "keeps what it has received before its other run was repeated")
+	s.want(run("show "+followerID), exitDone, "sum (its input was repeated")
+	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum keeps what it has received")
+	s.want(run("rerun "+followerID+"/sum --wait"), exitDone)
+	if shown := run("show " + followerID).out; strings.Contains(shown, "out of date") {
+		t.Errorf("the wait is still out of date:\n%s", shown)
+	}
 
 	for line, complaint := range map[string]string{
 		"rerun":                            "needs an id",

@@ -108,6 +108,20 @@ func TestRerun(t *testing.T) {
 			s.wantTotal(run, 3, false)
 			s.ends(run, heddle.Succeeded)
 		},
+		"a producer replaces a member that the same rerun names": func(host *scene) {
+			s := beginParts(host, 3)
+			run := s.addUp(3, heddle.BatchOptions{})
+			const producer, firstPart = 2, 4
+			req := &heddlev1.RerunRequest{WorkflowId: run.ID(), Node: firstPart, OtherNodes: []int32{producer}}
+			if jobs := must(s.rawAPI().Rerun(s.ctx, connect.NewRequest(req))).Msg.GetJobs(); jobs != 2 {
+				s.t.Errorf("%d jobs run again, want the producer and the report", jobs)
+			}
+			s.wantTotal(run, 6, false)
+			req.Node, req.OtherNodes = producer, []int32{99}
+			if _, err := s.rawAPI().Rerun(s.ctx, connect.NewRequest(req)); connect.CodeOf(err) != connect.CodeNotFound {
+				s.t.Errorf("with an unknown node, the error is %v", err)
+			}
+		},
 		"replaced jobs do not dilute a percentage": func(host *scene) {
 			s := beginParts(host, 8)
 			run := s.addUp(8, heddle.BatchOptions{Tolerance: heddle.Percent(20)})
