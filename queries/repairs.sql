@@ -139,7 +139,7 @@ SELECT DISTINCT e.child AS node
     LIMIT 1) c
  WHERE (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
 UNION
--- So are the waits that have succeeded before their other run was retried. Calls of flows and replaced waits cannot be rerun.
+-- A wait is out of date if it has succeeded before its other run was retried. Calls of flows and replaced waits cannot be rerun.
 SELECT w.node
   FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = @id AND i.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_edges) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f

@@ -17,7 +17,7 @@ DELETE FROM run_waits WHERE workflow_id = ANY(@ids::uuid[]);
 -- name: ReadRunWaits :many
 -- state is that of the wait's job, or 2 if it has ended. is_being_repaired: an operation is under way, and the wait's run has been
 -- retried since that began. An operation that waits for the jobs which it has tried first does not count, since these may need the wait.
--- One that has only turns left counts if the target is among those, since its other turns may need the wait to end.
+-- An operation whose remaining runs take turns counts only if the target is one of them, since the others may need the wait to end.
 SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
        w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
        coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,

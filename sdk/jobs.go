@@ -64,7 +64,7 @@ type JobFilter struct {
 	// succeeded since. They may have done work twice.
 	CutOff bool
 	// Resolved selects only the failed and cancelled jobs that a person has resolved or, if it is false, only other jobs. A job is
-	// resolved if somebody has given it up, cancelled it singly or dismissed its mark, or has done so to a batch or flow around it.
+	// resolved if somebody has given it up, cancelled it individually or dismissed its mark, or has done so to a batch or flow around it.
 	// A retry clears that. Set it to false in a script that retries failures, so that it does not repeat what was done by hand.
 	Resolved *bool
 	// OpenAt selects the jobs and flows whose run had been submitted at this time, and that had not ended.

@@ -26,7 +26,7 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 		}
 		switch {
 		case plan.GetRefused() != "": // as for a call of an open flow
-		case plan.GetResolved() > 0, plan.GetMore() && advice.IsOfGroup(facts): // an incomplete plan may have missed them
+		case plan.GetResolved() > 0, row.Command == "retry" && (plan == nil || plan.GetMore()) && advice.IsOfGroup(facts) && mayHaveResolved(ctx, e, n):
 			return p.adviceWithoutResolved(ctx, e, n, advice.IsOfGroup(facts))
 		default:
 			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, p.nameOfNode(ctx, e, n, key))
@@ -41,26 +41,54 @@ func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
 	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry})
 }
 
+// filterOfFailures selects the failed and cancelled jobs of a run or a batch that are resolved, or those that are not.
+// A filter cannot select the jobs of inner batches, so for a batch that has some, it covers the whole run.
+func filterOfFailures(ctx context.Context, e *dial.Engine, n node, resolved bool) *heddlev1.JobFilter {
+	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: failedOrCancelled, Resolved: &resolved}
+	if n.number > 0 {
+		res, err := e.Batches.Get(ctx, connect.NewRequest(&heddlev1.BatchServiceGetRequest{WorkflowId: n.workflow, Node: n.number}))
+		if err == nil && len(res.Msg.GetNested()) == 0 {
+			filter.Batch = &n.number
+		}
+	}
+	return filter
+}
+
+// mayMatch reports whether a search has found a job, which it returns, or has run out of time. After an error, it reports false.
+func mayMatch(ctx context.Context, e *dial.Engine, filter *heddlev1.JobFilter) (first []*heddlev1.Job, may bool) {
+	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: filter, PageSize: 1}))
+	if err != nil {
+		return nil, false
+	}
+	return res.Msg.GetJobs(), len(res.Msg.GetJobs()) > 0 || res.Msg.GetNextPageToken() != ""
+}
+
+// mayHaveResolved searches a run or a batch for resolved jobs. It is for callers who get no plan, or an incomplete one.
+func mayHaveResolved(ctx context.Context, e *dial.Engine, n node) bool {
+	const resolved = true
+	_, may := mayMatch(ctx, e, filterOfFailures(ctx, e, n, resolved))
+	return may
+}
+
 // adviceWithoutResolved returns the advice for a node whose plain retry may repeat what a person has resolved. It is empty
 // unless the node is a batch or a graph with other failures.
 func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n node, isGroup bool) string {
 	if !isGroup {
 		return ""
 	}
-	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: []heddlev1.State{heddlev1.State_STATE_FAILED}, Resolved: new(false)}
-	words := []string{"workflow:" + p.shortID(n.workflow)}
-	if n.number > 0 {
-		filter.Batch = &n.number
-		words = append(words, "batch:"+decimal(n.number))
-	}
-	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: filter, PageSize: 1}))
-	if err != nil || len(res.Msg.GetJobs()) == 0 && res.Msg.GetNextPageToken() == "" {
+	const resolved = false
+	filter := filterOfFailures(ctx, e, n, resolved)
+	first, may := mayMatch(ctx, e, filter)
+	if !may {
 		return ""
 	}
-	words = append(words, "resolved:no", "--state", "failed")
+	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
+	if filter.Batch != nil {
+		words = slices.Insert(words, 1, "batch:"+decimal(n.number))
+	}
 	command := p.commandLine(slices.Concat([]string{"retry"}, words)...)
-	if slices.ContainsFunc(res.Msg.GetJobs(), (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
-		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"-q"})...) + " | " + p.commandLine("retry", "-")
+	if slices.ContainsFunc(first, (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
+		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed", "-q"})...) + " | " + p.commandLine("retry", "-")
 	}
 	return "retry the failures that nobody has resolved: " + command
 }
@@ -107,7 +135,7 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 	return strings.Join(names, ", ") + " " + p.rerunOffer(node{w.GetId(), nodes[0]})
 }
 
-// rerunOffer says why a node is out of date, and how to repeat it. That is no advice, since the node may have sent emails.
+// rerunOffer says why a node is out of date, and how to repeat it. The rerun is only offered, since the node may have sent emails.
 func (p *program) rerunOffer(n node) string {
 	return "(its input was repeated after it ran; if it is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
 }

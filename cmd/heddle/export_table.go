@@ -77,12 +77,21 @@ type exportWriter struct {
 	isJSON  bool
 	out     *bufio.Writer
 	csv     output.CSVWriter
+	// progress is nil if the rows themselves appear on a terminal.
+	progress *output.Progress
+	written  int64
 }
+
+// rowsPerProgress is how many rows an export writes between two updates of its progress.
+const rowsPerProgress = 1000
 
 // newExportWriter begins a table. If the byte order mark or the header cannot be written, flush returns the error.
 func (p *program) newExportWriter(columns []string, bom bool) *exportWriter {
 	out := bufio.NewWriterSize(p.out, exportBufferBytes)
 	w := &exportWriter{columns: columns, isJSON: p.format == output.JSON, out: out, csv: output.NewCSVWriter(out)}
+	if p.out.Width == 0 && !p.quiet {
+		w.progress = p.progressLine()
+	}
 	if bom {
 		_, _ = out.WriteString("\uFEFF")
 	}
@@ -93,13 +102,22 @@ func (p *program) newExportWriter(columns []string, bom bool) *exportWriter {
 }
 
 func (w *exportWriter) write(cells []string) error {
+	w.written++
+	if w.progress != nil && w.written%rowsPerProgress == 0 {
+		w.progress.Show(howMany(w.written, "row") + " exported")
+	}
 	if w.isJSON {
 		return writeJSONLine(w.out, w.columns, cells)
 	}
 	return w.csv.Write(cells)
 }
 
-func (w *exportWriter) flush() error { return cmp.Or(w.csv.Flush(), w.out.Flush()) }
+func (w *exportWriter) flush() error {
+	if w.progress != nil {
+		w.progress.Clear()
+	}
+	return cmp.Or(w.csv.Flush(), w.out.Flush())
+}
 
 func writeJSONLine(out io.Writer, columns, cells []string) error {
 	line := []byte{'{'}

@@ -327,7 +327,11 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	var faults []error
 	answers := make([]proto.Message, len(named))
 	hasChanged := false
-	for _, i := range c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow }) {
+	order := c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow })
+	if c.isRetry() && len(named) > 1 {
+		c.sortByFireTimes(ctx, named, order)
+	}
+	for _, i := range order {
 		s := named[i]
 		answer, text, err := c.changeNamed(ctx, pl, s)
 		for hasChanged && c.isRetry() && c.awaitTurn(ctx, s, err) {

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/errtext"
@@ -19,7 +20,7 @@ import (
 const updatePollInterval = time.Second
 
 // followLargeBatches shows on a terminal how far the engine has carried a change through the large batches of one run, until it
-// is done. Elsewhere, it only says that the engine is at it. The change does not depend on this, so errors are ignored.
+// is done. Elsewhere, it only says that the engine is still working. The change does not depend on this, so errors are ignored.
 func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	if len(pl.named) != 1 || c.p.quiet || c.action == heddlev1.Action_ACTION_DELETE {
 		return
@@ -31,11 +32,11 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	line := c.p.progressLine()
 	defer line.Clear()
 	for {
-		res, err := c.e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))
-		if err != nil || res.Msg.GetWorkflow().GetMembersToUpdate() == 0 {
+		members := runOrNil(ctx, c.e, id).GetMembersToUpdate()
+		if members == 0 {
 			return
 		}
-		text := "the engine is updating about " + when.Number(int64(res.Msg.GetWorkflow().GetMembersToUpdate())) + " more jobs"
+		text := "the engine is updating about " + when.Number(int64(members)) + " more jobs"
 		if !c.p.canAsk {
 			c.p.say(text + "; to see how far it is: " + c.p.commandLine("show", c.p.shortID(id)))
 			return
@@ -47,7 +48,7 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	}
 }
 
-// awaitTurn waits until a run has ended that stands in the way of the retry or rerun of s, and reports whether it has done so.
+// awaitTurn waits until a scheduled run has ended that stands in the way of the retry or rerun of s, and reports whether it has done so.
 // refusal is the error of that command, and may be nil.
 func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool {
 	if connect.CodeOf(refusal) != connect.CodeFailedPrecondition {
@@ -57,8 +58,11 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 	if other == "" || slices.Contains(c.awaitedRuns, other) { // a run may keep its unique key after its end
 		return false
 	}
+	if runOrNil(ctx, c.e, other).GetSchedule() == "" { // its unique key is to prevent the repeat
+		return false
+	}
 	c.awaitedRuns = append(c.awaitedRuns, other)
-	c.p.say(fmt.Sprintf("%s waits for its turn until %s has ended; if you stop this command, it is not %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
+	c.p.say(fmt.Sprintf("%s waits for its turn until %s has ended; if you stop this command, it will not be %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
 	for {
 		run, err := readSnapshot(ctx, c.e, node{other, wholeRun}, maxPollInterval)
 		if run.ended && run.state != heddlev1.State_STATE_SUCCEEDED {
@@ -68,4 +72,42 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 			return err == nil
 		}
 	}
+}
+
+// sortByFireTimes rearranges an order of the named nodes, so that the runs of each schedule come in the order of their times.
+// A backfilled run is younger than the runs of later times.
+func (c *change) sortByFireTimes(ctx context.Context, named []snapshot, order []int) {
+	runs := map[string]*heddlev1.Workflow{}
+	placesOf := map[string][]int{} // by schedule
+	for place, i := range order {
+		id := named[i].node.workflow
+		run, isKnown := runs[id]
+		if !isKnown {
+			run = named[i].workflow
+			if run == nil {
+				run = runOrNil(ctx, c.e, id)
+			}
+			runs[id] = run
+		}
+		if run.GetSchedule() != "" {
+			placesOf[run.GetSchedule()] = append(placesOf[run.GetSchedule()], place)
+		}
+	}
+	fireTime := func(i int) time.Time { return runs[named[i].node.workflow].GetFireTime().AsTime() }
+	for _, places := range placesOf {
+		indexes := mapped(places, func(place int) int { return order[place] })
+		slices.SortStableFunc(indexes, func(a, b int) int { return fireTime(a).Compare(fireTime(b)) })
+		for n, place := range places {
+			order[place] = indexes[n]
+		}
+	}
+}
+
+// runOrNil reads a run, and returns nil after any error.
+func runOrNil(ctx context.Context, e *dial.Engine, id string) *heddlev1.Workflow {
+	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))
+	if err != nil {
+		return nil
+	}
+	return res.Msg.GetWorkflow()
 }

@@ -38,8 +38,9 @@ func (p *program) rerunCommand() *cobra.Command {
 	cmd := r.completeCommand(&cobra.Command{
 		Short: "repeat a job, a batch or a run, with all that follows it",
 		Long: `Repeats a job, a batch or a whole run that has run, with everything inside and after it, also what has succeeded.
-The jobs get new idempotency keys, so other systems take their work for new work. They forget their steps, flows forget
-their calls, and the jobs that they had added are replaced. Jobs that were left out stay out.
+The jobs get new idempotency keys, so other systems treat their work as new. They forget their steps, flows forget
+their calls, and the jobs that they had added are replaced. Jobs that were left out stay out. The rows of a list keep
+their letter, and their except list is not read again.
 
 It says how many jobs of each kind would be repeated and, on a terminal, asks. It is refused inside a flow, and while
 one of those jobs is under way. Several runs of a schedule that allows no overlap are repeated in turn, the oldest first;
@@ -54,6 +55,7 @@ heddle schedule runs import --from 7d -q | heddle rerun - --yes`,
 	flags.BoolVar(&r.wait, "wait", false, "follow the run to its end, as \"heddle watch\" does; needs one id")
 	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the id of one job")
 	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the id of one job")
+	flags.Lookup("all").Hidden = true
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
 	return cmd
 }
@@ -67,6 +69,7 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 	case !hasWords && len(r.states) > 0:
 		return nil, usageErrorf("--state needs search words; an id stands for everything inside and after it")
 	case !hasWords:
+		r.idsCameFromSearch = args[0] == "-"
 		return args, nil
 	}
 	filter, err := r.p.parseFilter(ctx, r.e, args, nil)
@@ -75,7 +78,8 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 	}
 	var ids []string
 	err = r.eachJob(ctx, r.selectionFor(filter).GetFilter(), "jobs to rerun", func(j *heddlev1.Job) error {
-		if !j.GetReplaced() && !j.GetLeftOut() {
+		neverStarted := j.GetState() == heddlev1.State_STATE_CANCELLED && j.GetAttempt() == 0 && j.GetQueue() != "" // only a wait has no queue
+		if !j.GetReplaced() && !j.GetLeftOut() && !neverStarted {
 			ids = append(ids, j.GetId())
 		}
 		if len(ids) > maxRerunsBySearch {
@@ -92,7 +96,6 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 }
 
 func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
-	pl.selections = nil // only the plans can count what a rerun repeats
 	changesArgs := r.args != "" || len(r.set) > 0
 	switch {
 	case len(pl.named) == 0:
@@ -108,6 +111,18 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	}
 	r.followsRun = true
 	r.groupByRun(pl)
+	if changesArgs {
+		if err := r.reviewRecipients(ctx, pl.named[0]); err != nil {
+			return err
+		}
+	}
+	pl.selections = mapped(pl.named, func(s snapshot) *heddlev1.Selection { // a rerun may reach any row of its run
+		return r.selectionFor(&heddlev1.JobFilter{WorkflowId: &s.node.workflow})
+	})
+	if err := r.reviewFiles(ctx, pl); err != nil {
+		return err
+	}
+	pl.selections = nil // only the plans can count what a rerun repeats
 	return r.reviewRuns(ctx, pl)
 }
 
@@ -149,7 +164,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 			}
 			wait := node{w.GetId(), number}
 			if j, _ := getJob(ctx, r.e, wait); j.GetKind() == builtin.EndedKind { // a batch is no job, and no wait
-				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s keeps what it has received before its other run was repeated; to read that anew: %s",
+				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s still has the result from before the other run was repeated; to read the new result: %s",
 					cmp.Or(j.GetName(), decimal(number)), r.p.commandLine("rerun", r.p.shortID(wait.String()))))
 			}
 		}
@@ -161,7 +176,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 		if len(times) > 1 {
 			span += " to " + r.p.timeText(times[len(times)-1])
 		}
-		pl.warnings = append(pl.warnings, fmt.Sprintf("%s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
+		pl.warnings = append(pl.warnings, fmt.Sprintf("this concerns %s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -26,12 +27,19 @@ type retriedRows struct {
 	jobs, runs map[string]bool
 	// isIncomplete is set if there were too many jobs to look at all.
 	isIncomplete bool
+	// repeatsSucceeded is set for a rerun.
+	repeatsSucceeded bool
 	// failedSeriesMail is the id of a failed mail of a series, if there is one.
 	failedSeriesMail string
 }
 
+// repeatsSucceeded reports whether the change is a rerun.
+func (r *retryChange) repeatsSucceeded() bool {
+	return slices.Contains(r.allowedStates, heddlev1.State_STATE_SUCCEEDED)
+}
+
 func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*retriedRows, error) {
-	rows := &retriedRows{jobs: map[string]bool{}, runs: map[string]bool{}}
+	rows := &retriedRows{jobs: map[string]bool{}, runs: map[string]bool{}, repeatsSucceeded: r.repeatsSucceeded()}
 	searched := 0
 	for _, sel := range pl.selections {
 		f := proto.CloneOf(sel.GetFilter())
@@ -72,6 +80,8 @@ func (rows *retriedRows) mayRun(line account.Line) bool {
 		return rows.isIncomplete || rows.jobs[line.Job.GetId()]
 	case account.Open, account.Skipped:
 		return true
+	case account.Succeeded:
+		return rows.repeatsSucceeded
 	}
 	return false
 }
@@ -108,7 +118,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		return nil
 	}
 	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
-	return r.p.confirm(r.yes, "Retry the rows as they were, without these changes?")
+	return r.p.confirm(r.yes, "%s%s the rows as they were, without these changes?", strings.ToUpper(r.verb[:1]), r.verb[1:])
 }
 
 // missedEditWarnings returns warnings about the edits that the rows of a run would miss. With an error, there may be more.
@@ -164,14 +174,18 @@ func (r *retryChange) missedEditWarnings(ctx context.Context, id string, rows *r
 func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *workfile.Entry, excepted *rowGroup) (warnings []string) {
 	edits := editsOfArguments(run, e)
 	for _, edit := range edits {
-		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a retry uses what the run has", e.Path(), edit))
+		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a %s uses what the run has", e.Path(), edit, r.verb))
 	}
 	if len(edits) > 0 {
 		warnings = append(warnings, "  to use the new files for the rest, "+r.p.newRunAdvice(ctx, run, e.Path()))
 	}
 	if excepted.count > 0 {
+		noun := "unsent row"
+		if r.repeatsSucceeded() {
+			noun = "row"
+		}
 		warnings = append(warnings,
-			fmt.Sprintf("warning: %s: except now has %s %s, but a retry does not read it again", e.Path(), workfile.Count(excepted.count, "unsent row"), excepted.names()),
+			fmt.Sprintf("warning: %s: except now has %s %s, but a %s does not read it again", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
 			"  to keep them out, first run the file with --drop-rows, or use: "+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
 	}
 	return warnings

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
@@ -63,8 +61,7 @@ func isKeyOf(ctx context.Context, e *dial.Engine, word string, n node) bool {
 	if found, err := findNode(ctx, e, word); err != nil || found != n {
 		return false
 	}
-	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: n.workflow}))
-	if err != nil || res.Msg.GetWorkflow().GetSchedule() != "" { // the schedule's next run takes the key
+	if runOrNil(ctx, e, n.workflow).GetSchedule() != "" { // the schedule's next run takes the key
 		return false
 	}
 	isKind, err := isKindOfJobs(ctx, e, word)

@@ -24,7 +24,7 @@ ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or
 work that is not undone, problem:stuck stuck flows, and problem:mailbox filling mailboxes. at:, for:, since:, undo:running and
 undo:no say where open flows wait; "heddle flows KIND" shows them. attempt:cutoff finds jobs with an attempt that was
 lost or timed out, and open: with a time those that had not ended then. resolved:no omits the jobs that somebody
-has given up, cancelled singly or marked as dealt with. A job must match all of them.`
+has given up, cancelled individually or marked as dealt with. A job must match all of them.`
 
 // idsOrWordsHelp ends the help of each command that changes work by its id or by search words.
 const idsOrWordsHelp = `A unique key can take the place of an id.

@@ -219,11 +219,11 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a receiver that honours these ignores the repeat. To get new keys, use heddle rerun.")
 	}
 	if p.ReplacesAdditions {
-		notes = append(notes, "Jobs that other jobs had added would be replaced by what those add now, and are not among the jobs that the command resets.")
+		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones, which the total does not include.")
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
 	noteCount(p.KeptAdditions, "node", "The job would keep %s that it has added with its old arguments. To replace them, use heddle rerun with the same change.")
-	resolved := "%s that somebody has given up, cancelled singly or marked as dealt with would run again. To omit such jobs, search with resolved:no."
+	resolved := "%s that somebody has given up, cancelled individually or marked as dealt with would run again. To omit such jobs, search with resolved:no."
 	if p.HasUncountedResolved {
 		resolved = "At least " + resolved
 	}

@@ -30,7 +30,7 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, n
 func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leases Leases) (jobs int, effects model.Effects, err error) {
 	c := command{name: nameRetry, id: id, node: node, leases: leases}
 	c.prepare = func(cmd *lockedCommand) error {
-		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) { // so they count as cancelled singly, and stay resolved
+		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) { // so they count as cancelled individually, and stay resolved
 			tx.queue(db.AddAuditsSQL, nameCancel, access.Note(ctx), access.From(ctx).Name, repeatID(id, len(except)), cmd.writer.excepted)
 		}
 		if err := cmd.loadNodes(except...); err != nil {

@@ -19,6 +19,9 @@ import (
 // under new idempotency keys. Drain then runs the jobs. If the rerun is refused, the test ends.
 func (r *Run) Rerun(path string, opts ...heddle.RerunOptions) {
 	r.e.t.Helper()
+	if len(opts) > 1 {
+		r.e.t.Fatalf("sdktest: rerun %q: there are %d RerunOptions; pass at most one", path, len(opts))
+	}
 	var args []byte
 	for _, o := range opts {
 		if o.Args == nil {

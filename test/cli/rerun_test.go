@@ -89,10 +89,10 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	s.want(run("give-up RUN/parts/part4"), exitDone)
 	s.want(run("show RUN/parts/part4"), exitDone, "given up by")
 	s.want(run("retry RUN --downstream --dry-run"), exitDone, "keep their idempotency keys")
-	s.want(run("show RUN"), exitDone, "retry the failures that nobody has resolved: heddle retry workflow:", "resolved:no --state failed")
+	s.want(run("show RUN"), exitDone, "retry the failures that nobody has resolved: heddle retry workflow:", " resolved:no\n")
 	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody has given up", `out of date: "report"`)
 	s.limit.Store(4)
-	s.want(run("retry workflow:RUN resolved:no --state failed -y"), exitDone, "retried 1 job")
+	s.want(run("retry workflow:RUN resolved:no -y"), exitDone, "retried 1 job")
 	s.until("show "+id, "report (its input was repeated after it ran; if it is safe to repeat: heddle rerun ")
 	s.want(run("watch RUN"), exitFailed)
 	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
@@ -117,7 +117,7 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	followerID := s.runToEnd(follower)
 	s.want(run("rerun RUN/report --wait"), exitDone)
 	s.want(run("show "+followerID), exitDone, "sum (its input was repeated")
-	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum keeps what it has received")
+	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum still has the result from before")
 	s.want(run("rerun "+followerID+"/sum --wait"), exitDone)
 	if shown := run("show " + followerID).out; strings.Contains(shown, "out of date") {
 		t.Errorf("the wait is still out of date:\n%s", shown)
@@ -195,10 +195,11 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	}
 	first := time.Now().UTC().Year() - 3
 	s.want(s.line("schedule set yearly --cron @yearly load"), exitDone)
-	s.want(s.line(fmt.Sprintf("schedule backfill yearly --from %d-12-01 --to %d-02-01 -y", first-1, first+1)), exitDone)
-	gate <- struct{}{}
-	gate <- struct{}{}
-	wantYears(first, first+1)
+	for _, year := range []int{first + 1, first} { // so the earlier time has the younger run
+		s.want(s.line(fmt.Sprintf("schedule backfill yearly --from %d-12-01 --to %d-02-01 -y", year-1, year)), exitDone)
+		gate <- struct{}{}
+		await.Until(t, "the run has begun", func() bool { return len(gate) == 0 })
+	}
 	await.Until(t, "both runs have ended", func() bool { return strings.Count(s.line("list kind:load --state succeeded").out, "succeeded") == 2 })
 
 	latest := strings.Fields(s.line("schedule runs yearly -q").out)[0]
@@ -206,11 +207,42 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	printed, _, exitCode := background(t, "-e", s.url, "rerun", "kind:load", "-y")
 	printed.await(t, "2 runs of the schedule yearly, for ")
 	printed.await(t, "waits for its turn")
-	wantYears(first, first+1, first)
+	wantYears(first+1, first, first)
 	gate <- struct{}{}
-	wantYears(first, first+1, first, first+1)
+	wantYears(first+1, first, first, first+1)
 	if code := await.Receive(t, "the end of the command", exitCode); code != exitDone {
 		t.Errorf("the exit code is %d:\n%s", code, printed)
 	}
 	gate <- struct{}{}
+}
+
+func TestRetryOfTwoRunsKeepsToTheirUniqueKey(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	var ids []string
+	for range 2 {
+		run, err := s.client.Submit(t.Context(), s.part.Job(partArgs{1}, heddle.JobOptions{Unique: "invoice-7"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.want(s.line("cancel "+run.ID()), exitDone)
+		ids = append(ids, run.ID())
+	}
+	s.want(s.line("retry "+strings.Join(ids, " ")), exitRefused, "retried 1 job", "holds its unique key")
+}
+
+func TestRerunWarnsThatRowsKeepTheirLetter(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	o.write("people.csv", people("ann", "bob"))
+	const file = `name: offer
+once: offer
+jobs:
+  mails: {each: {file: people.csv, id: email}, kind: smtp, args: {to: '${row.email}', subject: Offer, text: %s}}
+`
+	o.want(o.heddle("", "run", o.write("offer.yaml", fmt.Sprintf(file, "Helo"))), exitDone)
+	o.wantMails("ann", "bob")
+	o.write("offer.yaml", fmt.Sprintf(file, "Hello"))
+	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses what the run has", "Rerun the rows as they were")
+	o.wantMails()
 }

@@ -274,7 +274,8 @@ func (p *place) retrySays(run *heddle.Run, text string) *heddlev1.Plan {
 	p.t.Helper()
 	request := &heddlev1.RetryRequest{WorkflowId: run.ID()}
 	plan := p.planSays(request, text)
-	if notes := must(p.rawAPI().Retry(p.ctx, connect.NewRequest(request))).Msg.GetNotes(); !slices.Equal(notes, plan.GetNotes()) {
+	planned := slices.DeleteFunc(slices.Clone(plan.GetNotes()), func(note string) bool { return strings.Contains(note, "resolved:no") }) // only plans look for these
+	if notes := must(p.rawAPI().Retry(p.ctx, connect.NewRequest(request))).Msg.GetNotes(); !slices.Equal(notes, planned) {
 		p.t.Errorf("the answer has the notes %q, but the plan had %q", notes, plan.GetNotes())
 	}
 	return plan
@@ -371,8 +372,11 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			s.openGate(second)
 			s.ends(second, heddle.Failed)
 			dismissal := &heddlev1.DismissRequest{WorkflowId: second.ID(), Path: sourcePath, ResultJson: "2"}
-			s.planSays(dismissal, "")
-			s.planSays(&heddlev1.RetryRequest{WorkflowId: second.ID()}, "")
+			for _, request := range []any{dismissal, &heddlev1.RetryRequest{WorkflowId: second.ID()}} {
+				if plan := s.planSays(request, `out of date: "reader"`); len(plan.GetNotes()) != 1 {
+					s.t.Errorf("before a later night has run, the plan is %v", plan)
+				}
+			}
 			s.playNight(3)
 			s.planSays(dismissal, warning)
 			s.sourceReturns(2, nil)

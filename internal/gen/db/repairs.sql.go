@@ -406,7 +406,7 @@ type OutOfDateNodesParams struct {
 // The continuations that have succeeded, and whose parent has been reset since they started. One that needs only some of its parents
 // depends on the parent that has released it. The times of jobs are estimates, so a second of overlap does not count.
 // It reads at most max_edges edges, and none unless somebody has reset a node of the workflow.
-// So are the waits that have succeeded before their other run was retried. Calls of flows and replaced waits cannot be rerun.
+// A wait is out of date if it has succeeded before its other run was retried. Calls of flows and replaced waits cannot be rerun.
 func (q *Queries) OutOfDateNodes(ctx context.Context, arg OutOfDateNodesParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, outOfDateNodes,
 		arg.MaxRows,

@@ -318,7 +318,7 @@ type ReadRunWaitsRow struct {
 
 // state is that of the wait's job, or 2 if it has ended. is_being_repaired: an operation is under way, and the wait's run has been
 // retried since that began. An operation that waits for the jobs which it has tried first does not count, since these may need the wait.
-// One that has only turns left counts if the target is among those, since its other turns may need the wait to end.
+// An operation whose remaining runs take turns counts only if the target is one of them, since the others may need the wait to end.
 func (q *Queries) ReadRunWaits(ctx context.Context, arg ReadRunWaitsParams) ([]ReadRunWaitsRow, error) {
 	rows, err := q.db.Query(ctx, readRunWaits, arg.Ids, arg.Nodes)
 	if err != nil {

@@ -39,7 +39,7 @@ export const tokenHelp: Record<TokenName, string> = {
   since: "when a flow came to its call, as for created:",
   attempt: "cutoff: an attempt was lost or timed out",
   open: "had not ended at this time",
-  resolved: "yes or no: given up, cancelled singly or marked as dealt with",
+  resolved: "yes or no: given up, cancelled individually or marked as dealt with",
 };
 
 const examples: Record<TokenName, string> = {

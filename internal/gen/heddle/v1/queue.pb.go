@@ -749,7 +749,7 @@ type JobFilter struct {
 	// Only open flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
 	// Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-	// given up, cancelled singly or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+	// given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
 	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
 	// Only the engine sets this, in a stored operation: the scope of the caller that
 	// has started it. An engine that does not know it refuses the filter.

@@ -902,7 +902,7 @@ export interface JobFilter {
   mailboxFilling?: boolean;
   /**
    * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up, cancelled singly or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+   * given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
    */
   resolved?: boolean;
   /**

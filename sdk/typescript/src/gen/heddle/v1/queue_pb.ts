@@ -539,7 +539,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
 
   /**
    * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up, cancelled singly or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+   * given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
    *
    * @generated from field: optional bool resolved = 31;
    */
