@@ -42,7 +42,7 @@ type Plan struct {
 	Resolved int64
 	// HasUncountedResolved is true if only a sample of a large batch was examined for them.
 	HasUncountedResolved bool
-	turns    map[int64]map[uid.Workflow]bool // the runs that would be retried in turn, by schedule
+	turns                map[int64]map[uid.Workflow]bool // the runs that would be retried in turn, by schedule
 	// CancelledRows counts the rows of lists that were cancelled and would run after all.
 	CancelledRows int64
 	// HasUncountedRepeats is true if flows would forget more calls than the plan could read and count.
