@@ -83,14 +83,17 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 		return ""
 	}
 	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
+	failures := "the failures"
 	if filter.Batch != nil {
 		words = slices.Insert(words, 1, "batch:"+decimal(n.number))
+	} else if n.number > 0 {
+		failures = "the failures of the whole run"
 	}
 	command := p.commandLine(slices.Concat([]string{"retry"}, words)...)
 	if slices.ContainsFunc(first, (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
-		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed", "-q"})...) + " | " + p.commandLine("retry", "-")
+		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed,cancelled", "-q"})...) + " | " + p.commandLine("retry", "-")
 	}
-	return "retry the failures that nobody has resolved: " + command
+	return "retry " + failures + " that nobody has resolved: " + command
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.
@@ -108,7 +111,7 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 		case j.GetState() != heddlev1.State_STATE_FAILED: // a retry of a failed flow would take the resolved jobs along
 			const isGroup = true
 			if text := p.adviceWithoutResolved(ctx, e, batch, isGroup); text != "" {
-				return "in " + call.GetName() + ", " + text
+				return text
 			}
 		}
 	}

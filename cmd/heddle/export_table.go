@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -77,7 +78,7 @@ type exportWriter struct {
 	isJSON  bool
 	out     *bufio.Writer
 	csv     output.CSVWriter
-	// progress is nil if the rows themselves appear on a terminal.
+	// progress is nil unless the rows go to a file. Those that go to a pipe may end up on the terminal.
 	progress *output.Progress
 	written  int64
 }
@@ -89,7 +90,7 @@ const rowsPerProgress = 1000
 func (p *program) newExportWriter(columns []string, bom bool) *exportWriter {
 	out := bufio.NewWriterSize(p.out, exportBufferBytes)
 	w := &exportWriter{columns: columns, isJSON: p.format == output.JSON, out: out, csv: output.NewCSVWriter(out)}
-	if p.out.Width == 0 && !p.quiet {
+	if isRegularFile(p.out.Writer) && !p.quiet {
 		w.progress = p.progressLine()
 	}
 	if bom {
@@ -99,6 +100,15 @@ func (p *program) newExportWriter(columns []string, bom bool) *exportWriter {
 		_ = w.csv.Write(columns)
 	}
 	return w
+}
+
+func isRegularFile(w io.Writer) bool {
+	file, isFile := w.(*os.File)
+	if !isFile {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 func (w *exportWriter) write(cells []string) error {

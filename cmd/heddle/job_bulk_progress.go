@@ -58,7 +58,7 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 	if other == "" || slices.Contains(c.awaitedRuns, other) { // a run may keep its unique key after its end
 		return false
 	}
-	if runOrNil(ctx, c.e, other).GetSchedule() == "" { // its unique key is to prevent the repeat
+	if runOrNil(ctx, c.e, other).GetSchedule() == "" { // outside a schedule, the unique key is meant to refuse the second run
 		return false
 	}
 	c.awaitedRuns = append(c.awaitedRuns, other)
@@ -74,11 +74,11 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 	}
 }
 
-// sortByFireTimes rearranges an order of the named nodes, so that the runs of each schedule come in the order of their times.
+// sortByFireTimes rearranges an order of the named nodes, so that scheduled runs come in the order of their times.
 // A backfilled run is younger than the runs of later times.
 func (c *change) sortByFireTimes(ctx context.Context, named []snapshot, order []int) {
 	runs := map[string]*heddlev1.Workflow{}
-	placesOf := map[string][]int{} // by schedule
+	var places []int // of the scheduled runs
 	for place, i := range order {
 		id := named[i].node.workflow
 		run, isKnown := runs[id]
@@ -90,16 +90,14 @@ func (c *change) sortByFireTimes(ctx context.Context, named []snapshot, order []
 			runs[id] = run
 		}
 		if run.GetSchedule() != "" {
-			placesOf[run.GetSchedule()] = append(placesOf[run.GetSchedule()], place)
+			places = append(places, place)
 		}
 	}
 	fireTime := func(i int) time.Time { return runs[named[i].node.workflow].GetFireTime().AsTime() }
-	for _, places := range placesOf {
-		indexes := mapped(places, func(place int) int { return order[place] })
-		slices.SortStableFunc(indexes, func(a, b int) int { return fireTime(a).Compare(fireTime(b)) })
-		for n, place := range places {
-			order[place] = indexes[n]
-		}
+	indexes := mapped(places, func(place int) int { return order[place] })
+	slices.SortStableFunc(indexes, func(a, b int) int { return fireTime(a).Compare(fireTime(b)) })
+	for n, place := range places {
+		order[place] = indexes[n]
 	}
 }
 

@@ -88,7 +88,7 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 		return nil
 	})
 	if err == nil && len(ids) == 0 {
-		err = usageErrorf("no job that has ended matches, so there is nothing to rerun")
+		err = usageErrorf("no job that has run and ended matches, so there is nothing to rerun; a job that never started needs heddle retry")
 	}
 	slices.Reverse(ids) // the list begins with the newest
 	r.states, r.idsCameFromSearch = nil, true

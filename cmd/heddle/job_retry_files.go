@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -93,13 +92,13 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	if err != nil {
 		return err
 	}
-	if rows.failedSeriesMail != "" && r.args == "" && len(r.set) == 0 {
+	if rows.failedSeriesMail != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
 		r.p.say("a failed mail of a series goes again as it was, whatever the list and the letter say now; a worker that may read the file refuses it if except has the row",
 			"  to correct its address: "+r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
 	if len(runs) > maxRunsCompared {
-		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except list that they began with; to compare a run with its files, retry it by itself", len(runs)))
+		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except list that they began with; to compare a run with its files, %s it by itself", len(runs), r.verb))
 		return nil
 	}
 	isStale := false
@@ -118,7 +117,10 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		return nil
 	}
 	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
-	return r.p.confirm(r.yes, "%s%s the rows as they were, without these changes?", strings.ToUpper(r.verb[:1]), r.verb[1:])
+	if r.repeatsSucceeded() {
+		return r.p.confirm(r.yes, "If the rerun reaches those rows, they run as they were, without these changes. Continue?")
+	}
+	return r.p.confirm(r.yes, "Retry the rows as they were, without these changes?")
 }
 
 // missedEditWarnings returns warnings about the edits that the rows of a run would miss. With an error, there may be more.
@@ -176,17 +178,21 @@ func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *w
 	for _, edit := range edits {
 		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a %s uses what the run has", e.Path(), edit, r.verb))
 	}
-	if len(edits) > 0 {
+	noun, keepOut := "unsent row", "first run the file with --drop-rows, or use: "
+	if r.repeatsSucceeded() {
+		noun, keepOut = "row", "first use: "
+	}
+	switch {
+	case len(edits) == 0:
+	case r.repeatsSucceeded():
+		warnings = append(warnings, "  to use the new files for all rows, run the file again; if it has once, give that another value")
+	default:
 		warnings = append(warnings, "  to use the new files for the rest, "+r.p.newRunAdvice(ctx, run, e.Path()))
 	}
 	if excepted.count > 0 {
-		noun := "unsent row"
-		if r.repeatsSucceeded() {
-			noun = "row"
-		}
 		warnings = append(warnings,
 			fmt.Sprintf("warning: %s: except now has %s %s, but a %s does not read it again", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
-			"  to keep them out, first run the file with --drop-rows, or use: "+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
+			"  to keep them out, "+keepOut+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
 	}
 	return warnings
 }

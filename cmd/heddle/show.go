@@ -105,7 +105,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"ended", p.timeText(w.GetFinishedAt())},
 		{"jobs", countsText(w.GetJobs())},
 		{"being added", countUnlessZero(w.GetIncoming(), "more")},
-		{"being updated", countUnlessZero(w.GetMembersToUpdate(), "jobs at most")},
+		{"being updated", countUnlessZero(w.GetMembersToUpdate(), "or fewer")},
 		{"left", timeLeftText(forecast)},
 		{"progress", p.reportedProgress(cmd.Context(), e, id, 0)},
 	}); err != nil {

@@ -149,7 +149,7 @@ func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
 	s.limit.Store(3)
 	partlyResolved := s.runToEnd(campaign.Job(heddle.None{}))
 	s.want(s.line("give-up "+partlyResolved+"/emails/part4"), exitDone)
-	s.want(s.line("show "+partlyResolved), exitDone, "resolved:no --state failed -q | heddle retry -")
+	s.want(s.line("show "+partlyResolved), exitDone, "resolved:no --state failed,cancelled -q | heddle retry -")
 	s.calls.Store(0)
 	id := s.runToEnd(campaign.Job(heddle.None{}))
 
@@ -243,6 +243,6 @@ jobs:
 	o.want(o.heddle("", "run", o.write("offer.yaml", fmt.Sprintf(file, "Helo"))), exitDone)
 	o.wantMails("ann", "bob")
 	o.write("offer.yaml", fmt.Sprintf(file, "Hello"))
-	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses what the run has", "Rerun the rows as they were")
+	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses what the run has", "they run as they were")
 	o.wantMails()
 }
