@@ -87,7 +87,7 @@ func (d *decider) reopenChildren(parent nodeIndex) {
 		case d.isBeingSkipped(child):
 			d.stopSkip(child)
 		case d.nodes[child].State == Blocked:
-			if d.nodes[child].Wait && !d.hasMark(child, markReset) {
+			if d.nodes[child].Wait && !d.hasNewLife(child) {
 				// A signal or decision that came early was meant for the parent's last life.
 				// The store drops it when the wait gets a new life.
 				d.edit(child).Life++
@@ -97,6 +97,12 @@ func (d *decider) reopenChildren(parent nodeIndex) {
 			d.unskip(child)
 		}
 	}
+}
+
+// hasNewLife reports whether this decision has already given a node a new life. One is enough, in whatever order parents are reset.
+func (d *decider) hasNewLife(node nodeIndex) bool {
+	slot := d.slotOf(node)
+	return d.hasMark(node, markReset) || slot != nil && slot.node.Life != d.nodes[node].Life
 }
 
 // reopenMembers takes back the skips and stops in a batch that is blocked again.

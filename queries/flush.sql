@@ -98,7 +98,7 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 INSERT INTO payloads (workflow_id, node, slot, body)
 SELECT r.id, r.node, 1, r.body
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@bodies::bytea[]) AS body) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & 128 <> 0
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & 128 <> 0
 ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 
 -- Every writer of a graph takes this lock first, in the order of the ids.
@@ -117,4 +117,4 @@ SELECT (r.ord)::int4 AS ord, j.turn, j.state, j.batch, j.flags
 -- name: FindFinished :many
 SELECT (r.ord)::int4 AS ord, f.turn, f.outcome, f.flags, f.batch
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node;
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;

@@ -37,7 +37,7 @@ UPDATE operations SET tried_ids = tried_ids || @ids::uuid[], tried_nodes = tried
 -- name: FailedAmong :many
 SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
  WHERE f.outcome & 6 <> 0 ORDER BY 1, 2;
 
 -- name: FailTrial :exec
@@ -81,7 +81,7 @@ DELETE FROM operations WHERE finished_at < @cutoff;
 -- Which of these ended jobs had ended so before a snapshot.
 SELECT (r.ord)::int4 AS ord
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
  WHERE heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot));
 
 -- name: OpenThen :many

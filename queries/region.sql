@@ -55,7 +55,7 @@ UNION ALL
 SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
-  FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
@@ -85,7 +85,7 @@ UNION ALL
 SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
-  FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
+  FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
  WHERE NOT r.troubled OR f.outcome <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
@@ -159,7 +159,7 @@ WITH d AS (
      USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@states::int2[]) AS state, unnest(@needs::int4[]) AS need,
                    unnest(@slacks::int4[]) AS slack, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life, unnest(@released_bys::int4[]) AS released_by,
                    unnest(@budgets::int4[]) AS budget, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait, unnest(@deadlines::int8[]) AS deadline) r
-     WHERE f.workflow_id = r.id AND f.node = r.node
+     WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
     RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & 256 = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
                                    WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
               f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
@@ -192,7 +192,7 @@ UPDATE finished_jobs f
        error_codes = CASE WHEN r.ended = 0 THEN f.error_codes END, released_by = CASE WHEN r.ended = 0 THEN f.released_by ELSE nullif(r.released_by, 0) END
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@outcomes::int2[]) AS outcome, unnest(@flags::int4[]) AS flags,
                unnest(@lives::int4[]) AS life, unnest(@ended::int4[]) AS ended, unnest(@released_bys::int4[]) AS released_by) r
- WHERE f.workflow_id = r.id AND f.node = r.node;
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 
 -- The result an operator gives a job that he declares succeeded.
 -- name: SetResult :exec
@@ -256,11 +256,14 @@ UPDATE workflows SET next_node = @next_node WHERE id = @id;
 
 -- Names that the direct members of a batch have already.
 -- name: TakenNames :many
-SELECT j.name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = ANY(@names::text[])
+-- Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
+SELECT b.name FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name = ANY(@names::text[])
 UNION ALL
-SELECT f.name FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = ANY(@names::text[])
-UNION ALL
-SELECT b.name FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name = ANY(@names::text[]);
+SELECT taken.name FROM (SELECT unnest(@names::text[]) AS name) n CROSS JOIN LATERAL (
+    SELECT j.name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = n.name
+    UNION ALL
+    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = n.name
+    LIMIT 1) taken;
 
 -- name: AppendOfKey :many
 SELECT first_node, nodes FROM append_keys WHERE workflow_id = @id AND key = @key;

@@ -22,7 +22,7 @@ UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
-  FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u JOIN finished_jobs f ON f.workflow_id = u.workflow_id AND f.node = u.node;
+  FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[u.workflow_id]) AND f.node = u.node;
 
 -- name: JobBodies :many
 SELECT j.args, NULL::bytea AS result FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = @node

@@ -43,6 +43,32 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 	}
 }
 
+// The retry of a large batch can leave a partition of the ended jobs as empty, and its jobs then end again.
+func TestPlansBehindAnEmptyPartition(t *testing.T) {
+	s := openStore(t)
+	id := newID()
+	exec(t, s, `INSERT INTO finished_jobs (workflow_id, run_at, finished_at, node, route, turn, batch, name, outcome, priority, attempt, max_attempts, key)
+		SELECT $1, now(), now(), n, 1, 1, 1, n::text, 4, 1, 1, 1, '' FROM generate_series(1, 30000) n`, id)
+	exec(t, s, `DELETE FROM finished_jobs WHERE node < 30000`)
+	exec(t, s, `VACUUM ANALYZE finished_jobs`)
+	scans := regexp.MustCompile(`Scan using \S+ on finished_jobs.*\n(.*)`)
+	byKey := regexp.MustCompile(`Index Cond: .*workflow_id = .*\((node|name) (=|>=) `)
+	for _, sql := range []string{
+		db.NodesByNumberSQL, db.MembersOfSQL, string(db.ReviveJobsQuery), db.SetFinishedSQL, db.KeepEndsSQL, db.FindFinishedSQL, db.PutResultsSQL,
+		string(db.TakenNamesQuery),
+	} {
+		for _, text := range []string{sql, tables.WithDayPartitions(sql, []uid.Workflow{id})} {
+			plan := genericPlan(t, s.urgentPool, text)
+			for _, scan := range scans.FindAllStringSubmatch(plan, -1) {
+				if !byKey.MatchString(scan[1]) {
+					t.Errorf("%s: ended jobs are not looked up by their keys in\n%s", sql[:strings.IndexByte(sql, '\n')], plan)
+					break
+				}
+			}
+		}
+	}
+}
+
 // The same of a plan that was made in a new database: it looks ends and steps up by their workflows.
 func TestPlanThatDropsStepResults(t *testing.T) {
 	s := openStore(t)

@@ -15,7 +15,7 @@ import (
 const findFinished = `-- name: FindFinished :many
 SELECT (r.ord)::int4 AS ord, f.turn, f.outcome, f.flags, f.batch
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 `
 
 type FindFinishedParams struct {
@@ -397,7 +397,7 @@ const putResults = `-- name: PutResults :exec
 INSERT INTO payloads (workflow_id, node, slot, body)
 SELECT r.id, r.node, 1, r.body
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::bytea[]) AS body) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & 128 <> 0
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & 128 <> 0
 ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body
 `
 

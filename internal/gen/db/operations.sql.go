@@ -229,7 +229,7 @@ func (q *Queries) DueTurns(ctx context.Context, arg DueTurnsParams) ([]DueTurnsR
 const endedThen = `-- name: EndedThen :many
 SELECT (r.ord)::int4 AS ord
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
  WHERE heddle_seen(f.entered, f.xmin, CAST($4::text AS pg_snapshot))
 `
 
@@ -317,7 +317,7 @@ func (q *Queries) FailTrial(ctx context.Context, arg FailTrialParams) error {
 const failedAmong = `-- name: FailedAmong :many
 SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS error
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
  WHERE f.outcome & 6 <> 0 ORDER BY 1, 2
 `
 

@@ -563,7 +563,7 @@ UNION ALL
 SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
-  FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
+  FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
  WHERE NOT r.troubled OR f.outcome <> 1
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
@@ -672,7 +672,7 @@ UNION ALL
 SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
-  FROM r JOIN finished_jobs f ON f.workflow_id = r.id AND f.node = r.node
+  FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
@@ -999,7 +999,7 @@ WITH d AS (
      USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int2[]) AS state, unnest($4::int4[]) AS need,
                    unnest($5::int4[]) AS slack, unnest($6::int4[]) AS flags, unnest($7::int4[]) AS life, unnest($8::int4[]) AS released_by,
                    unnest($9::int4[]) AS budget, unnest($10::int8[]) AS delay, unnest($11::int8[]) AS wait, unnest($12::int8[]) AS deadline) r
-     WHERE f.workflow_id = r.id AND f.node = r.node
+     WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
     RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & 256 = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
                                    WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
               f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
@@ -1181,7 +1181,7 @@ UPDATE finished_jobs f
        error_codes = CASE WHEN r.ended = 0 THEN f.error_codes END, released_by = CASE WHEN r.ended = 0 THEN f.released_by ELSE nullif(r.released_by, 0) END
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int2[]) AS outcome, unnest($4::int4[]) AS flags,
                unnest($5::int4[]) AS life, unnest($6::int4[]) AS ended, unnest($7::int4[]) AS released_by) r
- WHERE f.workflow_id = r.id AND f.node = r.node
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 `
 
 type SetFinishedParams struct {
@@ -1358,11 +1358,13 @@ func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) erro
 }
 
 const takenNames = `-- name: TakenNames :many
-SELECT j.name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = ANY($3::text[])
-UNION ALL
-SELECT f.name FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = ANY($3::text[])
-UNION ALL
 SELECT b.name FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name = ANY($3::text[])
+UNION ALL
+SELECT taken.name FROM (SELECT unnest($3::text[]) AS name) n CROSS JOIN LATERAL (
+    SELECT j.name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = n.name
+    UNION ALL
+    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = n.name
+    LIMIT 1) taken
 `
 
 type TakenNamesParams struct {
@@ -1372,6 +1374,7 @@ type TakenNamesParams struct {
 }
 
 // Names that the direct members of a batch have already.
+// Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
 func (q *Queries) TakenNames(ctx context.Context, arg TakenNamesParams) ([]*string, error) {
 	rows, err := q.db.Query(ctx, takenNames, arg.ID, arg.Batch, arg.Names)
 	if err != nil {
