@@ -25,6 +25,7 @@ SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool
 
 -- name: ReplaceAdditions :exec
 -- Of jobs whose inputs change, and of the jobs that those have added. Keys and names become free.
+-- The jobs in the large batches are left to RenameReplaced.
 WITH RECURSIVE gone AS (
     SELECT (r.id)::uuid AS id, (r.node)::int4 AS lo, (r.node)::int4 AS hi FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
     UNION
@@ -37,12 +38,16 @@ WITH RECURSIVE gone AS (
 ), named AS (
     -- Names in an added batch are in nobody's way.
     SELECT k.workflow_id AS id, k.first_node AS lo, k.first_node + k.nodes - 1 AS hi FROM keys k
+), large AS (
+    SELECT unnest(@large_ids::uuid[]) AS id, unnest(@large_batches::int4[]) AS batch
 ), open AS (
     UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), name = left(j.name, 45) || '~' || j.node
       FROM named n WHERE j.workflow_id = ANY(ARRAY[n.id]) AND j.node BETWEEN n.lo AND n.hi AND j.batch < n.lo AND j.name <> ''
+       AND NOT EXISTS (SELECT FROM large l WHERE l.id = n.id AND l.batch = j.batch)
 ), finished AS (
     UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node
       FROM named n WHERE f.workflow_id = ANY(ARRAY[n.id]) AND f.node BETWEEN n.lo AND n.hi AND f.batch < n.lo AND f.name <> ''
+       AND NOT EXISTS (SELECT FROM large l WHERE l.id = n.id AND l.batch = f.batch)
 )
 UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
   FROM named n WHERE b.workflow_id = ANY(ARRAY[n.id]) AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> '';

@@ -257,13 +257,22 @@ UPDATE workflows SET next_node = @next_node WHERE id = @id;
 -- Names that the direct members of a batch have already.
 -- name: TakenNames :many
 -- Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
+-- A replaced job of a large batch has its old name until RenameReplaced reaches it, but that name is free.
+WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = @id AND a.replaced)
 SELECT b.name FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name = ANY(@names::text[])
 UNION ALL
 SELECT taken.name FROM (SELECT unnest(@names::text[]) AS name) n CROSS JOIN LATERAL (
+    -- This needs only the index of the names, which makes that the cheapest even in a table that passes for empty.
     SELECT j.name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = n.name
     UNION ALL
     SELECT f.name FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = n.name
-    LIMIT 1) taken;
+    LIMIT 1) taken
+ WHERE NOT EXISTS (SELECT FROM replaced) OR EXISTS (
+    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = taken.name
+                 UNION ALL
+                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = taken.name) holder
+     WHERE NOT EXISTS (SELECT FROM replaced r WHERE holder.node >= r.first_node AND holder.node < r.first_node + r.nodes AND r.first_node > @batch::int4)
+    OFFSET 0);
 
 -- name: AppendOfKey :many
 SELECT first_node, nodes FROM append_keys WHERE workflow_id = @id AND key = @key;

@@ -67,6 +67,20 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
       ORDER BY j.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;
 
+-- name: RenameReplaced :exec
+-- Does what ReplaceAdditions has left undone, for a range of the members of a large batch.
+WITH named AS (
+    SELECT greatest(a.first_node, @low::int4) AS lo, least(a.first_node + a.nodes - 1, @high::int4) AS hi FROM append_keys a
+     WHERE a.workflow_id = @id AND a.replaced AND a.first_node > @batch::int4 AND a.first_node <= @high::int4 AND a.first_node + a.nodes > @low::int4
+), open AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), name = left(j.name, 45) || '~' || j.node
+      FROM named n WHERE j.workflow_id = @id AND j.node BETWEEN n.lo AND n.hi AND j.node BETWEEN @low::int4 AND @high::int4
+       AND j.batch + 0 = @batch::int4 AND coalesce(j.name, '') <> '' AND coalesce(j.name, '') NOT LIKE '%~' || j.node
+)
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node
+  FROM named n WHERE f.workflow_id = @id AND f.node BETWEEN n.lo AND n.hi AND f.node BETWEEN @low::int4 AND @high::int4
+   AND f.batch + 0 = @batch::int4 AND coalesce(f.name, '') <> '' AND coalesce(f.name, '') NOT LIKE '%~' || f.node;
+
 -- name: SetOptions :exec
 -- Of jobs that have ended or have not.
 WITH r AS (

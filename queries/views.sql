@@ -283,10 +283,11 @@ SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up
 SELECT node FROM batches WHERE workflow_id = @workflow_id AND parent = @parent AND name = @name::text;
 
 -- name: FindJob :many
+-- While a large batch is being reset, a replaced job may still have the name of its successor.
 SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND j.batch = @batch::int4 AND j.name = @name::text
 UNION ALL
 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.batch = @batch::int4 AND f.name = @name::text
- LIMIT 1;
+ ORDER BY 1 DESC LIMIT 1;
 
 -- name: EndedWorkflows :many
 SELECT id, outcome FROM workflows WHERE id = ANY(@ids::uuid[]) AND state = 2

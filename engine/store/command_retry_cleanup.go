@@ -14,6 +14,8 @@ type retryCleanup struct {
 	steps       nodeList // these forget all their steps
 	additions   nodeList // the nodes that these have added count as replaced
 	waits       nodeList // if these wait for other runs, the leader examines them again
+
+	largeBatches nodeList // their replaced members are renamed by the steps of their pending resets
 }
 
 // add notes what has to be removed for a job that the rules have reset. If its parents may now give it other results,
@@ -39,7 +41,9 @@ func (cleanup *retryCleanup) queue(tx *pipelinedTx) {
 	cleanup.progress.queue(tx, db.ForgetProgressSQL)
 	cleanup.failedSteps.queue(tx, db.ForgetFailedStepsSQL)
 	cleanup.steps.queue(tx, db.ForgetStepsSQL)
-	cleanup.additions.queue(tx, db.ReplaceAdditionsSQL)
+	if adders, large := &cleanup.additions, &cleanup.largeBatches; len(adders.ids) > 0 {
+		tx.queue(db.ReplaceAdditionsSQL, adders.ids, adders.nodes, large.ids, large.nodes)
+	}
 	cleanup.waits.queue(tx, db.ReopenRunWaitsSQL)
 }
 

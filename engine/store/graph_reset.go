@@ -42,6 +42,13 @@ func (g *graph) findMembersToReset(ctx context.Context, tx *pipelinedTx, chunk *
 	})
 	err := tx.send(ctx)
 	chunk.isLast = read < size
+	if pending.Replaces {
+		last := chunk.next - 1
+		if chunk.isLast {
+			last = batch.Hi
+		}
+		tx.queue(db.RenameReplacedSQL, g.id, int32(pending.Next), int32(last), int32(batch.ID))
+	}
 	return err
 }
 

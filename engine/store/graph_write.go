@@ -60,6 +60,9 @@ func (w *decisionWriter) addChanges(g *graph) {
 		w.effects.Touched = append(w.effects.Touched, g.id)
 	}
 	w.revivedJobs += int(g.countJobsResetLater().all)
+	for _, count := range g.replaced.unmarked {
+		w.retryCleanup.largeBatches.add(g.id, dag.ID(count.Batch))
+	}
 	for _, i := range g.decision.Dropped {
 		g.addition.drop(&g.events[i])
 	}

@@ -58,7 +58,7 @@ func TestPlansBehindAnEmptyPartition(t *testing.T) {
 		string(db.TakenNamesQuery),
 	} {
 		for _, text := range []string{sql, tables.WithDayPartitions(sql, []uid.Workflow{id})} {
-			plan := genericPlan(t, s.urgentPool, text)
+			plan, _, _ := strings.Cut(genericPlan(t, s.urgentPool, text), "SubPlan") // that of TakenNames runs only beside replaced jobs
 			for _, scan := range scans.FindAllStringSubmatch(plan, -1) {
 				if !byKey.MatchString(scan[1]) {
 					t.Errorf("%s: ended jobs are not looked up by their keys in\n%s", sql[:strings.IndexByte(sql, '\n')], plan)

@@ -12,7 +12,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -143,6 +145,24 @@ func TestRerun(t *testing.T) {
 			s.ends(run, heddle.Succeeded)
 			if life := s.count(`SELECT life FROM finished_jobs WHERE workflow_id = $1`, run.ID()); calls.Load() != 3 || life != 2 {
 				s.t.Errorf("the job has run %d times, and has life %d; want 3 and 2", calls.Load(), life)
+			}
+		},
+	})
+}
+
+// The replaced members of a large batch give up their names at once, although they are renamed in steps.
+func TestRerunOfALargeProducer(t *testing.T) {
+	rounds.Long(t)
+	playScenes(t, map[string]func(*scene){
+		"with named jobs": func(host *scene) {
+			const parts = dag.ResetLimit + 100
+			s := beginParts(host, parts)
+			run := s.addUp(parts, heddle.BatchOptions{})
+			must(run.Rerun(s.ctx, "parts/list"))
+			s.wantTotal(run, parts*(parts+1)/2, false)
+			const countRenamed = `SELECT count(*) FROM finished_jobs WHERE workflow_id = $1 AND name ~ ('^part\d+~' || node || '$') AND (flags & 16 <> 0) = $2`
+			if replaced, others := s.count(countRenamed, run.ID(), true), s.count(countRenamed, run.ID(), false); replaced != parts || others > 0 {
+				s.t.Errorf("%d replaced jobs and %d others have their numbers in their names, want %d and 0", replaced, others, parts)
 			}
 		},
 	})

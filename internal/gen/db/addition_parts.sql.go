@@ -90,9 +90,12 @@ func (q *Queries) IncomingJobs(ctx context.Context, id uid.Workflow) (int64, err
 }
 
 const namesOfMembers = `-- name: NamesOfMembers :many
+WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = $1 AND a.replaced)
 SELECT j.name::text AS name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name IS NOT NULL
+   AND NOT EXISTS (SELECT FROM replaced r WHERE j.node >= r.first_node AND j.node < r.first_node + r.nodes AND r.first_node > $2::int4)
 UNION ALL
 SELECT f.name::text FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name IS NOT NULL
+   AND NOT EXISTS (SELECT FROM replaced r WHERE f.node >= r.first_node AND f.node < r.first_node + r.nodes AND r.first_node > $2::int4)
 UNION ALL
 SELECT b.name::text FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name IS NOT NULL
 `
@@ -102,6 +105,7 @@ type NamesOfMembersParams struct {
 	Batch int32
 }
 
+// Without those of replaced jobs; see TakenNames.
 func (q *Queries) NamesOfMembers(ctx context.Context, arg NamesOfMembersParams) ([]string, error) {
 	rows, err := q.db.Query(ctx, namesOfMembers, arg.ID, arg.Batch)
 	if err != nil {

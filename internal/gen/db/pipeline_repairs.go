@@ -5,6 +5,7 @@ const (
 	AddTurnsSQL         = addTurns
 	NoteRetriedLaterSQL = noteRetriedLater
 	RemoveTurnsSQL      = removeTurns
+	RenameReplacedSQL   = renameReplaced
 	SetAnswerSQL        = setAnswer
 	SetOptionsSQL       = setOptions
 )

@@ -1358,13 +1358,21 @@ func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) erro
 }
 
 const takenNames = `-- name: TakenNames :many
+WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = $1 AND a.replaced)
 SELECT b.name FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name = ANY($3::text[])
 UNION ALL
 SELECT taken.name FROM (SELECT unnest($3::text[]) AS name) n CROSS JOIN LATERAL (
+    -- This needs only the index of the names, which makes that the cheapest even in a table that passes for empty.
     SELECT j.name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = n.name
     UNION ALL
     SELECT f.name FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = n.name
     LIMIT 1) taken
+ WHERE NOT EXISTS (SELECT FROM replaced) OR EXISTS (
+    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = taken.name
+                 UNION ALL
+                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = taken.name) holder
+     WHERE NOT EXISTS (SELECT FROM replaced r WHERE holder.node >= r.first_node AND holder.node < r.first_node + r.nodes AND r.first_node > $2::int4)
+    OFFSET 0)
 `
 
 type TakenNamesParams struct {
@@ -1375,6 +1383,7 @@ type TakenNamesParams struct {
 
 // Names that the direct members of a batch have already.
 // Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
+// A replaced job of a large batch has its old name until RenameReplaced reaches it, but that name is free.
 func (q *Queries) TakenNames(ctx context.Context, arg TakenNamesParams) ([]*string, error) {
 	rows, err := q.db.Query(ctx, takenNames, arg.ID, arg.Batch, arg.Names)
 	if err != nil {

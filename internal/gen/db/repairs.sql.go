@@ -433,6 +433,38 @@ func (q *Queries) OutOfDateNodes(ctx context.Context, arg OutOfDateNodesParams) 
 	return items, nil
 }
 
+const renameReplaced = `-- name: RenameReplaced :exec
+WITH named AS (
+    SELECT greatest(a.first_node, $2::int4) AS lo, least(a.first_node + a.nodes - 1, $3::int4) AS hi FROM append_keys a
+     WHERE a.workflow_id = $1 AND a.replaced AND a.first_node > $4::int4 AND a.first_node <= $3::int4 AND a.first_node + a.nodes > $2::int4
+), open AS (
+    UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), name = left(j.name, 45) || '~' || j.node
+      FROM named n WHERE j.workflow_id = $1 AND j.node BETWEEN n.lo AND n.hi AND j.node BETWEEN $2::int4 AND $3::int4
+       AND j.batch + 0 = $4::int4 AND coalesce(j.name, '') <> '' AND coalesce(j.name, '') NOT LIKE '%~' || j.node
+)
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node
+  FROM named n WHERE f.workflow_id = $1 AND f.node BETWEEN n.lo AND n.hi AND f.node BETWEEN $2::int4 AND $3::int4
+   AND f.batch + 0 = $4::int4 AND coalesce(f.name, '') <> '' AND coalesce(f.name, '') NOT LIKE '%~' || f.node
+`
+
+type RenameReplacedParams struct {
+	ID    uid.Workflow
+	Low   int32
+	High  int32
+	Batch int32
+}
+
+// Does what ReplaceAdditions has left undone, for a range of the members of a large batch.
+func (q *Queries) RenameReplaced(ctx context.Context, arg RenameReplacedParams) error {
+	_, err := q.db.Exec(ctx, renameReplaced,
+		arg.ID,
+		arg.Low,
+		arg.High,
+		arg.Batch,
+	)
+	return err
+}
+
 const setAnswer = `-- name: SetAnswer :exec
 UPDATE calls SET answer = $1 WHERE workflow_id = $2 AND node = $3 AND child = $4::int4
 `

@@ -466,7 +466,7 @@ const findJob = `-- name: FindJob :many
 SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = $3::text
 UNION ALL
 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = $3::text
- LIMIT 1
+ ORDER BY 1 DESC LIMIT 1
 `
 
 type FindJobParams struct {
@@ -475,6 +475,7 @@ type FindJobParams struct {
 	Name       string
 }
 
+// While a large batch is being reset, a replaced job may still have the name of its successor.
 func (q *Queries) FindJob(ctx context.Context, arg FindJobParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, findJob, arg.WorkflowID, arg.Batch, arg.Name)
 	if err != nil {
