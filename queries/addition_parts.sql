@@ -20,7 +20,10 @@ UPDATE addition_parts SET twins = @twins::int4[] WHERE workflow_id = @id AND upl
 
 -- name: NamesOfMembers :many
 -- Without those of replaced jobs; see TakenNames.
-WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = @id AND a.replaced)
+WITH replaced AS MATERIALIZED (
+    SELECT a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = @id AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = @id AND c.node = @batch::int4)
+)
 SELECT j.name::text AS name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name IS NOT NULL
    AND NOT EXISTS (SELECT FROM replaced r WHERE j.node >= r.first_node AND j.node < r.first_node + r.nodes AND r.first_node > @batch::int4)
 UNION ALL

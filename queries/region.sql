@@ -258,7 +258,10 @@ UPDATE workflows SET next_node = @next_node WHERE id = @id;
 -- name: TakenNames :many
 -- Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
 -- A replaced job of a large batch has its old name until RenameReplaced reaches it, but that name is free.
-WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = @id AND a.replaced)
+WITH replaced AS MATERIALIZED (
+    SELECT a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = @id AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = @id AND c.node = @batch::int4)
+)
 SELECT b.name FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name = ANY(@names::text[])
 UNION ALL
 SELECT taken.name FROM (SELECT unnest(@names::text[]) AS name) n CROSS JOIN LATERAL (

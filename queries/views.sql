@@ -283,11 +283,12 @@ SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up
 SELECT node FROM batches WHERE workflow_id = @workflow_id AND parent = @parent AND name = @name::text;
 
 -- name: FindJob :many
--- While a large batch is being reset, a replaced job may still have the name of its successor.
 SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND j.batch = @batch::int4 AND j.name = @name::text
+   AND NOT heddle_awaits_renaming(j.workflow_id, j.batch, j.node, j.name)
 UNION ALL
 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.batch = @batch::int4 AND f.name = @name::text
- ORDER BY 1 DESC LIMIT 1;
+   AND NOT heddle_awaits_renaming(f.workflow_id, f.batch, f.node, f.name)
+ LIMIT 1;
 
 -- name: EndedWorkflows :many
 SELECT id, outcome FROM workflows WHERE id = ANY(@ids::uuid[]) AND state = 2

@@ -25,3 +25,34 @@ SELECT t.operation_id, t.schedule, t.fire_at, t.workflow_id
           FROM operation_turns i ORDER BY i.operation_id, i.schedule, i.fire_at, i.workflow_id) t
  WHERE NOT EXISTS (SELECT FROM schedules s CROSS JOIN LATERAL unnest(s.runs) r (id)
                     WHERE s.id = t.schedule AND r.id <> t.workflow_id AND NOT heddle_ended(r.id) OFFSET 0);
+
+-- Whether a job of the batch holder has been replaced, but has its old name until the pending reset of that batch reaches it.
+CREATE FUNCTION heddle_awaits_renaming(run uuid, holder int4, job int4, job_name text) RETURNS bool LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN job_name NOT LIKE '%~' || job
+       AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = run AND c.node = holder)
+       AND EXISTS (SELECT FROM append_keys a
+                    WHERE a.workflow_id = run AND a.replaced AND a.first_node > holder AND job >= a.first_node AND job < a.first_node + a.nodes);
+END $$;
+
+CREATE OR REPLACE FUNCTION heddle_node_at(run uuid, path text) RETURNS int4 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    holders int4[] := CASE WHEN EXISTS (SELECT FROM workflows w WHERE w.id = run AND w.flags & 4096 <> 0) THEN ARRAY[0, 1] ELSE ARRAY[0] END;
+    holder  int4;
+    part    text COLLATE "default";
+    member  int4;
+BEGIN
+    FOREACH part IN ARRAY string_to_array(path, '/') LOOP
+        FOREACH holder IN ARRAY holders LOOP
+            member := coalesce((SELECT j.node FROM jobs j WHERE j.workflow_id = run AND j.batch = holder AND j.name = part
+                                   AND NOT heddle_awaits_renaming(run, holder, j.node, j.name) LIMIT 1),
+                               (SELECT f.node FROM finished_jobs f WHERE f.workflow_id = run AND f.batch = holder AND f.name = part
+                                   AND NOT heddle_awaits_renaming(run, holder, f.node, f.name) LIMIT 1),
+                               (SELECT b.node FROM batches b WHERE b.workflow_id = run AND b.parent = holder AND b.name = part LIMIT 1));
+            EXIT WHEN member IS NOT NULL;
+        END LOOP;
+        EXIT WHEN member IS NULL;
+        holders := ARRAY[member];
+    END LOOP;
+    RETURN member;
+END $$;

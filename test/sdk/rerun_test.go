@@ -159,6 +159,10 @@ func TestRerunOfALargeProducer(t *testing.T) {
 			s := beginParts(host, parts)
 			run := s.addUp(parts, heddle.BatchOptions{})
 			must(run.Rerun(s.ctx, "parts/list"))
+			const lastReplaced = parts + 3 // after the batch, the producer and the report
+			if node := s.count(`SELECT coalesce(heddle_node_at($1, $2), 0)`, run.ID(), fmt.Sprint("parts/part", parts)); node > 0 && node <= lastReplaced {
+				s.t.Errorf("a path leads to the replaced job %d", node)
+			}
 			s.wantTotal(run, parts*(parts+1)/2, false)
 			const countRenamed = `SELECT count(*) FROM finished_jobs WHERE workflow_id = $1 AND name ~ ('^part\d+~' || node || '$') AND (flags & 16 <> 0) = $2`
 			if replaced, others := s.count(countRenamed, run.ID(), true), s.count(countRenamed, run.ID(), false); replaced != parts || others > 0 {

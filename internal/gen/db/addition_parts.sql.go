@@ -90,7 +90,10 @@ func (q *Queries) IncomingJobs(ctx context.Context, id uid.Workflow) (int64, err
 }
 
 const namesOfMembers = `-- name: NamesOfMembers :many
-WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = $1 AND a.replaced)
+WITH replaced AS MATERIALIZED (
+    SELECT a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = $1 AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = $1 AND c.node = $2::int4)
+)
 SELECT j.name::text AS name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name IS NOT NULL
    AND NOT EXISTS (SELECT FROM replaced r WHERE j.node >= r.first_node AND j.node < r.first_node + r.nodes AND r.first_node > $2::int4)
 UNION ALL

@@ -1358,7 +1358,10 @@ func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) erro
 }
 
 const takenNames = `-- name: TakenNames :many
-WITH replaced AS MATERIALIZED (SELECT a.first_node, a.nodes FROM append_keys a WHERE a.workflow_id = $1 AND a.replaced)
+WITH replaced AS MATERIALIZED (
+    SELECT a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = $1 AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = $1 AND c.node = $2::int4)
+)
 SELECT b.name FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name = ANY($3::text[])
 UNION ALL
 SELECT taken.name FROM (SELECT unnest($3::text[]) AS name) n CROSS JOIN LATERAL (

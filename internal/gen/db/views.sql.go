@@ -464,9 +464,11 @@ func (q *Queries) FindBatch(ctx context.Context, arg FindBatchParams) ([]int32, 
 
 const findJob = `-- name: FindJob :many
 SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = $3::text
+   AND NOT heddle_awaits_renaming(j.workflow_id, j.batch, j.node, j.name)
 UNION ALL
 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = $3::text
- ORDER BY 1 DESC LIMIT 1
+   AND NOT heddle_awaits_renaming(f.workflow_id, f.batch, f.node, f.name)
+ LIMIT 1
 `
 
 type FindJobParams struct {
@@ -475,7 +477,6 @@ type FindJobParams struct {
 	Name       string
 }
 
-// While a large batch is being reset, a replaced job may still have the name of its successor.
 func (q *Queries) FindJob(ctx context.Context, arg FindJobParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, findJob, arg.WorkflowID, arg.Batch, arg.Name)
 	if err != nil {
