@@ -19,16 +19,17 @@ SELECT created_at, containers, identities, names FROM addition_parts WHERE workf
 UPDATE addition_parts SET twins = @twins::int4[] WHERE workflow_id = @id AND upload_id = @upload_id AND part = @part AND batch IS NULL;
 
 -- name: NamesOfMembers :many
--- Without those of replaced jobs; see TakenNames.
+-- Without those of replaced jobs; see TakenNames. The ranges are merged, so that a member is not compared with each addition.
 WITH replaced AS MATERIALIZED (
-    SELECT a.first_node, a.nodes FROM append_keys a
-     WHERE a.workflow_id = @id AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = @id AND c.node = @batch::int4)
+    SELECT coalesce(range_agg(int4range(a.first_node, a.first_node + a.nodes)), '{}') AS nodes FROM append_keys a
+     WHERE a.workflow_id = @id AND a.replaced AND a.first_node > @batch::int4
+       AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = @id AND c.node = @batch::int4)
 )
 SELECT j.name::text AS name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name IS NOT NULL
-   AND NOT EXISTS (SELECT FROM replaced r WHERE j.node >= r.first_node AND j.node < r.first_node + r.nodes AND r.first_node > @batch::int4)
+   AND NOT (SELECT r.nodes FROM replaced r) @> j.node
 UNION ALL
 SELECT f.name::text FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name IS NOT NULL
-   AND NOT EXISTS (SELECT FROM replaced r WHERE f.node >= r.first_node AND f.node < r.first_node + r.nodes AND r.first_node > @batch::int4)
+   AND NOT (SELECT r.nodes FROM replaced r) @> f.node
 UNION ALL
 SELECT b.name::text FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name IS NOT NULL;
 

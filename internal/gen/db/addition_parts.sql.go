@@ -91,14 +91,15 @@ func (q *Queries) IncomingJobs(ctx context.Context, id uid.Workflow) (int64, err
 
 const namesOfMembers = `-- name: NamesOfMembers :many
 WITH replaced AS MATERIALIZED (
-    SELECT a.first_node, a.nodes FROM append_keys a
-     WHERE a.workflow_id = $1 AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = $1 AND c.node = $2::int4)
+    SELECT coalesce(range_agg(int4range(a.first_node, a.first_node + a.nodes)), '{}') AS nodes FROM append_keys a
+     WHERE a.workflow_id = $1 AND a.replaced AND a.first_node > $2::int4
+       AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = $1 AND c.node = $2::int4)
 )
 SELECT j.name::text AS name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name IS NOT NULL
-   AND NOT EXISTS (SELECT FROM replaced r WHERE j.node >= r.first_node AND j.node < r.first_node + r.nodes AND r.first_node > $2::int4)
+   AND NOT (SELECT r.nodes FROM replaced r) @> j.node
 UNION ALL
 SELECT f.name::text FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name IS NOT NULL
-   AND NOT EXISTS (SELECT FROM replaced r WHERE f.node >= r.first_node AND f.node < r.first_node + r.nodes AND r.first_node > $2::int4)
+   AND NOT (SELECT r.nodes FROM replaced r) @> f.node
 UNION ALL
 SELECT b.name::text FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name IS NOT NULL
 `
@@ -108,7 +109,7 @@ type NamesOfMembersParams struct {
 	Batch int32
 }
 
-// Without those of replaced jobs; see TakenNames.
+// Without those of replaced jobs; see TakenNames. The ranges are merged, so that a member is not compared with each addition.
 func (q *Queries) NamesOfMembers(ctx context.Context, arg NamesOfMembersParams) ([]string, error) {
 	rows, err := q.db.Query(ctx, namesOfMembers, arg.ID, arg.Batch)
 	if err != nil {
