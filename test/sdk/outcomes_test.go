@@ -92,7 +92,6 @@ var waysToOutcome = map[string]wayToOutcome{
 	}, heddle.Succeeded, "3", "3"},
 	"rerun": {"Rerun", func(s *outcomeScene) {
 		s.sourceEnds(2, nil)
-		must(s.run.Wait(s.ctx))
 		s.sourceReturns(5, nil)
 		must(s.run.Rerun(s.ctx, sourcePath))
 	}, heddle.Succeeded, "5", "5"},
