@@ -86,7 +86,7 @@ var twiceRepairCases = []twiceCase{
 		wf.Add(a.job("third", thrice, "key")).After(second)
 	}, "second"), "succeeded, ok, succeeded | first#1/3 second#1/3 charged new third#1/3 new second#2/4 charged new third#2/4 new"},
 	{"each rerun of a lone job has another key, and may have other arguments", func(s stage, a *actor) []string {
-		run := s.put(a.job("a", thrice, "key"))
+		run := s.put(a.kind.Job(script{Name: "a", Does: []string{"key"}}, thrice))
 		other := heddle.RerunOptions{Args: script{Name: "b", Does: []string{"key"}}}
 		return []string{run.end(""), run.rerun(""), run.end(""), run.rerun("", other), run.end("")}
 	}, "succeeded, ok, succeeded, ok, succeeded | a#1/3 new a#2/4 new b#3/5 new"},
