@@ -32,7 +32,8 @@ func TestWhatAJobHasAdded(t *testing.T) {
 	wf.Batch("tests").After(named).Add(find.Job(0, heddle.JobOptions{Name: "find"}))
 	run := e.Submit(wf)
 
-	_, section, _ := strings.Cut(read(t, "steps.md"), "### What a job has added")
+	_, section, _ := strings.Cut(read(t, "repairs.md"), "### Replaced jobs")
+	section, _, _ = strings.Cut(section, "\n## ")
 	wantColumn := func(cell string) {
 		t.Helper()
 		cells := regexp.MustCompile(cell).FindAllStringSubmatch(section, -1)
