@@ -45,10 +45,9 @@ their letter, and their except list is not read again.
 It says how many jobs of each kind would be repeated and, on a terminal, asks. It is refused inside a flow, and while
 one of those jobs is under way. Several runs of a schedule that allows no overlap are repeated in turn, the oldest first;
 the command then has to keep running until the last one has begun.`,
-		Example: `heddle rerun 01a28975-77c2/report
-heddle rerun 01a28975-77c2/import --set file=fixed.csv --wait
-heddle rerun kind:transform created:7d --dry-run
-heddle schedule runs import --from 7d -q | heddle rerun - --yes`,
+		Example: `heddle rerun 01a28975-77c2/letter
+heddle rerun 01a28975-d9e4 --args '{"file": "fixed.csv"}' --wait
+heddle rerun workflow:01a28975-77c2 name:letter --dry-run`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()

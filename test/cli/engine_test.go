@@ -206,8 +206,9 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	env := []string{"HOME=" + home, "HEDDLE_ENGINE=" + address}
-	for _, name := range []string{"ping", "close-books"} {
-		if got := call(t, env, "schedule", "set", name, "--cron", "@every 1s", "http"); got.code != exitDone {
+	// After runs of another expression, the example of a backfill would be refused at some times of the day.
+	for name, cron := range map[string]string{"ping": "@every 1s", "close-books": "30 2 * * 1-5"} {
+		if got := call(t, env, "schedule", "set", name, "--cron", cron, "--zone", "Europe/Berlin", "http"); got.code != exitDone {
 			t.Fatal(got.err)
 		}
 	}

@@ -246,7 +246,7 @@ func TestEachFailureIsOneProblemAtMost(t *testing.T) {
 	}
 }
 
-// A plan reads a bounded part of a large run, and says so.
+// The plan of a cancel reads a bounded part of a large run, and says so. That of a retry uses the counters of the batch.
 func TestPlanOfALargeRun(t *testing.T) {
 	t.Parallel()
 	s, size := newShop(t), rounds.Of(12_000, 100_000)
@@ -259,16 +259,20 @@ func TestPlanOfALargeRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	sc := &scene{shop: s, t: t, id: run.ID()}
-	check := func(command *heddlev1.PlannedCommand) {
+	plan := func(command *heddlev1.PlannedCommand) *heddlev1.Plan {
 		res, err := s.e.Operations.Plan(t.Context(), connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}}))
 		sc.check(err)
-		if p := res.Msg.GetPlans()[0]; !p.GetMore() || p.GetJobs() > 10_001 || p.GetRefused() != "" {
-			t.Errorf("the plan of %v is %v", command, p)
-		}
+		return res.Msg.GetPlans()[0]
 	}
-	check(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Cancel{Cancel: &heddlev1.CancelRequest{WorkflowId: sc.id}}})
+	p := plan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Cancel{Cancel: &heddlev1.CancelRequest{WorkflowId: sc.id}}})
+	if !p.GetMore() || p.GetJobs() > 10_001 || p.GetRefused() != "" {
+		t.Errorf("the plan of the cancel is %v", p)
+	}
 	sc.check(run.Cancel(t.Context()))
 	_, err = run.Wait(t.Context())
 	sc.check(err)
-	check(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: sc.id}}})
+	p = plan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: sc.id}}})
+	if p.GetMore() || p.GetJobs() != int64(size) || p.GetRefused() != "" {
+		t.Errorf("the plan of the retry is %v", p)
+	}
 }
