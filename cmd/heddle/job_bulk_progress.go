@@ -48,7 +48,7 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	}
 }
 
-// awaitTurn waits until a scheduled run has ended that stands in the way of the retry or rerun of s, and reports whether it has done so.
+// awaitTurn waits for the end of the scheduled run that blocks the retry or rerun of s, and reports whether it waited.
 // refusal is the error of that command, and may be nil.
 func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool {
 	if connect.CodeOf(refusal) != connect.CodeFailedPrecondition {
