@@ -15,8 +15,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/email"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/kinds"
@@ -85,7 +85,7 @@ func makeTrial(job *heddlev1.JobSpec, address string) {
 	job.Args = withOnlyRecipient(address, job.GetArgs())
 	job.Options.Retry = &heddlev1.RetryPolicy{Attempts: 1}
 	job.Options.Deadline = durationpb.New(trialDeadline)
-	job.Options.Headers = map[string]string{readyworker.TrialHeader: "true"}
+	job.Options.Headers = map[string]string{email.TrialHeader: "true"}
 }
 
 // followTrial follows a trial, and cancels it if the following ends first.

@@ -71,3 +71,13 @@ func (l *Lane) Names() []string {
 func (l *Lane) AllNames(queue, kind string) []string {
 	return append(l.Names(), Queue+queue, Kind+kind)
 }
+
+// OfKind returns the first of a job's resources that begins with a kind and a slash, such as "smtp/our-provider", or "".
+func OfKind(uses []string, kind string) string {
+	for _, name := range uses {
+		if strings.HasPrefix(name, kind+"/") {
+			return name
+		}
+	}
+	return ""
+}

@@ -1,3 +1,6 @@
+// Package compose checks the arguments of the ready-made kinds http and exec, and builds HTTP requests. It has no I/O.
+//
+// The ready-made worker and the check of workflow files both use it, so they refuse the same jobs.
 package compose
 
 import (

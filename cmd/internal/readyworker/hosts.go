@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 )
 
 // hosts are the servers that http jobs may call. If nil, they may call any.
@@ -85,7 +86,7 @@ func plainHost(name string) (plain string, isAddr bool) {
 	if addr, err := netip.ParseAddr(name); err == nil {
 		return addr.Unmap().String(), true
 	}
-	if !compose.ASCII(name) {
+	if !email.ASCII(name) {
 		var err error
 		name, err = idna.Lookup.ToASCII(name)
 		if err != nil {

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -66,7 +68,7 @@ func (c config) call(ctx context.Context, r request) (response, error) {
 	return callURL(ctx, r)
 }
 
-// callURL makes one call. It is retried after no answer, after 408, 423, 425, 429 and most 5xx, and after any
+// callURL makes one call. It is retried after no answer, after 408, 420, 423, 425, 429 and most 5xx, and after any
 // unexpected status with a Retry-After, with the delay that the server asks for. Other unexpected statuses fail for
 // good. So does an error in the body of a success, unless it is a rate limit.
 func callURL(ctx context.Context, r request) (response, error) {
@@ -107,7 +109,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 	if isErrorInBody {
 		err = fmt.Errorf("%w; the body reports an error, which counts as a success only with expect: [%d]", err, res.StatusCode)
 	}
-	err = summaryError{err, r.summaryOfResponse(out)}
+	err = ownrun.WithSummary(err, r.summaryOfResponse(out))
 	if hidesOutcome(req, res) {
 		err = withDoubt(req, err)
 	}
@@ -125,10 +127,9 @@ func callURL(ctx context.Context, r request) (response, error) {
 	if longest := heddle.JobInfo(ctx).MaxDelay; longest > 0 {
 		wait = min(wait, longest)
 	}
-	if wait > 0 || out.isRateLimit() {
-		if closed := throttled(ctx, "http", wait, err); closed != nil {
-			return out, closed
-		}
+	// If the job has a name for the server, no job that uses that name starts until wait has passed.
+	if name := resource.OfKind(heddle.JobInfo(ctx).Uses, "http"); name != "" && (wait > 0 || out.isRateLimit()) {
+		return out, fmt.Errorf("%w: %w", heddle.Throttled(name, wait), err)
 	}
 	if wait > 0 { // 0 would use up all attempts at once
 		return out, heddle.RetryAfter(err, wait)

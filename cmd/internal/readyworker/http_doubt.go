@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/ownrun"
 )
 
 // statusOriginTimeout is Cloudflare's status for a server that has taken a call, but has not answered in time.
@@ -36,5 +37,5 @@ func withDoubt(req *http.Request, err error) error {
 	if onlyReads(req.Method) {
 		return err
 	}
-	return summaryError{fmt.Errorf("%w; %s", err, errtext.CallMayHaveRun), summaryOf(err) + "; " + errtext.CallMayHaveRun}
+	return ownrun.WithSummary(fmt.Errorf("%w; %s", err, errtext.CallMayHaveRun), summaryOf(err)+"; "+errtext.CallMayHaveRun)
 }

@@ -49,14 +49,20 @@ func hasRateLimitCode(reported string) bool {
 // rateLimitWords are those of GitHub, Google and Salesforce in the body of a 403.
 var rateLimitWords = regexp.MustCompile(`secondary rate limit|"(rate|userRate|daily)LimitExceeded"|"REQUEST_LIMIT_EXCEEDED"`)
 
+// statusEnhanceYourCalm is what Mailgun and others send instead of 429.
+const statusEnhanceYourCalm = 420
+
 // isRateLimit reports whether a response that is not a success asks for fewer calls. Some servers do that with a 403, or
-// with an error inside a 200.
+// with an error inside a 200. Their wording changes, so a response that would fail permanently also counts if it says
+// that no calls are left.
 func (r response) isRateLimit() bool {
-	switch r.Status {
-	case http.StatusTooManyRequests:
+	switch {
+	case r.Status == http.StatusTooManyRequests, r.Status == statusEnhanceYourCalm:
 		return true
-	case http.StatusForbidden:
-		return r.hasNoCallsLeft() || rateLimitWords.MatchString(r.Body)
+	case r.hasNoCallsLeft() && !worthRetrying(r.Status):
+		return true
+	case r.Status == http.StatusForbidden:
+		return rateLimitWords.MatchString(r.Body)
 	}
 	return r.Status < 300 && hasRateLimitCode(errorInBody(r.Body))
 }

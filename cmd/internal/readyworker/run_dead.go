@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/email"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -20,7 +21,7 @@ var (
 
 // saysNoSuchAddress reports whether the error of a mail says that its recipient does not exist.
 func saysNoSuchAddress(failure string) bool {
-	return noSuchAddress.MatchString(failure) || refusedRecipient.MatchString(failure) && recipientWords.MatchString(strings.ToLower(failure))
+	return noSuchAddress.MatchString(failure) || refusedRecipient.MatchString(failure) && email.NoSuchRecipient.MatchString(strings.ToLower(failure))
 }
 
 // deadAddresses returns the addresses that earlier lists of the job's run have shown not to exist, by their Identity.

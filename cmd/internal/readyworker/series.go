@@ -99,10 +99,10 @@ func faultOfFiles(ctx context.Context, err error) error {
 // seriesRefusal says what to do if the engine will not serve a series for this worker.
 func seriesRefusal(err error) error {
 	if errors.Is(err, heddle.ErrDenied) {
-		return heddle.NoRetry(summaryError{fmt.Errorf("%s: %w", needsSubmitter, err), needsSubmitter})
+		return heddle.NoRetry(ownrun.WithSummary(fmt.Errorf("%s: %w", needsSubmitter, err), needsSubmitter))
 	}
 	if errors.Is(err, ownrun.ErrNoSeries) {
-		return heddle.NoRetry(summaryError{err, ownrun.ErrNoSeries.Error()})
+		return heddle.NoRetry(ownrun.WithSummary(err, ownrun.ErrNoSeries.Error()))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/series"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -50,7 +51,7 @@ func (f *filler) checkExcept(ctx context.Context, job heddle.Info, cells map[str
 	isExcepted, err := f.isExcepted(ctx, job, cells)
 	switch {
 	case isExcepted:
-		return heddle.NoRetry(summaryError{errors.New(exceptedMeanwhile), exceptedMeanwhile})
+		return heddle.NoRetry(ownrun.WithSummary(errors.New(exceptedMeanwhile), exceptedMeanwhile))
 	case job.Attempt <= 1: // The files were read for this attempt, so one that is half written now must not cost it.
 		return nil
 	}

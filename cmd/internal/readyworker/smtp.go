@@ -5,34 +5,72 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/errtext"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/email"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
-// letter is the arguments of a job of kind smtp.
-type letter = compose.Letter
+// mailFlags adds the flags of the mail server.
+func mailFlags(fs *flag.FlagSet, c *sdkmail.Config) {
+	fs.StringVar(&c.Addr, "smtp-addr", "", "mail server as `host:port`; needed to run jobs of kind smtp")
+	fs.StringVar(&c.User, "smtp-user", "", "user name for the mail server")
+	fs.StringVar(&c.Password, "smtp-password", "", "password for the mail server; better set as HEDDLE_SMTP_PASSWORD")
+	fs.StringVar(&c.TokenFile, "smtp-token-file", "", "`file` with an OAuth 2.0 access token to use in place of a password (XOAUTH2); read again for each login")
+	fs.StringVar((*string)(&c.Security), "smtp-security", "starttls", "how to secure the connection to the mail server: starttls, tls or none")
+	fs.BoolVar(&c.AllowPlaintext, "smtp-allow-plaintext", false, "allow --smtp-security=none to send the password unencrypted to another machine")
+	fs.StringVar(&c.Helo, "smtp-helo", "", "`name` under which the worker greets the mail server (default: the machine's full host name or, without one, its address)")
+	fs.StringVar(&c.From, "smtp-from", "", "`address` of the sender, for mails that do not name one")
+	fs.StringVar(&c.BounceTo, "smtp-bounce-to", "", "`address` to which bounces go, for mails that do not name one (default: the sender)")
+	fs.StringVar(&c.CAFile, "smtp-ca", "", "`file` with the CA certificate that signed the mail server's certificate; default: the system's CAs")
+	fs.IntVar(&c.Connections, "smtp-connections", 0, "most connections to the mail server at once (default: as many as --slots)")
+	fs.IntVar(&c.MailsPerConnection, "smtp-mails-per-connection", 100, "most mails that are sent over one connection")
+	fs.DurationVar(&c.StopWait, "smtp-stop-wait", 10*time.Second, "how much longer than --stop-wait the worker waits for the answer to a mail that it has sent in full")
+}
 
-// sent is the result of a job of kind smtp.
+// flagNames puts the flags in the place of the mailer's settings in its errors.
+var flagNames = strings.NewReplacer(
+	"with Config.User and Config.Password", "with --smtp-user and HEDDLE_SMTP_PASSWORD",
+	"Config.Addr", "--smtp-addr",
+	"Config.Security", "--smtp-security",
+	"Config.CAFile", "--smtp-ca",
+	"Config.Helo", "--smtp-helo",
+	"Config.User", "--smtp-user",
+	"Config.Password", "--smtp-password",
+	"Config.TokenFile", "--smtp-token-file",
+	"Config.AllowPlaintext", "--smtp-allow-plaintext",
+	"Config.From", "--smtp-from",
+	"Config.BounceTo", "--smtp-bounce-to",
+	"Config.Connections", "--smtp-connections",
+	"Config.MailsPerConnection", "--smtp-mails-per-connection",
+)
+
+// newMailer returns the mailer for the flags, or nil if they name no mail server.
+func newMailer(c sdkmail.Config, slots int) (*sdkmail.Mailer, error) {
+	switch {
+	case c.Addr == "":
+		return nil, nil
+	case c.MailsPerConnection == 0: // the mailer would take its default
+		return nil, errors.New("--smtp-mails-per-connection: 0 is less than 1")
+	case c.StopWait < 0:
+		return nil, fmt.Errorf("--smtp-stop-wait: %v is negative", c.StopWait)
+	}
+	c.Connections = cmp.Or(c.Connections, max(slots, 1))
+	c.StopWait = cmp.Or(c.StopWait, -1) // no time at all
+	email.RenameSettings(&c, flagNames)
+	return sdkmail.New(c)
+}
+
+// sent is the result of a job of kind smtp. Another job sends the mail to those in Later.
 type sent struct {
-	MessageID string `json:"message_id"`
-	// Reply is the server's answer to the mail, which often has the provider's own id for it.
-	Reply      string `json:"reply,omitempty"`
-	Recipients int    `json:"recipients"` // how many were accepted
-	// Accepted are the addresses for which the server has taken the mail. Refused
-	// are those that it refused for good, with its answers, and Later those that it
-	// refused for now: another job sends the mail to them.
-	Accepted  []string          `json:"accepted,omitempty"`
-	Refused   map[string]string `json:"refused,omitempty"`
-	Later     map[string]string `json:"later,omitempty"`
-	Truncated bool              `json:"truncated,omitempty"` // there are more addresses
+	sdkmail.Receipt
+	Truncated bool `json:"truncated,omitempty"` // there are more addresses
 }
 
 func (s sent) fit(limit int) sent {
@@ -44,132 +82,58 @@ func (s sent) fit(limit int) sent {
 	return s
 }
 
-// TrialHeader marks the job of a mail for whose answer somebody is waiting. The worker never puts it off: where another
-// mail would be held back, it fails for good, with the cause.
-const TrialHeader = "heddle-trial"
-
 var smtpKind = heddle.NewKind[json.RawMessage, sent]("smtp")
 
-// send delivers one mail. Its Message-ID is made of the job's id, so that the
-// receiving side can tell a second delivery of the same job: an attempt that
-// dies between the server's answer and our report is run again.
-//
-// Once the server has taken the mail for somebody the job is not tried again, because
-// that would send it to them again.
-func (m mailer) send(ctx context.Context, l letter) (sent, error) {
-	return m.sendFor(ctx, heddle.JobInfo(ctx), l)
-}
-
-// sendFor is send for the mail of that job.
-func (m mailer) sendFor(ctx context.Context, job heddle.Info, l letter) (sent, error) {
-	content, err := l.Content()
-	if err != nil {
-		return sent{}, heddle.NoRetry(err)
+// send runs a job of kind smtp.
+func (c config) send(ctx context.Context, args email.Message) (sent, error) {
+	args.Headers = c.withMessageID(heddle.JobInfo(ctx), args)
+	msg := sdkmail.Message{
+		From: args.From, To: args.To, Cc: args.Cc, Bcc: args.Bcc, Subject: args.Subject, Text: args.Text, HTML: args.HTML,
+		Headers: args.Headers, BounceTo: args.BounceTo, RepeatIfUnknown: args.RepeatIfUnknown, Only: args.Only,
 	}
-	e, err := m.defaults().Envelope(l)
-	if err != nil {
-		return sent{}, heddle.NoRetry(err)
-	}
-	id := cmp.Or(l.Header("Message-ID"), messageID(job, e.From))
-	headers, err := l.AllHeaders(id, time.Now())
-	if err != nil {
-		return sent{}, heddle.NoRetry(err)
-	}
-	d := &handover{Envelope: e, headers: headers, content: content, outcome: newOutcome(), todo: e.Rcpts}
-	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], usualSender: m.usualSender(e)}
-	d.applicant = applicant{job: job.ID(), origin: e.From.Address + " " + job.WorkflowID, named: resourceOf(ctx, "smtp") != "", trial: job.Headers[TrialHeader] != ""}
-	err = m.hand(ctx, d)
-	switch {
-	case len(d.unknown) > 0 && !l.RepeatIfUnknown:
-		return sent{}, heddle.NoRetry(d.doubt(err))
-	case len(d.unknown) > 0 && len(d.accepted) == 0:
-		return sent{}, d.doubt(err)
-	case len(d.accepted) == 0:
-		return sent{}, err
-	case err != nil:
-		for _, to := range d.todo {
-			d.later[to] = err.Error()
-		}
-	}
-	if len(d.later) > 0 {
-		m.sendLater(ctx, l, id, d)
-	}
-	return sent{MessageID: id, Reply: d.reply, Recipients: len(d.accepted), Accepted: d.accepted, Refused: d.refused, Later: d.later}, nil
-}
-
-// doubt is the error of a mail that the server has not answered.
-func (d *handover) doubt(err error) error {
-	others := ""
-	if len(d.accepted) > 0 {
-		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
-	}
-	err = fmt.Errorf("the mail to %s %s: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
-		textcut.Excerpt(strings.Join(d.unknown, ", ")), errtext.MayHaveBeenDelivered, err, others, d.headers["Message-Id"])
-	return summaryError{err, "the mail " + errtext.MayHaveBeenDelivered + ": it was sent in full, but not answered"}
-}
-
-// hand takes a connection and hands the mail over. If the trouble lies with a connection, it
-// takes another.
-func (m mailer) hand(ctx context.Context, d *handover) error {
-	for {
-		s, err := m.pool.take(ctx, d.applicant)
-		if h, ok := errors.AsType[*hold](err); ok {
-			return h.putOff(ctx, d.trial, false)
-		} else if err != nil { // the job has only waited for others
-			return fmt.Errorf("%w: no connection to the mail server %s was free: %w", heddle.Snooze(0), m.addr, context.Cause(ctx))
-		}
-		err = m.use(ctx, s, d)
-		if len(d.accepted) > 0 {
-			m.evidence.accepted(d.applicant, s.began, addressPair{d.Bounce, d.accepted[0]})
-			m.pool.accepted(s)
-		}
+	for i, a := range args.Attachments {
+		content, err := a.Content()
 		if err != nil {
-			err = m.judge(ctx, s, d, err)
+			return sent{}, heddle.NoRetry(fmt.Errorf("attachments[%d]: %w", i, err))
 		}
-		m.pool.leave(s)
-		if !errors.Is(err, errTryAgain) {
-			return err
-		}
+		msg.Attachments = append(msg.Attachments, sdkmail.Attachment{Name: a.Name, Content: content, Type: a.Type, CID: a.CID})
 	}
+	receipt, err := c.mailer.Send(ctx, msg)
+	if len(receipt.Later) > 0 && !c.sendLater(ctx, args, receipt) {
+		maps.Copy(receipt.Refused, receipt.Later)
+		receipt.Later = nil
+	}
+	return sent{Receipt: receipt}, err
 }
 
-// use hands the mail over on the connection of a seat, or on a new one.
-func (m mailer) use(ctx context.Context, s *seat, d *handover) error {
-	_, d.known.proven = m.evidence.lastAccepted()
-	d.known.disproved = m.evidence.disproved(d.job)
-	if s.conn != nil {
-		err := d.run(ctx, s.conn)
-		if back, ok := errors.AsType[*setback](err); !ok || !back.stale() || ctx.Err() != nil {
-			return err
+// withMessageID returns the headers of a job's mail with a Message-ID, unless they have one. It is made of the job's id,
+// as in earlier releases, so that a job which is repeated after an upgrade keeps it.
+func (c config) withMessageID(job heddle.Info, args email.Message) map[string]string {
+	for name := range args.Headers {
+		if strings.EqualFold(name, "Message-ID") {
+			return args.Headers
 		}
-		s.conn.close()
 	}
-	var back *setback
-	s.conn, back = m.connect(ctx)
-	if back != nil {
-		return back
+	from, err := email.ParseAddress("from", cmp.Or(args.From, c.mail.From))
+	if err != nil { // The mailer reports it.
+		return args.Headers
 	}
-	m.pool.opened()
-	return d.run(ctx, s.conn)
+	headers := map[string]string{"Message-ID": email.MessageID(fmt.Sprintf("%s.%d", job.WorkflowID, job.Node), from)}
+	maps.Copy(headers, args.Headers)
+	return headers
 }
 
-// sendLater adds a job that sends the mail to those whom the server refused for
-// now. It is stored together with the success of this one.
-func (m mailer) sendLater(ctx context.Context, l letter, id string, d *handover) {
-	l.Only = slices.Sorted(maps.Keys(d.later))
-	l.Headers = maps.Clone(l.Headers)
-	if l.Headers == nil {
-		l.Headers = make(map[string]string)
-	}
-	l.Headers["Message-ID"] = id
-	args, err := json.Marshal(l)
-	if err != nil || len(args) > m.maxBody { // the engine would refuse the job, and with it the success of this one
-		maps.Copy(d.refused, d.later)
-		d.later = nil
-		return
+// sendLater adds a job that sends the mail to those whom the server has deferred. It is stored together with the success
+// of this one. It reports false if the engine would refuse that job, and with it the success of this one.
+func (c config) sendLater(ctx context.Context, args email.Message, receipt sdkmail.Receipt) bool {
+	args.Only = slices.Sorted(maps.Keys(receipt.Later))
+	raw, err := json.Marshal(args)
+	if err != nil || len(raw) > c.maxBody {
+		return false
 	}
 	job := heddle.JobInfo(ctx)
-	heddle.Then(ctx).Add(smtpKind.Job(args, heddle.JobOptions{
+	heddle.Then(ctx).Add(smtpKind.Job(raw, heddle.JobOptions{
 		Queue: job.Queue, Priority: job.Priority, Tags: job.Tags, Uses: job.Uses, Headers: job.Headers, Retry: &job.Retry, Delay: time.Minute,
 	}))
+	return true
 }

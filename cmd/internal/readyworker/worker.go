@@ -4,7 +4,6 @@ package readyworker
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -24,9 +22,12 @@ import (
 	names "github.com/heddle-io/heddle/cmd/internal/cli/engines"
 	"github.com/heddle-io/heddle/cmd/internal/compose"
 	"github.com/heddle-io/heddle/internal/cafile"
+	"github.com/heddle-io/heddle/internal/email"
 	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
 // Command is one run of the worker.
@@ -88,7 +89,8 @@ type config struct {
 	slots     int
 	stopWait  time.Duration
 	maxBody   int // the engine's limit for a result
-	mail      mailer
+	mail      sdkmail.Config
+	mailer    *sdkmail.Mailer // nil without a mail server
 	programs  programs
 	folders   folders
 	variables variables
@@ -119,19 +121,7 @@ func (cmd Command) parse() (config, error) {
 	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000")
 	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a signal to stop")
 	fs.IntVar(&c.maxBody, "max-body", 1<<20, "largest size in `bytes` of a result; longer ones are cut. Set it if the engine's --max-body is smaller")
-	fs.StringVar(&c.mail.addr, "smtp-addr", "", "mail server as `host:port`; needed to run jobs of kind smtp")
-	fs.StringVar(&c.mail.user, "smtp-user", "", "user name for the mail server")
-	fs.StringVar(&c.mail.password, "smtp-password", "", "password for the mail server; better set as HEDDLE_SMTP_PASSWORD")
-	fs.StringVar(&c.mail.tokenFile, "smtp-token-file", "", "`file` with an OAuth 2.0 access token to use in place of a password (XOAUTH2); read again for each login")
-	fs.StringVar(&c.mail.security, "smtp-security", "starttls", "how to secure the connection to the mail server: starttls, tls or none")
-	fs.BoolVar(&c.mail.allowPlaintext, "smtp-allow-plaintext", false, "allow --smtp-security=none to send the password unencrypted to another machine")
-	fs.StringVar(&c.mail.helo, "smtp-helo", "", "`name` under which the worker greets the mail server (default: the machine's full host name or, without one, its address)")
-	fs.StringVar(&c.mail.from, "smtp-from", "", "`address` of the sender, for mails that do not name one")
-	fs.StringVar(&c.mail.bounceTo, "smtp-bounce-to", "", "`address` to which bounces go, for mails that do not name one (default: the sender)")
-	mailCA := fs.String("smtp-ca", "", "`file` with the CA certificate that signed the mail server's certificate; default: the system's CAs")
-	connections := fs.Int("smtp-connections", 0, "most connections to the mail server at once (default: as many as --slots)")
-	mails := fs.Int("smtp-mails-per-connection", 100, "most mails that are sent over one connection")
-	fs.DurationVar(&c.mail.stopWait, "smtp-stop-wait", 10*time.Second, "how much longer than --stop-wait the worker waits for the answer to a mail that it has sent in full")
+	mailFlags(fs, &c.mail)
 	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; better set as HEDDLE_HTTP_SIGNING_SECRET")
 	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
 	fs.Func("allow-run", "`folder` whose workflow files and lists may be read by jobs that run a file; for several, repeat the flag or use commas", c.folders.allow)
@@ -203,16 +193,8 @@ func (cmd Command) parse() (config, error) {
 		c.codecs = []heddle.Codec{encryption}
 		c.maxBody = MaxBytesToEncrypt(c.maxBody)
 	}
-	if *mailCA != "" {
-		if roots, err := cafile.Open(*mailCA); err != nil {
-			faults = append(faults, fmt.Errorf("--smtp-ca: %w", err))
-		} else {
-			c.mail.roots = roots
-		}
-	}
-	c.mail.maxBody, c.mail.pool = c.maxBody, newPool(cmp.Or(*connections, max(c.slots, 1)), *mails)
-	c.mail.evidence, c.mail.dial = newEvidence(), (&net.Dialer{Timeout: 30 * time.Second}).DialContext
-	var err error
+	var err, mailErr error
+	c.mailer, mailErr = newMailer(c.mail, c.slots)
 	c.signers, err = parseSigners(*secrets)
 	if err != nil {
 		faults = append(faults, fmt.Errorf("--http-signing-secret: %w", err))
@@ -220,7 +202,7 @@ func (cmd Command) parse() (config, error) {
 	if c.stopWait < 0 {
 		faults = append(faults, fmt.Errorf("--stop-wait: %v is negative", c.stopWait))
 	}
-	return c, errors.Join(append(faults, c.mail.check()...)...)
+	return c, errors.Join(append(faults, mailErr)...)
 }
 
 // Run serves jobs until ctx ends, and then stops as --stop-wait says. It ignores signals.
@@ -241,19 +223,19 @@ func (cmd Command) Run(ctx context.Context) error {
 		cfg.stopWait = -1 // no time at all; zero would be the SDK's default
 	}
 	var grace time.Duration
-	if cfg.mail.addr != "" {
+	if cfg.mailer != nil {
 		// After the grace, the job of a mail that is not answered would go back to its queue.
-		grace = max(cfg.mail.stopWait, lateAnswer) + 2*time.Second
-		defer cfg.mail.pool.close()
+		grace = max(cfg.mail.StopWait, email.LateAnswer) + 2*time.Second
+		defer cfg.mailer.Close()
 	}
 	w := heddle.NewWorker(client, heddle.WorkerConfig{Queues: cfg.queues, Slots: cfg.slots, Name: cfg.name, StopTimeout: cfg.stopWait, StopGrace: grace})
 	kinds := []string{placeholder.Kind, httpKind.Name()}
 	f := newFiller(client, cfg)
 	w.Register(placeholder.Kind, keepTemplate)
 	httpKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.call)))
-	if cfg.mail.addr != "" {
+	if cfg.mailer != nil {
 		kinds = append(kinds, smtpKind.Name())
-		smtpKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.mail.send)))
+		smtpKind.Handle(w, filled(f, strictly(cfg.maxBody, cfg.send)))
 	}
 	if len(cfg.programs) > 0 {
 		kinds = append(kinds, execKind.Name())
@@ -319,5 +301,5 @@ func (d duration) within(ctx context.Context) (context.Context, context.CancelFu
 		return context.WithCancel(ctx)
 	}
 	expired := fmt.Errorf("the timeout of %v has expired", time.Duration(d))
-	return context.WithTimeoutCause(ctx, time.Duration(d), summaryError{expired, "the timeout has expired"})
+	return context.WithTimeoutCause(ctx, time.Duration(d), ownrun.WithSummary(expired, "the timeout has expired"))
 }

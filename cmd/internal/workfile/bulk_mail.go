@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 )
 
 // This file warns of letters that would embarrass their sender, or that large providers would refuse.
 
 // letter returns the arguments of a mail, with their placeholders as they were typed.
-func (e *Entry) letter() compose.Letter { return letterOf(e.Kind, e.rawArgs) }
+func (e *Entry) letter() email.Message { return letterOf(e.Kind, e.rawArgs) }
 
-func letterOf(kind string, args []byte) (l compose.Letter) {
+func letterOf(kind string, args []byte) (l email.Message) {
 	var texts struct {
 		Subject, Text, HTML string
 		Headers             map[string]string

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 )
 
 // Identity returns the one spelling of all ids that name the same row or person. Letter case does not count. Of a
@@ -27,7 +27,7 @@ func Identity(id string) string {
 	}
 	at := strings.LastIndexByte(address, '@')
 	domain := address[at+1:]
-	if compose.ASCII(domain) && !strings.Contains(domain, "xn--") {
+	if email.ASCII(domain) && !strings.Contains(domain, "xn--") {
 		return address
 	}
 	readable, err := idna.Lookup.ToUnicode(domain)

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 )
 
 var (
@@ -22,13 +22,13 @@ var (
 func (r *reader) warnOfDeadLinks(e *Entry, html *yaml.Node) {
 	var letter struct {
 		HTML        string
-		Attachments []compose.Attachment
+		Attachments []email.Attachment
 	}
 	if html == nil || json.Unmarshal(e.rawArgs, &letter) != nil {
 		return
 	}
 	hasCID := func(cid string) bool {
-		return slices.ContainsFunc(letter.Attachments, func(a compose.Attachment) bool { return a.CID == cid || strings.Contains(a.CID, "${") })
+		return slices.ContainsFunc(letter.Attachments, func(a email.Attachment) bool { return a.CID == cid || strings.Contains(a.CID, "${") })
 	}
 	hasBase := strings.Contains(strings.ToLower(letter.HTML), "<base ")
 	seen := map[string]bool{}

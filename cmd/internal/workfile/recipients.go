@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
@@ -71,7 +71,7 @@ func (m *Mailing) OfArgs(args []byte) Audience {
 }
 
 func audienceOfLetter(args []byte) Audience {
-	var letter struct{ To, Cc, Bcc compose.Addresses }
+	var letter struct{ To, Cc, Bcc email.Addresses }
 	if json.Unmarshal(args, &letter) != nil {
 		return Audience{Unknown: true}
 	}

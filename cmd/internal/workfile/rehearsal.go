@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
@@ -67,7 +68,7 @@ func (r *rehearsal) check(row Row) error {
 	var args interface{ Check() error }
 	switch r.kind {
 	case "smtp":
-		args = &compose.Letter{}
+		args = &email.Message{}
 	case "http":
 		args = &compose.Request{}
 	default:
@@ -157,7 +158,7 @@ func (r *rehearsal) reduceMail(args map[string]any) {
 		}
 	}
 	r.reduceNamed(args["headers"], func(name string) string {
-		if compose.HoldsAddresses(name) {
+		if email.HoldsAddresses(name) {
 			return anyAddress
 		}
 		return ""

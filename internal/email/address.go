@@ -1,4 +1,4 @@
-package compose
+package email
 
 import (
 	"cmp"
@@ -40,16 +40,12 @@ type Envelope struct {
 	Bounce  string // where bounces go; empty: nowhere
 }
 
-// Defaults are the addresses in the flags of a worker, for letters that name none.
+// Defaults are the addresses in the settings of a mailer, for messages that name none.
 type Defaults struct{ From, BounceTo string }
 
 // Envelope checks the addresses of a letter.
-func (d Defaults) Envelope(l Letter) (e Envelope, err error) {
-	sender := cmp.Or(l.From, d.From)
-	if sender == "" {
-		return e, errors.New("from: empty, and the worker has no default; set from in the arguments, or start the worker with --smtp-from")
-	}
-	e.From, err = ParseAddress("from", sender)
+func (d Defaults) Envelope(l Message) (e Envelope, err error) {
+	e.From, err = ParseAddress("from", cmp.Or(l.From, d.From))
 	if err != nil {
 		return e, err
 	}
@@ -100,7 +96,7 @@ func (d Defaults) Envelope(l Letter) (e Envelope, err error) {
 }
 
 // BounceAddress returns the sender of the envelope.
-func (d Defaults) BounceAddress(l Letter, from *mail.Address) (string, error) {
+func (d Defaults) BounceAddress(l Message, from *mail.Address) (string, error) {
 	field, text := "bounce_to", cmp.Or(l.BounceTo, d.BounceTo)
 	if path := strings.TrimSpace(l.Header("Return-Path")); path != "" {
 		if l.BounceTo != "" {

@@ -1,4 +1,4 @@
-package compose
+package email
 
 import (
 	"bytes"
@@ -18,7 +18,7 @@ type Part struct {
 // Content returns the body of the mail. With everything in it, that is
 //
 //	mixed(alternative(text, related(html, images)), attachments)
-func (l Letter) Content() (Part, error) {
+func (l Message) Content() (Part, error) {
 	inline, attached, err := l.files()
 	if err != nil {
 		return Part{}, err

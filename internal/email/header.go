@@ -1,4 +1,4 @@
-package compose
+package email
 
 import (
 	"bytes"
@@ -17,7 +17,7 @@ import (
 )
 
 // Header returns the value of one of the additional headers.
-func (l Letter) Header(name string) string {
+func (l Message) Header(name string) string {
 	for n, value := range l.Headers {
 		if strings.EqualFold(n, name) {
 			return value
@@ -39,7 +39,7 @@ var plainHeaders = []string{"Message-Id", "In-Reply-To", "References", "Date", "
 
 // AllHeaders returns all headers of a mail except its addresses, ready to be sent. The letter's additional headers replace those of the same name: most
 // may stand only once (RFC 5322, 3.6).
-func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) {
+func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error) {
 	all := map[string]string{
 		"Subject": encodeText(OneLine(l.Subject)), "Date": now.Format(time.RFC1123Z), "Message-Id": id, "Mime-Version": "1.0",
 	}
@@ -90,6 +90,11 @@ func (l Letter) AllHeaders(id string, now time.Time) (map[string]string, error) 
 		all[key] = value
 	}
 	return all, nil
+}
+
+// MessageID returns a Message-ID with a unique text and the domain of the sender.
+func MessageID(unique string, from *mail.Address) string {
+	return "<" + unique + from.Address[strings.LastIndexByte(from.Address, '@'):] + ">"
 }
 
 // OneLine replaces line breaks with spaces.

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"context"
@@ -24,7 +24,7 @@ var errTryAgain = errors.New("try again")
 
 // judge returns the error for a mail that the server has not taken. It slows down or holds back the others if the
 // trouble lies with the account.
-func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) error {
+func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) error {
 	back, _ := errors.AsType[*setback](err)
 	if back == nil && len(d.accepted) == 0 {
 		back = d.unexplained
@@ -64,7 +64,7 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 	case f.holdAll:
 		return m.holdBack(ctx, s, d, back)
 	}
-	alone := &hold{why: m.describe(d, back), summary: summaryOf(back), at: time.Now(), length: doubtWait}
+	alone := &hold{why: m.describe(d, back), summary: back.Summary(), at: time.Now(), length: doubtWait}
 	if f.times > 1 {
 		first := back.firstHold(d.known)
 		if f.passed {
@@ -76,9 +76,9 @@ func (m mailer) judge(ctx context.Context, s *seat, d *handover, err error) erro
 }
 
 // charge returns the error for a mail that has failed by itself. Its attempt counts.
-func (m mailer) charge(ctx context.Context, d *handover, err error) error {
+func (m *Mailer) charge(ctx context.Context, d *handover, err error) error {
 	if back, ok := errors.AsType[*setback](err); ok && back.aboutSender() {
-		err = fmt.Errorf("%w%s", err, d.senderAdvice())
+		err = fmt.Errorf("%w%s", err, m.senderAdvice(d))
 	}
 	if code(err) >= 500 {
 		err = heddle.NoRetry(err)
@@ -86,12 +86,12 @@ func (m mailer) charge(ctx context.Context, d *handover, err error) error {
 	if errors.Is(err, net.ErrClosed) && ctx.Err() != nil { // by this worker
 		err = context.Cause(ctx)
 	}
-	return because(ctx, fmt.Errorf("mail server %s: %w", m.addr, err))
+	return because(ctx, fmt.Errorf("mail server %s: %w", m.cfg.Addr, err))
 }
 
 // crossCheck asks the server whether it would take an envelope that should be good, and sends no mail. If it would,
 // the refusal is about the addresses of this mail. That settles a dead address at once, however many follow it.
-func (m mailer) crossCheck(ctx context.Context, s *seat, d *handover, back *setback, blamed blame) blame {
+func (m *Mailer) crossCheck(ctx context.Context, s *seat, d *handover, back *setback, blamed blame) blame {
 	good, ok := m.goodPair(d)
 	switch {
 	case !ok, s.conn == nil, s.conn.broken:
@@ -132,19 +132,19 @@ func firstRefused(ctx context.Context, reply string) time.Time {
 }
 
 // slowDown lowers the number of connections or the rate. It reports whether that has been tried in vain.
-func (m mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain bool) {
+func (m *Mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain bool) {
 	isNews, inVain := m.pool.slowDown(s, back.crowded())
 	if isNews {
-		heddle.Logger(ctx).Warn("mails slowed down", "error", printable(ctx, "mail server "+m.addr+": "+back.Error(), back),
-			"hint", "the worker finds the pace by itself; to avoid these refusals, set a limit or --smtp-connections")
+		heddle.Logger(ctx).Warn("mails slowed down", "error", loggable(ctx, "mail server "+m.cfg.Addr+": "+back.Error(), back),
+			"hint", m.cfg.named("the worker finds the pace by itself; to avoid these refusals, set a limit or Config.Connections"))
 	}
 	return inVain && !back.crowded() // other workers may be using the connections
 }
 
 // holdBack stops all mails for a while, and returns the error for the one that was refused.
-func (m mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setback) error {
-	wanted := &hold{why: m.describe(d, back), summary: summaryOf(back), length: back.firstHold(d.known), login: back.refusedLogin()}
-	if back.refusedLogin() && m.tokenFile == "" {
+func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setback) error {
+	wanted := &hold{why: m.describe(d, back), summary: back.Summary(), length: back.firstHold(d.known), login: back.refusedLogin()}
+	if back.refusedLogin() && m.cfg.TokenFile == "" {
 		wanted.length = holdPassword
 	}
 	if back.step > loggingIn {
@@ -152,31 +152,31 @@ func (m mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setbac
 	}
 	h, begun := m.pool.holdBack(s, wanted)
 	if begun {
-		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", printable(ctx, h.why, back))
+		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", loggable(ctx, h.why, back))
 	}
 	return h.putOff(ctx, d.trial, true)
 }
 
 // describe says what the server has answered and, if that is known, what to do about it.
-func (m mailer) describe(d *handover, back *setback) string {
+func (m *Mailer) describe(d *handover, back *setback) string {
 	why := back.Error()
 	switch {
-	case back.refusedLogin() && m.tokenFile != "":
-		why = "it refuses the token in --smtp-token-file: " + why + "; renew the token"
+	case back.refusedLogin() && m.cfg.TokenFile != "":
+		why = m.cfg.named("it refuses the token in Config.TokenFile: ") + why + "; renew the token"
 	case back.refusedLogin():
-		why = "it refuses --smtp-user and --smtp-password: " + why + "; correct them and restart the worker"
-	case code(back) == 530 && m.user == "":
-		why += "; restart the worker with --smtp-user and HEDDLE_SMTP_PASSWORD"
+		why = m.cfg.named("it refuses Config.User and Config.Password: ") + why + "; correct them and restart the worker"
+	case code(back) == 530 && m.cfg.User == "":
+		why += m.cfg.named("; restart the worker with Config.User and Config.Password")
 	case back.aboutSender(), code(back) >= 500 && back.names(d.known.sender):
-		why += d.senderAdvice()
+		why += m.senderAdvice(d)
 	}
-	return "mail server " + m.addr + ": " + why
+	return "mail server " + m.cfg.Addr + ": " + why
 }
 
-func (d *handover) senderAdvice() string {
+func (m *Mailer) senderAdvice(d *handover) string {
 	setting := "from or bounce_to"
 	if d.known.usualSender {
-		setting = "--smtp-from or --smtp-bounce-to"
+		setting = m.cfg.named("Config.From or Config.BounceTo")
 	}
 	return fmt.Sprintf("; check that your provider lets you send as %s, or change %s", d.From.Address, setting)
 }

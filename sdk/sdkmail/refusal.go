@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
 )
 
 // step is a part of the dialogue with a mail server.
@@ -61,7 +61,6 @@ var (
 	mailStatus = regexp.MustCompile(`^(1\.([1-46]|10)|2\.[1-4]|3\.4|5\.3|6\.\d+)$`)
 	mailWords  = regexp.MustCompile(`too (big|large)|size|invalidrecipient|too many recipients`)
 
-	recipientWords = regexp.MustCompile(`no such (user|recipient|address)|(unknown|invalid) (user|recipient)|(user|recipient) (unknown|not found)`)
 	// mailboxWords say what is wrong with a mailbox. "Mailbox unavailable" does not: RFC 5321 suggests it for every 450
 	// and 550, and some servers use it for their sending limit.
 	mailboxWords = regexp.MustCompile(`mailbox\W+(is |has been |was )?(full|(over )?quota|not found|does not exist|unknown|disabled|inactive)|(no such|unknown|invalid) mailbox`)
@@ -93,7 +92,7 @@ var (
 // sending is what the worker knows beside an answer.
 type sending struct {
 	sender, recipient string // of the mail; the first recipient
-	usualSender       bool   // the mail is from the addresses in the worker's flags
+	usualSender       bool   // the mail is from the addresses in the mailer's settings
 	proven            bool   // the server has accepted a mail from this worker before
 	disproved         string // the essence of a reply that has turned out to be about this mail
 }
@@ -131,7 +130,7 @@ func (s *setback) blames(known sending) blame {
 		return theAccount
 	case s.step == atSender, senderWords.MatchString(words):
 		return accountIf(known.usualSender)
-	case recipientWords.MatchString(words), mailboxWords.MatchString(words), mailWords.MatchString(words) && !laterWords.MatchString(words):
+	case email.NoSuchRecipient.MatchString(words), mailboxWords.MatchString(words), mailWords.MatchString(words) && !laterWords.MatchString(words):
 		return theMail
 	case s.step > atRecipient && s.names(known.recipient) && !s.names(known.sender):
 		return theMail
@@ -203,7 +202,7 @@ func status(err error) string {
 // said is the text of an error. An answer is as the server wrote it, in one line.
 func said(err error) string {
 	if answer, ok := err.(*textproto.Error); ok { //nolint:errorlint // what wraps an answer has more to say
-		return fmt.Sprintf("%d %s", answer.Code, compose.OneLine(answer.Msg))
+		return fmt.Sprintf("%d %s", answer.Code, email.OneLine(answer.Msg))
 	}
 	return err.Error()
 }

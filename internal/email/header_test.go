@@ -1,4 +1,4 @@
-package compose
+package email
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func written(t *testing.T, l Letter) string {
+func written(t *testing.T, l Message) string {
 	t.Helper()
 	e, err := Defaults{From: "shop@example.com"}.Envelope(l)
 	if err != nil {
@@ -24,7 +24,7 @@ func written(t *testing.T, l Letter) string {
 
 func TestAValueBeginsOnTheLineOfItsName(t *testing.T) {
 	for _, text := range []string{strings.Repeat("Grüße ", 30) + "!", strings.Repeat("本", 200), "a" + strings.Repeat("🫖", 40), strings.Repeat("x", 100)} {
-		raw := written(t, Letter{To: []string{"a@b.c"}, Subject: text, Headers: map[string]string{"X-Campaign": text}})
+		raw := written(t, Message{To: []string{"a@b.c"}, Subject: text, Headers: map[string]string{"X-Campaign": text}})
 		m, err := mail.ReadMessage(bytes.NewBufferString(raw))
 		if err != nil || strings.Contains(raw, ":\r\n") {
 			t.Fatalf("%v\n%s", err, raw)
@@ -39,7 +39,7 @@ func TestAValueBeginsOnTheLineOfItsName(t *testing.T) {
 
 func TestANameThatLooksEncodedIsShownAsTyped(t *testing.T) {
 	const name, address = "=?utf-8?q?Admin?=", `"=?utf-8?q?Admin?=" <a@b.c>`
-	raw := written(t, Letter{From: address, To: []string{address}, Cc: []string{address}, Headers: map[string]string{"Reply-To": address}})
+	raw := written(t, Message{From: address, To: []string{address}, Cc: []string{address}, Headers: map[string]string{"Reply-To": address}})
 	m, err := mail.ReadMessage(bytes.NewBufferString(raw))
 	if err != nil {
 		t.Fatal(err)

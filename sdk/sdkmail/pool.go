@@ -1,8 +1,9 @@
-package readyworker
+package sdkmail
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,8 @@ import (
 
 // idleFor is how long a connection is kept without a mail.
 const idleFor = time.Minute
+
+var errClosed = errors.New("the mailer is closed; close it only after the worker has stopped")
 
 // pool shares the connections to the mail server among the jobs, and knows whether mails are
 // held back. A job takes a seat, which is the right to one connection.
@@ -28,6 +31,7 @@ type pool struct {
 	idle      []*connection // the last one was used last
 	seats     int           // taken, also by connections that are saying QUIT
 	loggedIn  bool
+	closed    bool
 	hold      *hold // the last one, until a later mail is accepted
 	probe     *seat // of the mail that tries whether the hold still applies
 	pace      pace
@@ -46,7 +50,7 @@ func newPool(connections, mails int) *pool {
 	return &pool{connections: connections, mails: mails, line: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 }
 
-// take waits for a seat, and for the pace. The error is a *hold, or that of ctx.
+// take waits for a seat, and for the pace. The error is a *hold, errClosed, or that of ctx.
 func (p *pool) take(ctx context.Context, a applicant) (*seat, error) {
 	select {
 	case p.line <- struct{}{}:
@@ -77,6 +81,8 @@ func (p *pool) free(a applicant) (s *seat, wait time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
+	case p.closed:
+		return nil, 0, errClosed
 	case p.probe != nil: // its answer may end the hold
 		return nil, 0, nil
 	case p.hold.stops(a):
@@ -188,7 +194,7 @@ func (p *pool) leave(s *seat) {
 		}
 		switch c := s.conn; {
 		case c == nil:
-		case c.broken, p.seats+len(p.idle) >= p.room():
+		case c.broken, p.closed, p.seats+len(p.idle) >= p.room():
 			c.close()
 		case c.mails >= p.mails:
 			p.retire(c)
@@ -226,9 +232,10 @@ func (p *pool) closeIdle() {
 	p.idle = nil
 }
 
-// close ends all connections. No job may hold a seat.
+// close ends the idle connections. The others end when their jobs leave.
 func (p *pool) close() {
 	p.change(func() {
+		p.closed = true
 		for _, c := range p.idle {
 			c.expiry.Stop()
 			p.retire(c)

@@ -1,13 +1,13 @@
-// Package compose checks the arguments of the ready-made kinds, and builds their mails and requests. It has no I/O.
+// Package email checks messages and encodes them in MIME. It has no I/O.
 //
-// The ready-made worker and the check of workflow files both use it, so they refuse the same jobs.
-package compose
+// The mailer in sdkmail and the check of workflow files both use it, so they refuse the same messages.
+package email
 
 import "time"
 
-// Letter is the arguments of a job of kind smtp.
-type Letter struct {
-	From        string            `json:"from,omitempty"` // default: --smtp-from
+// Message is the arguments of a job of kind smtp.
+type Message struct {
+	From        string            `json:"from,omitempty"` // default: Defaults.From
 	To          Addresses         `json:"to"`
 	Cc          Addresses         `json:"cc,omitempty"`
 	Bcc         Addresses         `json:"bcc,omitempty"`
@@ -16,7 +16,7 @@ type Letter struct {
 	HTML        string            `json:"html,omitempty"`
 	Headers     map[string]string `json:"headers,omitempty"`
 	Attachments []Attachment      `json:"attachments,omitempty"`
-	// BounceTo is the sender of the envelope. The default is --smtp-bounce-to, or From.
+	// BounceTo is the sender of the envelope. The default is Defaults.BounceTo, or From.
 	BounceTo string `json:"bounce_to,omitempty"`
 	// RepeatIfUnknown allows another attempt after one that may have been delivered.
 	RepeatIfUnknown bool `json:"repeat_if_unknown,omitempty"`
@@ -27,7 +27,7 @@ type Letter struct {
 
 // Check builds all parts of the mail that can be wrong, and returns the error with which every worker would refuse it. The sender may be missing,
 // because a worker can have a default.
-func (l Letter) Check() error {
+func (l Message) Check() error {
 	if _, _, err := l.files(); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package compose
+package email
 
 import (
 	"cmp"
@@ -32,7 +32,7 @@ type Attachment struct {
 const nameLimit = 255
 
 // files returns the parts for the inline images and for the other attachments. It finds all that can be wrong with a body.
-func (l Letter) files() (inline, attached []Part, err error) {
+func (l Message) files() (inline, attached []Part, err error) {
 	if l.Text == "" && l.HTML == "" {
 		return nil, nil, errors.New("text and html: both are empty; set at least one of them")
 	}
@@ -64,7 +64,7 @@ func (a Attachment) part() (Part, error) {
 	case len(a.CID) > nameLimit || strings.ContainsFunc(a.CID, func(r rune) bool { return r <= ' ' || r > '~' || r == '<' || r == '>' }):
 		return Part{}, fmt.Errorf("cid: %q is not an id such as logo; use ASCII without spaces and angle brackets", textcut.Excerpt(a.CID))
 	}
-	content, err := a.content()
+	content, err := a.Content()
 	if err != nil {
 		return Part{}, err
 	}
@@ -86,7 +86,8 @@ func (a Attachment) part() (Part, error) {
 	return Part{header, body}, nil
 }
 
-func (a Attachment) content() ([]byte, error) {
+// Content returns the decoded content of the file.
+func (a Attachment) Content() ([]byte, error) {
 	switch {
 	case a.Base64 != "" && a.Text != "":
 		return nil, errors.New("set base64 or text, not both")

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"bytes"
@@ -10,16 +10,12 @@ import (
 
 	"github.com/wneessen/go-mail/smtp"
 
+	"github.com/heddle-io/heddle/internal/email"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-const (
-	// quitWait is how long the answer to QUIT may take.
-	quitWait = time.Second
-	// lateAnswer is how long the answer to a mail is awaited after its job has timed out or was
-	// cancelled. After 10 seconds, the engine would start another attempt.
-	lateAnswer = 5 * time.Second
-)
+// quitWait is how long the answer to QUIT may take.
+const quitWait = time.Second
 
 // connection is one to the mail server, secured and logged in. One job uses it at a time.
 type connection struct {
@@ -32,7 +28,7 @@ type connection struct {
 	expiry *time.Timer
 	reply  textproto.Error // the last one that ask has read
 
-	// stopWait is lateAnswer for a worker that stops.
+	// stopWait is email.LateAnswer for a worker that stops.
 	stopWait time.Duration
 	unwatch  func() bool
 }
@@ -140,7 +136,7 @@ func (c *connection) deliver(ctx context.Context, mail []byte) *setback {
 	answered := make(chan struct{})
 	defer close(answered)
 	defer context.AfterFunc(ctx, func() {
-		wait := lateAnswer
+		wait := email.LateAnswer
 		if errors.Is(context.Cause(ctx), heddle.ErrShutdown) {
 			wait = c.stopWait
 		}

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"cmp"
@@ -11,17 +11,18 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/heddle-io/heddle/cmd/internal/compose"
+	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // handover is one mail on its way to the mail server, and what that has made of it.
 type handover struct {
-	compose.Envelope
+	email.Envelope
 	applicant
 	headers map[string]string
-	content compose.Part
+	content email.Part
 	known   sending
 
 	outcome
@@ -52,7 +53,7 @@ const manyRefusals = 10
 func (d *handover) run(ctx context.Context, c *connection) error {
 	utf8 := c.offers("SMTPUTF8")
 	for _, sender := range []string{d.From.Address, d.Bounce} {
-		if !utf8 && !compose.ASCII(sender) {
+		if !utf8 && !email.ASCII(sender) {
 			return heddle.NoRetry(fmt.Errorf("it does not take the sender %s, because it lacks SMTPUTF8", sender))
 		}
 	}
@@ -60,7 +61,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 		return heddle.NoRetry(fmt.Errorf("it does not take the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", textcut.Excerpt(header)))
 	}
 	d.unexplained = nil
-	body := compose.Write(d.headers, d.Envelope, d.content, utf8)
+	body := email.Write(d.headers, d.Envelope, d.content, utf8)
 	_, size := c.Extension("SIZE")
 	if limit, _ := strconv.Atoi(size); limit > 0 && len(body) > limit {
 		return heddle.NoRetry(fmt.Errorf("it takes mails of up to %d bytes, and this one has %d; send a link in place of an attachment", limit, len(body)))
@@ -84,7 +85,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 func (d *handover) transaction(ctx context.Context, c *connection, body []byte) error {
 	now := newOutcome()
 	todo := slices.DeleteFunc(slices.Clone(d.todo), func(to string) bool {
-		if compose.ASCII(to) || c.offers("SMTPUTF8") {
+		if email.ASCII(to) || c.offers("SMTPUTF8") {
 			return false
 		}
 		now.refused[to] = "the mail server does not take such addresses, because it lacks SMTPUTF8"
@@ -167,7 +168,7 @@ func (d *handover) announce(c *connection, todo []string) *setback {
 // headerBeyondASCII returns a header that needs SMTPUTF8, or "". Only addresses, as in Reply-To, cannot be encoded.
 func (d *handover) headerBeyondASCII() string {
 	for name, value := range d.headers {
-		if !compose.ASCII(value) {
+		if !email.ASCII(value) {
 			return name + ": " + value
 		}
 	}
@@ -179,9 +180,9 @@ func recipientCommand(to string) string { return "RCPT TO:" + wire(to) }
 // failure is the error of a mail that nobody got.
 func (o outcome) failure() error {
 	if len(o.later) > 0 {
-		return summaryError{errors.New(answers(o.refused, o.later)), summaryOfReply(firstReply(o.later))}
+		return ownrun.WithSummary(errors.New(answers(o.refused, o.later)), summaryOfReply(firstReply(o.later)))
 	}
-	return heddle.NoRetry(summaryError{errors.New(answers(o.refused)), summaryOfReply(firstReply(o.refused))})
+	return heddle.NoRetry(ownrun.WithSummary(errors.New(answers(o.refused)), summaryOfReply(firstReply(o.refused))))
 }
 
 // firstReply returns the reply with the lowest code, or "" if there is none.

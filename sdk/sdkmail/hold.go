@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/resource"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -42,10 +44,13 @@ type applicant struct {
 	job    string
 	origin string // its sender and its workflow
 	named  bool   // its job names the provider in uses
-	trial  bool   // somebody is waiting for its answer: see TrialHeader
+	trial  bool   // somebody is waiting for its answer: see email.TrialHeader
 }
 
 func (h *hold) Error() string { return h.textWith(h.why) }
+
+// Summary is for ownrun.Summary.
+func (h *hold) Summary() string { return h.textWith(h.summary) }
 
 func (h *hold) textWith(why string) string {
 	return fmt.Sprintf("%s%s UTC: %s", errtext.Hold, h.at.Add(h.length).UTC().Format(time.TimeOnly), why)
@@ -78,10 +83,9 @@ func (h *hold) isNewOrigin(origin string) bool {
 // server itself has refused may fail for that, after a day.
 func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 	wait := max(h.left(), time.Second)
-	closed := throttled(ctx, "smtp", wait, h)
-	switch {
-	case closed != nil && !trial:
-		return closed
+	switch provider := resource.OfKind(heddle.JobInfo(ctx).Uses, resourceKind); {
+	case provider != "" && !trial:
+		return fmt.Errorf("%w: %w", heddle.Throttled(provider, wait), h)
 	case refused || trial:
 		return h.putOffAlone(trial)
 	}
@@ -91,7 +95,7 @@ func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 // putOffAlone lets a refused job wait, and no other. A trial fails instead.
 func (h *hold) putOffAlone(trial bool) error {
 	if trial {
-		return heddle.NoRetry(summaryError{errors.New(h.why), h.summary})
+		return heddle.NoRetry(ownrun.WithSummary(errors.New(h.why), h.summary))
 	}
-	return fmt.Errorf("%w: %w", heddle.Throttled("smtp", max(h.left(), time.Second)), h)
+	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, max(h.left(), time.Second)), h)
 }
