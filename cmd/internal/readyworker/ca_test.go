@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -30,7 +31,7 @@ func TestWorkerFollowsItsCAFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, m := serveMail(t, func(_ *inbox, s *smtp.Server) {
+	box := mailtest.ServeInbox(t, func(_ *mailtest.Inbox, s *smtp.Server) {
 		s.TLSConfig = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	})
 	config := engine.DefaultConfig()
@@ -41,7 +42,7 @@ func TestWorkerFollowsItsCAFiles(t *testing.T) {
 		return startConfigured(t, config)
 	}
 	oldEngine, c := startWith(oldFiles), curl{t, "https://" + config.Listen}
-	w := startWorker(t, c, "--tls-ca", caFile, "--smtp-ca", caFile, "--smtp-addr", m.addr, "--smtp-from=shop@example.com")
+	w := startWorker(t, c, "--tls-ca", caFile, "--smtp-ca", caFile, "--smtp-addr", box.Addr, "--smtp-from=shop@example.com")
 	await.NoError(t, "the worker connects", func() error {
 		if log := w.log.String(); !strings.Contains(log, "session opened") {
 			return errors.New("the worker has not connected: " + log)

@@ -19,6 +19,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 )
 
 // Graphs of all three kinds, written by hand in JSON, run to their ends.
@@ -42,9 +43,9 @@ func TestGraphsByHand(t *testing.T) {
 		}
 	}))
 	defer site.Close()
-	box, mail := serveMail(t)
+	box := mailtest.ServeInbox(t)
 	c := startEngine(t)
-	w := startWorker(t, c, "--smtp-addr", mail.addr, "--smtp-security", "none", "--smtp-from", "shop@example.com",
+	w := startWorker(t, c, "--smtp-addr", box.Addr, "--smtp-security", "none", "--smtp-from", "shop@example.com",
 		"--allow-exec", "cat=/bin/cat", "--stop-wait", "5s")
 
 	id := c.submit(strings.NewReplacer("SITE", site.URL).Replace(`{"name": "orders", "graph": {"nodes": [
@@ -98,8 +99,8 @@ func TestGraphsByHand(t *testing.T) {
 	}
 	var mailed sent
 	jobs["mail"].result(t, &mailed)
-	if mailed.Recipients != 1 || len(box.mails) != 1 || !strings.Contains(box.mails[0], mailed.MessageID) || !strings.Contains(mailed.MessageID, id) {
-		t.Errorf("%+v; mails: %q", mailed, box.mails)
+	if mailed.Recipients != 1 || len(box.Mails) != 1 || !strings.Contains(box.Mails[0], mailed.MessageID) || !strings.Contains(mailed.MessageID, id) {
+		t.Errorf("%+v; mails: %q", mailed, box.Mails)
 	}
 	mu.Lock()
 	if got := fmt.Sprint(seen["/busy"], len(seen["/missing"]), len(seen["/alarm"]), len(seen["/never"])); got != `[POST {"n": 1} POST {"n": 1}] 1 1 0` {
@@ -154,15 +155,15 @@ func TestMailForLater(t *testing.T) {
 	c := startEngine(t)
 	var full atomic.Bool
 	full.Store(true)
-	box, mail := serveMail(t, func(b *inbox, _ *smtp.Server) {
-		b.refuse = func(to string) *smtp.SMTPError {
+	box := mailtest.ServeInbox(t, func(b *mailtest.Inbox, _ *smtp.Server) {
+		b.Refuse = func(to string) *smtp.SMTPError {
 			if full.Load() && to == "full@b.c" {
 				return &smtp.SMTPError{Code: 452, Message: "mailbox full"}
 			}
 			return nil
 		}
 	})
-	w := startWorker(t, c, "--smtp-addr", mail.addr, "--smtp-security", "none", "--smtp-from", "shop@example.com")
+	w := startWorker(t, c, "--smtp-addr", box.Addr, "--smtp-security", "none", "--smtp-from", "shop@example.com")
 	id := c.submit(`{"job": {"kind": "smtp", "argsJson": "{\"to\": [\"ann@b.c\", \"full@b.c\"], \"text\": \"<hello>\"}"}}`)
 	await.Until(t, "the first job has ended", func() bool { return c.job(id, 1).State == "STATE_SUCCEEDED" })
 	var first sent
@@ -175,8 +176,8 @@ func TestMailForLater(t *testing.T) {
 	if state := c.wait(id); state != "STATE_SUCCEEDED" {
 		t.Errorf("the workflow ended %s", state)
 	}
-	if got := strings.Join(box.rcpts, " "); got != "ann@b.c full@b.c" || read(t, box.mails[1]).bodies["text/plain"] != "<hello>" {
-		t.Errorf("recipients %s, mails %q", got, box.mails)
+	if got := strings.Join(box.Rcpts, " "); got != "ann@b.c full@b.c" || mailtest.Read(t, box.Mails[1]).Bodies["text/plain"] != "<hello>" {
+		t.Errorf("recipients %s, mails %q", got, box.Mails)
 	}
 	w.end()
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
 // A result always fits, whatever JSON makes of it, and keeps as much as it can.
@@ -29,7 +30,7 @@ func TestResultsFit(t *testing.T) {
 				t.Error("the text has changed")
 			}
 		}
-		mailed := sent{Accepted: list, Refused: many, Later: many}.fit(limit)
+		mailed := sent{Receipt: sdkmail.Receipt{Accepted: list, Refused: many, Later: many}}.fit(limit)
 		check(t, limit, mailed, mailed.Truncated)
 	}
 	small := response{Body: "<a>", Headers: map[string]string{"A": "b"}}

@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -48,12 +49,12 @@ func TestHiddenPayloadsAreNotRepeated(t *testing.T) {
 		}
 	}))
 	defer web.Close()
-	_, m := serveMail(t, func(box *inbox, _ *smtp.Server) {
-		box.refuse = func(to string) *smtp.SMTPError {
+	box := mailtest.ServeInbox(t, func(box *mailtest.Inbox, _ *smtp.Server) {
+		box.Refuse = func(to string) *smtp.SMTPError {
 			return &smtp.SMTPError{Code: 454, EnhancedCode: smtp.EnhancedCode{4, 7, 0}, Message: "Daily sending quota exceeded for " + to}
 		}
 	})
-	w := startWorker(t, c, "--smtp-addr", m.addr, "--smtp-security=none", "--smtp-from=shop@example.com", "--allow-exec=sh=/bin/sh", "--allow-run", t.TempDir())
+	w := startWorker(t, c, "--smtp-addr", box.Addr, "--smtp-security=none", "--smtp-from=shop@example.com", "--allow-exec=sh=/bin/sh", "--allow-run", t.TempDir())
 	serveGoKind(t, c, logger)
 
 	fill := strings.NewReplacer("WEB", web.URL, "CLOSED", porttest.Addrs(t, 1)[0], "TEXT", markedText, "NUMBER", markedNumber)

@@ -16,12 +16,13 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/email"
 	"github.com/heddle-io/heddle/internal/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 func TestWorkflowFilesKnowAllArguments(t *testing.T) {
-	for kind, args := range map[string]any{"http": request{}, "smtp": letter{}, "exec": command{}} {
+	for kind, args := range map[string]any{"http": request{}, "smtp": email.Message{}, "exec": command{}} {
 		var names []string
 		for field := range reflect.TypeOf(args).Fields() {
 			if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" {
@@ -37,7 +38,7 @@ func TestWorkflowFilesKnowAllArguments(t *testing.T) {
 
 // A worker without templates is this handler alone.
 func TestAHandlerByItselfRefusesATemplate(t *testing.T) {
-	handler := strictly(1<<20, func(context.Context, letter) (sent, error) {
+	handler := strictly(1<<20, func(context.Context, email.Message) (sent, error) {
 		t.Error("the mail was sent")
 		return sent{}, nil
 	})

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"context"
@@ -9,14 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// campaign is a queue of mails and workers with their default flags. Its server is reached through pipes, so that it
+// campaign is a queue of mails and workers with their default settings. Its server is reached through pipes, so that it
 // can run in the simulated time of synctest.
 type campaign struct {
-	server  *scripted
-	workers []mailer
+	server  *mailtest.Scripted
+	workers []*Mailer
 	queue   chan queuedMail
 	ctx     context.Context
 
@@ -28,22 +29,22 @@ type campaign struct {
 
 type queuedMail struct {
 	job heddle.Info
-	letter
+	Message
 }
 
-func startCampaign(t *testing.T, workers int, answer func(turn) string, extensions ...string) *campaign {
+func startCampaign(t *testing.T, workers int, answer func(mailtest.Turn) string, extensions ...string) *campaign {
 	ctx, stop := context.WithCancel(context.Background())
-	c := &campaign{server: &scripted{seen: map[string]int{}}, queue: make(chan queuedMail, 100_000), ctx: ctx, verdicts: map[string]int{}}
+	c := &campaign{server: mailtest.NewScripted(), queue: make(chan queuedMail, 100_000), ctx: ctx, verdicts: map[string]int{}}
 	var running, serving sync.WaitGroup
 	var connections atomic.Int64
 	t.Cleanup(serving.Wait)
 	for range workers {
-		m := mailerFor(t, "mail.example:587")
-		m.user, m.password, m.addr = "shop", "secret", "localhost:587"
+		m := mailerFor(t, "localhost:587")
+		m.cfg.User, m.cfg.Password = "shop", "secret"
 		m.dial = func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			serving.Go(func() {
-				c.server.serve(far, int(connections.Add(1)), func(now turn) string {
+				c.server.Serve(far, int(connections.Add(1)), func(now mailtest.Turn) string {
 					<-time.After(time.Millisecond)
 					return answer(now)
 				}, extensions)
@@ -66,17 +67,17 @@ func (c *campaign) add(n int, name, from string) {
 	for range n {
 		c.jobs++
 		to := fmt.Sprintf("%s%d@example.org", name, c.jobs)
-		c.queue <- queuedMail{heddle.Info{WorkflowID: name, Node: c.jobs}, letter{From: from, To: []string{to}, Text: "t"}}
+		c.queue <- queuedMail{heddle.Info{WorkflowID: name, Node: c.jobs}, Message{From: from, To: []string{to}, Text: "t"}}
 	}
 }
 
-func (c *campaign) work(m mailer) {
+func (c *campaign) work(m *Mailer) {
 	for {
 		select {
 		case <-c.ctx.Done():
 			return
 		case next := <-c.queue:
-			_, err := m.sendFor(c.ctx, next.job, next.letter)
+			_, err := m.sendFor(c.ctx, next.job, next.Message)
 			c.mu.Lock()
 			if h := heldBack(err); h != nil {
 				time.AfterFunc(max(h.left(), time.Second), func() { c.queue <- next })

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"testing"

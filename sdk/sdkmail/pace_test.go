@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"context"
@@ -8,18 +8,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // limitedRate takes 14 mails a second. If smooth, it gains room for one after the other, else for all each second.
-func limitedRate(step, reply string, smooth bool) func(turn) string {
+func limitedRate(step, reply string, smooth bool) func(mailtest.Turn) string {
 	var mu sync.Mutex
 	left, last := 14.0, time.Now()
-	return func(now turn) string {
-		if now.verb == "." {
+	return func(now mailtest.Turn) string {
+		if now.Verb == "." {
 			<-time.After(100 * time.Millisecond)
 		}
-		if now.verb != step {
+		if now.Verb != step {
 			return ""
 		}
 		mu.Lock()
@@ -39,10 +40,10 @@ func limitedRate(step, reply string, smooth bool) func(turn) string {
 }
 
 // threeAtOnce takes three mails at once, in half a second each.
-func threeAtOnce(reply string) func(turn) string {
+func threeAtOnce(reply string) func(mailtest.Turn) string {
 	places := make(chan struct{}, 3)
-	return func(now turn) string {
-		if now.verb != "." {
+	return func(now mailtest.Turn) string {
+		if now.Verb != "." {
 			return ""
 		}
 		select {
@@ -62,11 +63,11 @@ func TestPaceRecovers(t *testing.T) {
 	for _, reply := range []string{tooFast, tooMany} {
 		synctest.Test(t, func(t *testing.T) {
 			limited, lifted := threeAtOnce(reply), atomic.Bool{}
-			c := startCampaign(t, 1, func(now turn) string {
+			c := startCampaign(t, 1, func(now mailtest.Turn) string {
 				if !lifted.Load() {
 					return limited(now)
 				}
-				if now.verb == "." {
+				if now.Verb == "." {
 					<-time.After(2 * time.Second)
 				}
 				return ""
@@ -95,21 +96,21 @@ func TestCancelledWhileWaiting(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := startCampaign(t, 1, at("", ""))
+			c := startCampaign(t, 1, mailtest.At("", ""))
 			m := c.workers[0]
 			unblock := block(m.pool)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			var waiting sync.WaitGroup
 			for range 3 {
-				waiting.Go(func() { _, _ = m.send(ctx, hello) })
+				waiting.Go(func() { _, _ = m.Send(ctx, hello) })
 			}
 			synctest.Wait()
 			cancel(heddle.ErrCancelled)
 			unblock()
 			waiting.Wait()
 			c.after(time.Minute)
-			if c.server.count("MAIL") > 0 {
-				t.Errorf("%s: %v", name, c.server.seen)
+			if c.server.Count("MAIL") > 0 {
+				t.Errorf("%s: %v", name, c.server.Seen())
 			}
 		})
 	}

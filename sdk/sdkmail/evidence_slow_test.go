@@ -1,6 +1,6 @@
 //go:build slow
 
-package readyworker
+package sdkmail
 
 import (
 	"strings"
@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -52,7 +54,7 @@ func TestALetterAndItsAlarmOutlastARefusalOfTheAccount(t *testing.T) {
 		for before := range 2 {
 			synctest.Test(t, func(t *testing.T) {
 				var refusing atomic.Bool
-				c := startCampaign(t, 1, r.script(r.steps, func(turn) bool { return refusing.Load() }))
+				c := startCampaign(t, 1, r.script(r.steps, func(mailtest.Turn) bool { return refusing.Load() }))
 				c.add(before, "first", "")
 				c.after(2 * idleFor)
 				refusing.Store(true)
@@ -87,8 +89,8 @@ func TestRefusedAccountIsLeftAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 3, refusingBad(unexplained))
 		c.add(400, "bad", "")
-		if _, charged, last := c.after(2 * time.Minute); charged > 0 || c.server.count(".") > 400 {
-			t.Errorf("%d charged after %d tries: %v", charged, c.server.count("."), last)
+		if _, charged, last := c.after(2 * time.Minute); charged > 0 || c.server.Count(".") > 400 {
+			t.Errorf("%d charged after %d tries: %v", charged, c.server.Count("."), last)
 		}
 	})
 }
@@ -128,8 +130,8 @@ func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
 func TestRollingQuotaLosesNoMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var next atomic.Int64
-		c := startCampaign(t, 1, func(now turn) string {
-			if now.verb != "." {
+		c := startCampaign(t, 1, func(now mailtest.Turn) string {
+			if now.Verb != "." {
 				return ""
 			}
 			if due := next.Load(); time.Now().Unix() < due || !next.CompareAndSwap(due, time.Now().Unix()+600) {
@@ -198,7 +200,7 @@ func TestADeadAddressFailsAlthoughItsReplyHasPassed(t *testing.T) {
 // Three dead addresses in a row look like a quota, but their reply never passes.
 func TestAReplyThatNeverPassesFailsItsMails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startCampaign(t, 1, documentedReply{text: "550 refused"}.script(".", func(now turn) bool { return now.to != "RCPT TO:<reader4@example.org>" }))
+		c := startCampaign(t, 1, documentedReply{text: "550 refused"}.script(".", func(now mailtest.Turn) bool { return now.To != "RCPT TO:<reader4@example.org>" }))
 		c.add(3, "reader", "")
 		c.after(time.Second)
 		c.add(1, "reader", "")
@@ -213,14 +215,14 @@ func TestTrialFailsWithTheCause(t *testing.T) {
 	for _, c := range []struct{ verb, reply, want string }{
 		{"AUTH", "535 5.7.8 wrong password", "correct them and restart the worker"},
 		{"HELLO", "421 4.3.2 shutting down", "421 4.3.2"},
-		{"MAIL", "553 5.7.1 not yours", "lets you send as shop@example.com, or change --smtp-from"},
+		{"MAIL", "553 5.7.1 not yours", "lets you send as shop@example.com, or change Config.From"},
 		{".", "554 Email address is not verified: shop@example.com", "lets you send as shop@example.com"},
 		{".", "454 Throttling failure: Daily message quota exceeded", "Daily message quota"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			m := startCampaign(t, 1, at(c.verb, c.reply)).workers[0]
+			m := startCampaign(t, 1, mailtest.At(c.verb, c.reply)).workers[0]
 			for node := range 3 {
-				_, err := m.sendFor(t.Context(), heddle.Info{Node: node, Headers: map[string]string{TrialHeader: "true"}}, hello)
+				_, err := m.sendFor(t.Context(), heddle.Info{Node: node, Headers: map[string]string{email.TrialHeader: "true"}}, hello)
 				if !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("%s: %v", c.reply, err)
 				}
@@ -230,8 +232,8 @@ func TestTrialFailsWithTheCause(t *testing.T) {
 }
 
 func TestResultHasTheReply(t *testing.T) {
-	_, m := serveScript(t, at(".", "250 Ok 0102018f-7c"))
-	if out, err := m.send(t.Context(), hello); err != nil || out.Reply != "250 Ok 0102018f-7c" {
+	_, m := serveScript(t, mailtest.At(".", "250 Ok 0102018f-7c"))
+	if out, err := m.Send(t.Context(), hello); err != nil || out.Reply != "250 Ok 0102018f-7c" {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
@@ -239,15 +241,15 @@ func TestResultHasTheReply(t *testing.T) {
 func TestReplyToBeyondASCII(t *testing.T) {
 	l := hello
 	l.Headers = map[string]string{"Reply-To": "jörg@example.org"}
-	undeclared := func(now turn) string {
-		if now.verb == "MAIL" && !strings.Contains(now.line, " SMTPUTF8") {
-			t.Errorf("sent with %q", now.line)
+	undeclared := func(now mailtest.Turn) string {
+		if now.Verb == "MAIL" && !strings.Contains(now.Line, " SMTPUTF8") {
+			t.Errorf("sent with %q", now.Line)
 		}
 		return ""
 	}
 	for extension, want := range map[string]string{"SMTPUTF8": "sent", "HELP": "failed"} {
 		_, m := serveScript(t, undeclared, extension)
-		if _, err := m.send(t.Context(), l); verdict(err) != want || err != nil && !strings.Contains(err.Error(), "Reply-To") {
+		if _, err := m.Send(t.Context(), l); verdict(err) != want || err != nil && !strings.Contains(err.Error(), "Reply-To") {
 			t.Errorf("%s: %v", extension, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/emersion/go-smtp"
+
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 )
 
 func TestHeadersAreReadAsWritten(t *testing.T) {
@@ -21,7 +23,7 @@ func TestHeadersAreReadAsWritten(t *testing.T) {
 		"plain", strings.Repeat("本", 200), "two  spaces ", "=?utf-8?q?=41?=", strings.Repeat("x", 2000), "Grüße, \"Zoë\"",
 		"a rather long subject in nothing but ASCII letters, which has to be folded at one of its spaces",
 	} {
-		_, err := m.send(t.Context(), letter{
+		_, err := m.Send(t.Context(), Message{
 			To: append([]string{mustFormat(long, "joerg@example.org")}, team...), Cc: []string{"Zoë <zoe@example.org>"}, Subject: subject, Text: "t",
 			Headers: map[string]string{
 				"reply-to": "Büro <b@example.com>, c@müller.example", "Message-ID": "<1@example.com>", "date": "Fri, 02 Jan 2026 03:04:05 +0000",
@@ -31,9 +33,9 @@ func TestHeadersAreReadAsWritten(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := read(t, box.mails[len(box.mails)-1])
-		if got.subject != subject {
-			t.Errorf("subject %q, want %q", got.subject, subject)
+		got := mailtest.Read(t, box.Mails[len(box.Mails)-1])
+		if got.Subject != subject {
+			t.Errorf("subject %q, want %q", got.Subject, subject)
 		}
 		to, err := got.AddressList("To")
 		if err != nil || len(to) != 61 || to[0].Name != long || to[60].Address != "member59@example.org" {
@@ -59,12 +61,12 @@ func mustFormat(name, address string) string {
 // A letter to hidden recipients may say so.
 func TestUndisclosedRecipients(t *testing.T) {
 	box, m := serveMail(t)
-	_, err := m.send(t.Context(), letter{Bcc: []string{"a@b.c"}, Text: "t", Headers: map[string]string{"To": "undisclosed-recipients:;"}})
+	_, err := m.Send(t.Context(), Message{Bcc: []string{"a@b.c"}, Text: "t", Headers: map[string]string{"To": "undisclosed-recipients:;"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := read(t, box.mails[0]); got.Get("To") != "undisclosed-recipients:;" || !slices.Equal(box.rcpts, []string{"a@b.c"}) {
-		t.Errorf("to %q, recipients %q", got.Get("To"), box.rcpts)
+	if got := mailtest.Read(t, box.Mails[0]); got.Get("To") != "undisclosed-recipients:;" || !slices.Equal(box.Rcpts, []string{"a@b.c"}) {
+		t.Errorf("to %q, recipients %q", got.Get("To"), box.Rcpts)
 	}
 }
 
@@ -72,32 +74,32 @@ func TestUndisclosedRecipients(t *testing.T) {
 func TestAddressesAreNoCommands(t *testing.T) {
 	box, m := serveMail(t)
 	odd := `"x> SIZE=1 <y"@b.c`
-	if out, err := m.send(t.Context(), letter{From: odd, To: []string{odd}, Text: "t"}); err != nil || out.Recipients != 1 {
+	if out, err := m.Send(t.Context(), Message{From: odd, To: []string{odd}, Text: "t"}); err != nil || out.Recipients != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
-	if want := "x> SIZE=1 <y@b.c"; !slices.Equal(box.rcpts, []string{want}) {
-		t.Errorf("recipients %q", box.rcpts)
+	if want := "x> SIZE=1 <y@b.c"; !slices.Equal(box.Rcpts, []string{want}) {
+		t.Errorf("recipients %q", box.Rcpts)
 	}
 }
 
 // Domains are written in ASCII, which every server takes. Other characters before
 // the @ need a server with SMTPUTF8; without it the others get the mail.
 func TestAddressesBeyondASCII(t *testing.T) {
-	l := letter{To: []string{"jörg@example.org", "Zoë <zoe@müller.example>"}, Subject: "s", Text: "t"}
+	l := Message{To: []string{"jörg@example.org", "Zoë <zoe@müller.example>"}, Subject: "s", Text: "t"}
 	box, m := serveMail(t)
-	out, err := m.send(t.Context(), l)
+	out, err := m.Send(t.Context(), l)
 	if err != nil || !slices.Equal(out.Accepted, []string{"zoe@xn--mller-kva.example"}) || !strings.Contains(out.Refused["jörg@example.org"], "SMTPUTF8") {
 		t.Errorf("without SMTPUTF8: %+v, %v", out, err)
 	}
-	if to := read(t, box.mails[0]).Get("To"); strings.Contains(to, "example.org") {
+	if to := mailtest.Read(t, box.Mails[0]).Get("To"); strings.Contains(to, "example.org") {
 		t.Errorf("to: %s", to)
 	}
-	box, m = serveMail(t, func(_ *inbox, s *smtp.Server) { s.EnableSMTPUTF8 = true })
-	out, err = m.send(t.Context(), l)
+	box, m = serveMail(t, func(_ *mailtest.Inbox, s *smtp.Server) { s.EnableSMTPUTF8 = true })
+	out, err = m.Send(t.Context(), l)
 	if err != nil || len(out.Accepted) != 2 || len(out.Refused) > 0 {
 		t.Errorf("with SMTPUTF8: %+v, %v", out, err)
 	}
-	if !strings.Contains(box.mails[0], "To: <jörg@example.org>") {
-		t.Errorf("mail %s", box.mails[0])
+	if !strings.Contains(box.Mails[0], "To: <jörg@example.org>") {
+		t.Errorf("mail %s", box.Mails[0])
 	}
 }

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 )
 
 // documentedReply is a provider's reply. TO stands for the recipient, and ID for what differs each time.
@@ -71,7 +73,7 @@ var documentedReplies = []documentedReply{
 	{"554 5.7.1 <TO>: Recipient address rejected: Access denied", "RCPT", true},
 	{"554 5.2.0 stopped", ".", true},
 	{"550 words that no list has", anyStep, true},
-	{hangUp, "HELLO MAIL", true},
+	{mailtest.HangUp, "HELLO MAIL", true},
 	{"451 4.7.1 <TO>: Recipient address rejected: Greylisted", "RCPT", false},
 	{"550 <throttle@b.c> is unknown", "RCPT", false},
 	{"550 5.7.1 refused by policy", "RCPT", false},
@@ -84,30 +86,30 @@ var documentedReplies = []documentedReply{
 }
 
 // script gives the reply at a step whenever applies says so.
-func (r documentedReply) script(step string, applies func(turn) bool) func(turn) string {
+func (r documentedReply) script(step string, applies func(mailtest.Turn) bool) func(mailtest.Turn) string {
 	var ids atomic.Int64
-	return func(now turn) string {
-		if now.verb != step || !applies(now) {
+	return func(now mailtest.Turn) string {
+		if now.Verb != step || !applies(now) {
 			return ""
 		}
-		to := strings.Trim(strings.TrimPrefix(now.to, "RCPT TO:"), "<>")
+		to := strings.Trim(strings.TrimPrefix(now.To, "RCPT TO:"), "<>")
 		return strings.NewReplacer("STORE", "STORE", "TO", to, "ID", fmt.Sprint("x", ids.Add(1))).Replace(r.text)
 	}
 }
 
-func isBad(now turn) bool { return strings.Contains(now.from+now.to, "<bad") }
+func isBad(now mailtest.Turn) bool { return strings.Contains(now.From+now.To, "<bad") }
 
 // The account is refused for a while, from the start or after one mail.
 func noMailIsLost(t *testing.T, r documentedReply, step, extension string) {
 	for before := range 2 {
 		var refusing atomic.Bool
-		c := startCampaign(t, 1, r.script(step, func(turn) bool { return refusing.Load() }), extension)
+		c := startCampaign(t, 1, r.script(step, func(mailtest.Turn) bool { return refusing.Load() }), extension)
 		c.add(before, "first", "")
 		c.after(2 * idleFor)
 		refusing.Store(true)
 		c.add(5, "reader", "")
 		_, charged, last := c.after(10 * time.Minute)
-		if heldBack(last) == nil || r.text != hangUp && !strings.Contains(last.Error(), r.text[:4]) {
+		if heldBack(last) == nil || r.text != mailtest.HangUp && !strings.Contains(last.Error(), r.text[:4]) {
 			t.Errorf("after %d mails: the error is %v", before, last)
 		}
 		refusing.Store(false)
@@ -132,7 +134,7 @@ func oneMailHoldsNoOther(t *testing.T, r documentedReply, step, extension string
 }
 
 func deadAddressesFailAtOnce(t *testing.T, r documentedReply, step, extension string) {
-	c := startCampaign(t, 1, r.script(step, func(now turn) bool { return isBad(now) || step == "MAIL" }), extension)
+	c := startCampaign(t, 1, r.script(step, func(now mailtest.Turn) bool { return isBad(now) || step == "MAIL" }), extension)
 	c.add(20, "bad", "")
 	if _, charged, last := c.after(time.Second); charged != 20 {
 		t.Errorf("%d of 20 were charged: %v", charged, last)
@@ -141,26 +143,26 @@ func deadAddressesFailAtOnce(t *testing.T, r documentedReply, step, extension st
 
 const unexplained = "554 5.7.1 looks like spam"
 
-func refusingBad(reply string) func(turn) string {
+func refusingBad(reply string) func(mailtest.Turn) string {
 	return documentedReply{text: reply}.script(".", isBad)
 }
 
 // quota returns a script that takes so many mails in each period, and gives a reply to the others at a step.
 // It also gives that reply to the addresses that begin with bad.
-func quota(step, reply string, mails int, period time.Duration) func(turn) string {
+func quota(step, reply string, mails int, period time.Duration) func(mailtest.Turn) string {
 	var mu sync.Mutex
 	var opened time.Time
 	taken := 0
-	return func(now turn) string {
+	return func(now mailtest.Turn) string {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(opened) >= period {
 			opened, taken = time.Now(), 0
 		}
-		if now.verb == step && (taken >= mails || isBad(now)) {
+		if now.Verb == step && (taken >= mails || isBad(now)) {
 			return reply
 		}
-		if now.verb == "." {
+		if now.Verb == "." {
 			taken++
 		}
 		return ""

@@ -1,4 +1,4 @@
-package readyworker
+package sdkmail
 
 import (
 	"context"
@@ -10,13 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 func TestConnectionsAreKeptAndBounded(t *testing.T) {
 	var most atomic.Int64
-	s, m := serveScript(t, func(now turn) string {
-		if now.verb == "." && now.mails >= 10 {
+	s, m := serveScript(t, func(now mailtest.Turn) string {
+		if now.Verb == "." && now.Mails >= 10 {
 			most.Add(1)
 		}
 		return ""
@@ -25,17 +26,17 @@ func TestConnectionsAreKeptAndBounded(t *testing.T) {
 	if err := errors.Join(sendMany(t, m, 100)...); err != nil {
 		t.Fatal(err)
 	}
-	m.pool.close()
-	if logins := s.count("AUTH"); s.mails() != 100 || logins < 10 || logins > 12 || most.Load() > 0 || s.count("QUIT") != logins {
-		t.Errorf("%d mails, %d of them beyond the tenth of a connection; %v", s.mails(), most.Load(), s.seen)
+	m.Close()
+	if logins := s.Count("AUTH"); s.Mails() != 100 || logins < 10 || logins > 12 || most.Load() > 0 || s.Count("QUIT") != logins {
+		t.Errorf("%d mails, %d of them beyond the tenth of a connection; %v", s.Mails(), most.Load(), s.Seen())
 	}
 }
 
 func TestMailsGoSideBySide(t *testing.T) {
 	var all sync.WaitGroup
 	all.Add(5)
-	_, m := serveScript(t, func(now turn) string {
-		if now.verb == "." {
+	_, m := serveScript(t, func(now mailtest.Turn) string {
+		if now.Verb == "." {
 			all.Done()
 			all.Wait()
 		}
@@ -51,25 +52,25 @@ func TestStaleConnections(t *testing.T) {
 	for _, extension := range []string{"PIPELINING", "HELP"} {
 		for _, c := range []struct{ verb, answer string }{
 			{"idle", ""}, {"idle", "421 4.4.2 command timeout"}, {"idle", "451 4.4.2 Timeout waiting for data from client."},
-			{"MAIL", "421 4.7.0 too many messages in this session"}, {"MAIL", "530 5.7.0 the token has expired"}, {"MAIL", hangUp},
-			{"RCPT", hangUp}, {"DATA", hangUp}, {".", "451 4.4.2 Timeout waiting for data from client."},
+			{"MAIL", "421 4.7.0 too many messages in this session"}, {"MAIL", "530 5.7.0 the token has expired"}, {"MAIL", mailtest.HangUp},
+			{"RCPT", mailtest.HangUp}, {"DATA", mailtest.HangUp}, {".", "451 4.4.2 Timeout waiting for data from client."},
 		} {
-			s, m := serveScript(t, func(now turn) string {
-				if now.mails > 0 {
-					return at(c.verb, c.answer)(now)
+			s, m := serveScript(t, func(now mailtest.Turn) string {
+				if now.Mails > 0 {
+					return mailtest.At(c.verb, c.answer)(now)
 				}
 				return ""
 			}, extension)
 			for range 3 {
-				if _, err := m.send(t.Context(), hello); err != nil {
+				if _, err := m.Send(t.Context(), hello); err != nil {
 					t.Errorf("%v: %v", c, err)
 				}
 				if c.verb == "idle" {
-					s.closeAll(c.answer)
+					s.CloseAll(c.answer)
 				}
 			}
-			if s.mails() != 3 || s.count("AUTH") != 3 {
-				t.Errorf("%v, %s: %d mails, %d logins", c, extension, s.mails(), s.count("AUTH"))
+			if s.Mails() != 3 || s.Count("AUTH") != 3 {
+				t.Errorf("%v, %s: %d mails, %d logins", c, extension, s.Mails(), s.Count("AUTH"))
 			}
 		}
 	}
@@ -81,17 +82,17 @@ func TestConnectionAfterARefusal(t *testing.T) {
 		extension, data string
 		logins          int
 	}{{"HELP", "", 1}, {"PIPELINING", "", 1}, {"PIPELINING", "354 although there is no recipient", 2}} {
-		s, m := serveScript(t, func(now turn) string {
-			if strings.Contains(now.line, "nobody@") {
+		s, m := serveScript(t, func(now mailtest.Turn) string {
+			if strings.Contains(now.Line, "nobody@") {
 				return "550 5.1.1 no such user"
 			}
-			return at("DATA", c.data)(now)
+			return mailtest.At("DATA", c.data)(now)
 		}, c.extension)
-		if _, err := m.send(t.Context(), letter{To: []string{"nobody@b.c"}, Text: "t"}); !heddle.IsNoRetry(err) {
+		if _, err := m.Send(t.Context(), Message{To: []string{"nobody@b.c"}, Text: "t"}); !heddle.IsNoRetry(err) {
 			t.Errorf("%v: %v", c, err)
 		}
-		if _, err := m.send(t.Context(), hello); err != nil || s.mails() != 1 || s.count("AUTH") != c.logins {
-			t.Errorf("%v: %v, %d mails, %d logins", c, err, s.mails(), s.count("AUTH"))
+		if _, err := m.Send(t.Context(), hello); err != nil || s.Mails() != 1 || s.Count("AUTH") != c.logins {
+			t.Errorf("%v: %v, %d mails, %d logins", c, err, s.Mails(), s.Count("AUTH"))
 		}
 	}
 }
@@ -99,21 +100,21 @@ func TestConnectionAfterARefusal(t *testing.T) {
 // If the server allows only a few connections, the mails share those.
 func TestFewConnectionsAllowed(t *testing.T) {
 	for verb, answer := range map[string]string{"HELLO": "421 4.7.0 too many connections", "AUTH": "454 4.7.0 too many logins"} {
-		s, m := serveScript(t, func(now turn) string {
-			if now.conn > 2 {
-				return at(verb, answer)(now)
+		s, m := serveScript(t, func(now mailtest.Turn) string {
+			if now.Conn > 2 {
+				return mailtest.At(verb, answer)(now)
 			}
 			return ""
 		})
-		if err := errors.Join(sendMany(t, m, 90)...); err != nil || s.mails() != 90 || s.count("HELLO") > 2+m.pool.connections {
-			t.Errorf("%s: %v, %d mails, %d connections", answer, err, s.mails(), s.count("HELLO"))
+		if err := errors.Join(sendMany(t, m, 90)...); err != nil || s.Mails() != 90 || s.Count("HELLO") > 2+m.pool.connections {
+			t.Errorf("%s: %v, %d mails, %d connections", answer, err, s.Mails(), s.Count("HELLO"))
 		}
 	}
 }
 
 // The timeout of a job that has only waited for a connection costs it no attempt.
 func TestTimeoutInTheLine(t *testing.T) {
-	_, m := serveScript(t, at("", ""))
+	_, m := serveScript(t, mailtest.At("", ""))
 	first, err := m.pool.take(t.Context(), applicant{})
 	if err != nil {
 		t.Fatal(err)
@@ -121,7 +122,7 @@ func TestTimeoutInTheLine(t *testing.T) {
 	defer m.pool.leave(first)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Millisecond, heddle.ErrTimeout)
 	defer cancel()
-	if _, err := m.send(ctx, hello); !uncounted(err) {
+	if _, err := m.Send(ctx, hello); !uncounted(err) {
 		t.Error(err)
 	}
 }
