@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/mail"
 	"strings"
 	"time"
 
@@ -41,15 +40,16 @@ type Config struct {
 
 	// User and Password are the credentials. If User is empty, the mailer does not log in.
 	User, Password string
-	// TokenFile is a file with an OAuth 2.0 access token, which is used instead of Password (XOAUTH2). It is read
-	// for each login, so another program can renew it.
+	// TokenFile is a file with an OAuth 2.0 access token for User, which is used instead of Password (XOAUTH2). It is
+	// read for each login, so another program can renew it.
 	TokenFile string
-	// AllowPlaintext lets [NoTLS] send the password to another machine.
+	// AllowPlaintext lets [NoTLS] send the password or the token to another machine.
 	AllowPlaintext bool
 
 	// From is the sender of messages that have none, such as "Tea Shop <news@example.com>".
 	From string
 	// BounceTo is the address for the bounces of messages that have none. If empty, bounces go to the sender.
+	// "<>" asks for no bounces.
 	BounceTo string
 
 	// Connections is the maximum number of open connections. If 0, it is 32. The mailer uses fewer if the server demands it.
@@ -98,8 +98,8 @@ func (c *Config) validate() error {
 	if c.Security != StartTLS && c.Security != TLS && c.Security != NoTLS {
 		errs = append(errs, c.errorf("Config.Security: %q is not starttls, tls or none", c.Security))
 	}
-	if _, err := mail.ParseAddress(c.From); c.From != "" && err != nil {
-		errs = append(errs, c.errorf("Config.From: %q: %w", c.From, err))
+	if _, err := email.ParseAddress(c.named("Config.From"), c.From); c.From != "" && err != nil {
+		errs = append(errs, err)
 	}
 	if _, err := email.ParseAddress(c.named("Config.BounceTo"), c.BounceTo); c.BounceTo != "" && c.BounceTo != "<>" && err != nil {
 		errs = append(errs, err)

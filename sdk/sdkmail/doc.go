@@ -14,7 +14,8 @@
 //
 // A [Mailer] keeps connections open, and finds the rate and the number of connections that the server allows. When a
 // quota is used up, it holds back all emails without using up their attempts. If the jobs name the provider in
-// JobOptions.Uses, with a name that begins with "smtp/", the engine holds them back for all workers.
+// JobOptions.Uses, with a name that begins with "smtp/", the engine holds them back for all workers. A flow cannot have
+// Uses, so its steps are held back by each worker separately.
 //
 // The guide docs/campaigns.md shows a whole campaign.
 package sdkmail

@@ -53,7 +53,7 @@ func (h *hold) Error() string { return h.textWith(h.why) }
 func (h *hold) Summary() string { return h.textWith(h.summary) }
 
 func (h *hold) textWith(why string) string {
-	return fmt.Sprintf("%s%s UTC: %s", errtext.Hold, h.at.Add(h.length).UTC().Format(time.TimeOnly), why)
+	return errtext.HoldUntil(h.at.Add(h.length)) + why
 }
 
 // left is the rest of the time, in whole seconds.

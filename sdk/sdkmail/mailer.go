@@ -47,6 +47,7 @@ func New(cfg Config) (*Mailer, error) {
 	return m, nil
 }
 
-// Close closes the connections to the server. Call it after the worker has stopped. An email that is being sent is
-// finished, and later calls of [Mailer.Send] return an error.
+// Close closes the connections to the server. Call it after the worker has stopped. It does not wait for an email
+// that is being sent, which keeps its connection until it is finished. Calls of [Mailer.Send] that are waiting for a
+// connection return an error, and so do later ones.
 func (m *Mailer) Close() { m.pool.close() }

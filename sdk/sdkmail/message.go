@@ -29,9 +29,11 @@ type Message struct {
 	HTML string `json:"html,omitempty"`
 	// Unsubscribe is the URL at which this recipient unsubscribes. It sets the headers List-Unsubscribe and
 	// List-Unsubscribe-Post, which large providers require of bulk senders (RFC 8058). Your server must then accept a POST
-	// to that URL without a login. A mailto: URL sets only the first header.
+	// to that URL without a login, and providers expect https. A mailto: URL sets only the first header. If Unsubscribe is
+	// set, Headers must have neither of the two.
 	Unsubscribe string `json:"unsubscribe,omitempty"`
 	// Headers are additional headers, such as Reply-To and List-Id. They replace those of the same name, such as Message-ID.
+	// Bcc, MIME-Version and Content-* are refused.
 	Headers     map[string]string `json:"headers,omitempty"`
 	Attachments []Attachment      `json:"attachments,omitempty"`
 	// BounceTo is the envelope sender, to which bounces go. If empty, it is [Config.BounceTo], or else the sender.
@@ -44,8 +46,9 @@ type Message struct {
 
 // Attachment is a file in an email.
 type Attachment struct {
-	// Name is the file name, such as "invoice.pdf".
-	Name    string `json:"name,omitempty"`
+	// Name is the file name, such as "invoice.pdf". It is required unless CID is set.
+	Name string `json:"name,omitempty"`
+	// Content is the file itself, not encoded. It must not be empty.
 	Content []byte `json:"base64"`
 	// Type is the media type. If empty, it is derived from the name or the content.
 	Type string `json:"type,omitempty"`
@@ -64,7 +67,8 @@ type Receipt struct {
 	Accepted   []string `json:"accepted,omitempty"`
 	// Refused has the addresses that the server has refused permanently, and Later those that it has deferred, each with
 	// the server's reply. Both are empty for an email with one recipient, because Send then returns an error instead.
-	// The mailer does not try again for those in Later; to do that, send the message with [Message.Only] from another job.
+	// Later also has those who were left when a large email failed midway. The mailer does not try again for those in Later;
+	// to do that, send the message with [Message.Only] from another job.
 	Refused map[string]string `json:"refused,omitempty"`
 	Later   map[string]string `json:"later,omitempty"`
 }
@@ -84,8 +88,10 @@ func (msg Message) internal() (email.Message, error) {
 	if msg.Unsubscribe == "" {
 		return out, nil
 	}
-	if out.Header("List-Unsubscribe") != "" || out.Header("List-Unsubscribe-Post") != "" {
-		return out, errors.New("set unsubscribe or the List-Unsubscribe headers, not both")
+	for name := range msg.Headers { // Even an empty one would replace the header that is set here.
+		if strings.EqualFold(name, "List-Unsubscribe") || strings.EqualFold(name, "List-Unsubscribe-Post") {
+			return out, errors.New("set unsubscribe or the List-Unsubscribe headers, not both")
+		}
 	}
 	var err error
 	out.Headers, err = unsubscribeHeaders(msg.Unsubscribe)

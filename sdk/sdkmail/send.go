@@ -17,24 +17,31 @@ import (
 )
 
 // ErrInDoubt is wrapped by the error for an email that was sent in full, but that the server has not answered. The email
-// may have been delivered, so its job is not retried, unless [Message.RepeatIfUnknown] is set.
-var ErrInDoubt = errors.New(errtext.MayHaveBeenDelivered)
+// may have been delivered, so its job is not retried, unless [Message.RepeatIfUnknown] is set. Like every error
+// from [heddle.NewError], [errors.Is] still finds it in the stored error of a step or job.
+var ErrInDoubt = heddle.NewError(errtext.MayHaveBeenDelivered)
 
 // resourceKind begins the names by which jobs name their mail provider in JobOptions.Uses.
 const resourceKind = "smtp"
 
-// Send hands one email to the mail server. It succeeds if the server accepts the email for at least one recipient.
-// Pass it the context of the handler or step, and return its error:
+// Send hands one email to the mail server. It succeeds if the server accepts the email for at least one address in To
+// or, if To is empty, for any recipient. If it accepts nobody in To, the copies are not sent either.
+//
+// Pass Send the context of the handler or step, or [heddle.Item.Context] in HandleMany, and return its error:
 //
 //   - If the message is invalid, or the server refuses it permanently, the error is a [heddle.NoRetry].
 //   - If the server defers this email, as greylisting does, the error is an ordinary one, and the job's retry policy applies.
 //   - If a quota is used up, the credentials are wrong or the server cannot be reached, the error is a
-//     [heddle.Throttled] or a [heddle.Snooze]. The job waits, and the attempt is not counted.
+//     [heddle.Throttled] or a [heddle.Snooze]. The job waits, and the attempt is not counted. A job that
+//     the server keeps turning away for 24 hours fails.
+//   - If a refusal may concern either the email or the account, the job waits in the same way until the mailer can tell
+//     which. That usually takes a few seconds.
 //   - If the server does not answer an email that it has received in full, the error wraps [ErrInDoubt].
 //
 // If a worker dies between the server's reply and the report of the job, the email is sent again. Both copies have the
 // same Message-ID, which is derived from [heddle.IdempotencyKey], the recipients and the subject, so many mailboxes show
-// only one. Outside a handler, the Message-ID is random, and nothing retries.
+// only one. Therefore two emails with the same recipients and subject need a job or step each. Outside a handler, the
+// Message-ID is random, and nothing retries.
 func (m *Mailer) Send(ctx context.Context, msg Message) (Receipt, error) {
 	return m.sendFor(ctx, heddle.JobInfo(ctx), msg)
 }

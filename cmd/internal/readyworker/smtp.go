@@ -49,22 +49,29 @@ var flagNames = strings.NewReplacer(
 	"Config.BounceTo", "--smtp-bounce-to",
 	"Config.Connections", "--smtp-connections",
 	"Config.MailsPerConnection", "--smtp-mails-per-connection",
+	"Config.StopWait", "--smtp-stop-wait",
 )
 
 // newMailer returns the mailer for the flags, or nil if they name no mail server.
 func newMailer(c sdkmail.Config, slots int) (*sdkmail.Mailer, error) {
-	switch {
-	case c.Addr == "":
+	if c.Addr == "" {
 		return nil, nil
-	case c.MailsPerConnection == 0: // the mailer would take its default
-		return nil, errors.New("--smtp-mails-per-connection: 0 is less than 1")
-	case c.StopWait < 0:
-		return nil, fmt.Errorf("--smtp-stop-wait: %v is negative", c.StopWait)
+	}
+	var errs []error
+	if c.MailsPerConnection == 0 { // the mailer would take its default
+		errs = append(errs, errors.New("--smtp-mails-per-connection: 0 is less than 1"))
+	}
+	if c.StopWait < 0 {
+		errs = append(errs, fmt.Errorf("--smtp-stop-wait: %v is negative", c.StopWait))
 	}
 	c.Connections = cmp.Or(c.Connections, max(slots, 1))
 	c.StopWait = cmp.Or(c.StopWait, -1) // no time at all
 	email.RenameSettings(&c, flagNames)
-	return sdkmail.New(c)
+	mailer, err := sdkmail.New(c)
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return nil, err
+	}
+	return mailer, nil
 }
 
 // sent is the result of a job of kind smtp. Another job sends the mail to those in Later.

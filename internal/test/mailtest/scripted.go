@@ -27,7 +27,6 @@ type Turn struct {
 	Conn       int    // from 1
 	Mails      int    // that the connection has carried before
 	From, To   string // the last MAIL and RCPT commands of the transaction
-	Data       string // at the final dot, the email; its lines end in LF
 }
 
 // HangUp as an answer closes the connection. At the final dot, the email is kept.
@@ -97,9 +96,7 @@ func (s *Scripted) Serve(conn net.Conn, n int, answer func(Turn) string, extensi
 		var err error
 		if strings.HasPrefix(said, "354") {
 			now.Verb, now.Line = ".", ""
-			var data []byte
-			data, err = c.ReadDotBytes()
-			now.Data = string(data)
+			_, err = c.ReadDotBytes()
 		} else {
 			now.Line, err = c.ReadLine()
 			now.Verb, _, _ = strings.Cut(now.Line, " ")
