@@ -91,6 +91,8 @@ var rules = []rule{
 		why: "users' programs must not carry the engine or a database driver"},
 	{from: "./sdk", never: []string{"./sdk/table", "golang.org/x/text/..."},
 		why: "who reads no tables does not carry the encodings"},
+	{from: "./sdk", never: []string{"./sdk/sdkmail", "./internal/email", "github.com/wneessen/go-mail/...", "golang.org/x/net/...", "golang.org/x/crypto/..."},
+		why: "a program that sends no email does not depend on the mailer or its modules"},
 	{from: "./...", except: []string{"./sdk/sdkotel", "./examples/...", "./internal/test/..."}, never: []string{"go.opentelemetry.io/..."},
 		why: "a program that does not import sdkotel links nothing of OpenTelemetry"},
 	{from: "./sdk/...", never: []string{"github.com/coreos/go-oidc/...", "github.com/go-jose/...", "golang.org/x/oauth2/..."},
