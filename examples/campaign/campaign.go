@@ -4,180 +4,138 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/examples/internal/mail"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
-// campaign is the arguments of the jobs that are about all of it.
-type campaign struct {
-	ID      string
-	Subject string
-}
+const (
+	provider = "smtp/campaign" // a limit or a quota on this name applies to all workers
+	team     = "team@example.com"
 
-// email is the arguments of one mail.
+	offerSubject    = "The new looms are here"
+	reminderSubject = "Last chance for a new loom"
+	reportSubject   = "Campaign report"
+	alertSubject    = "Too many emails have failed"
+)
+
+// email is the argument of Send. It has no address and no text, so both can be corrected while the job waits.
 type email struct {
-	Campaign, Address, Name string
+	Customer int64
+	Reminder bool
 }
-
-// receipt is the result of one mail.
-type receipt struct {
-	MessageID string
-	// Attempt that delivered it, from 1.
-	Attempt int
-	// Known tells that the ledger had it: an attempt before this one had sent
-	// it and died before it could say so.
-	Known bool
-}
-
-// counts is the result of the summary.
-type counts struct{ Sent, Refused, Retried int }
 
 var (
-	renderKind = heddle.NewKind[campaign, letter]("campaign.render")
-	sendKind   = heddle.NewKind[email, receipt]("campaign.send", heddle.JobOptions{
-		Uses:  []string{provider},
-		Queue: "bulk",
-		Retry: &heddle.Retry{Attempts: 6, Backoff: heddle.Exponential, Initial: 200 * time.Millisecond, Max: 2 * time.Second},
-	})
-	finishKind    = heddle.NewKind[campaign, heddle.None]("campaign.finish")
-	complaintKind = heddle.NewKind[campaign, []string]("campaign.refused")
-	summaryKind   = heddle.NewKind[campaign, counts]("campaign.summary")
+	// The retries are this quick only for the demo. The default policy suits real mail servers.
+	quickly = &heddle.Retry{Attempts: 6, Backoff: heddle.Exponential, Initial: 200 * time.Millisecond}
+
+	AddOffers    = heddle.NewKind[heddle.None, heddle.None]("add-offers")
+	AddReminders = heddle.NewKind[heddle.None, heddle.None]("add-reminders")
+	Send         = heddle.NewKind[email, sdkmail.Receipt]("send", heddle.JobOptions{Uses: []string{provider}, Retry: quickly})
+	Report       = heddle.NewKind[heddle.None, map[string]int]("report", heddle.JobOptions{Name: "report"})
+	Alert        = heddle.NewKind[sdkmail.Message, sdkmail.Receipt]("alert", heddle.JobOptions{Name: "alert"})
 )
 
-// build makes the graph:
+// newCampaign returns the workflow. If more than tolerance percent of a batch fail, the team gets
+// an alert, and no further batch is sent. The report is sent in any case.
 //
-//	letter ─▶ emails (a batch, a job each) ─┬─ succeeded ─▶ finish ──┬─▶ summary
-//	                                        └─ failed ────▶ refused ─┘
-//
-// The batch succeeds as long as no more than tolerance percent of it fail.
-func build(c campaign, to []recipient, tolerance float64) *heddle.Workflow {
+//	offers ─▶ wait ─▶ reminders ─▶ report
+//	   └──────────────────┴─ failed ─▶ alert
+func newCampaign(wait time.Duration, tolerance float64) *heddle.Workflow {
 	wf := heddle.NewWorkflow("campaign")
-	text := wf.Add(renderKind.Job(c, heddle.JobOptions{Name: "letter"}))
-	emails := wf.Batch("emails", heddle.BatchOptions{Tolerance: heddle.Percent(tolerance)}).After(text)
-	emails.AddAll(func(yield func(heddle.Job) bool) {
-		for _, r := range to {
-			if !yield(sendKind.Job(email{Campaign: c.ID, Address: r.Address, Name: r.Name})) {
-				return
-			}
-		}
-	})
-	finish := wf.Add(finishKind.Job(c, heddle.JobOptions{Name: "finish"})).After(emails)
-	refused := wf.Add(complaintKind.Job(c, heddle.JobOptions{Name: "refused"})).After(emails.On(heddle.Failed))
-	wf.Add(summaryKind.Job(c, heddle.JobOptions{Name: "summary"})).
-		After(finish.On(heddle.Always), refused.On(heddle.Always))
+	options := heddle.BatchOptions{Tolerance: heddle.Percent(tolerance)}
+
+	offers := wf.Batch("offers", options)
+	offers.AddFrom(AddOffers.Job(heddle.None{}))
+	waited := wf.Sleep(wait, heddle.JobOptions{Name: "wait"}).After(offers)
+	reminders := wf.Batch("reminders", options).After(waited)
+	reminders.AddFrom(AddReminders.Job(heddle.None{}))
+	wf.Add(Report.Job(heddle.None{})).After(reminders.On(heddle.Always))
+
+	alert := sdkmail.Message{To: []string{team}, Subject: alertSubject, Text: "To see the errors, run: heddle show campaign"}
+	wf.Add(Alert.Job(alert)).AfterAny(offers.On(heddle.Failed), reminders.On(heddle.Failed))
 	return wf
 }
 
-// office is what the handlers need.
-type office struct {
-	post    *mail.Sender
-	ledger  *ledger
-	letters sync.Map // by campaign: read once per worker, not once per mail
+// shop has what the handlers need.
+type shop struct {
+	db     *pgxpool.Pool
+	mailer *sdkmail.Mailer
 }
 
-func (o *office) register(w heddle.Registry) {
-	renderKind.Handle(w, o.render)
-	sendKind.Handle(w, o.send)
-	finishKind.Do(w, o.finish)
-	complaintKind.Handle(w, o.complain)
-	summaryKind.Handle(w, o.summarise)
+func (s shop) register(w heddle.Registry) {
+	AddOffers.Do(w, s.addOffers)
+	AddReminders.Do(w, addReminders)
+	Send.Handle(w, s.send)
+	Report.Handle(w, s.report)
+	Alert.Handle(w, s.mailer.Send)
 }
 
-func (o *office) render(_ context.Context, c campaign) (letter, error) {
-	return letter{
-		Subject: c.Subject,
-		Text:    "Dear {name},\n\nthe new looms are here.\n\nUnsubscribe: {leave}\n",
-		HTML: `<img src="cid:logo.png" alt="Loom shop">
-<p>Dear {name},</p>
-<p>the new looms are here.</p>
-<p><a href="{leave}">Unsubscribe</a></p>`,
-	}, nil
+// addOffers adds a job for each subscriber. The jobs are stored only if it succeeds, so a retry adds none twice.
+func (s shop) addOffers(ctx context.Context, _ heddle.None) error {
+	rows, _ := s.db.Query(ctx, "SELECT id FROM customers WHERE subscribed ORDER BY id") // CollectRows returns the error
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[int64])
+	for _, id := range ids {
+		heddle.Then(ctx).Add(Send.Job(email{Customer: id}))
+	}
+	return err
 }
 
-// send delivers one mail. It may run twice for the same mail: a worker that
-// dies after the mail server said yes and before its report has arrived leaves
-// a job that runs again. So it asks the ledger first and writes the ledger
-// right after; what is left is the moment between the two.
-func (o *office) send(ctx context.Context, e email) (receipt, error) {
-	job := heddle.JobInfo(ctx)
-	r := receipt{MessageID: fmt.Sprintf("<%s.%s>", e.Campaign, e.Address), Attempt: job.Attempt}
-	known, err := o.ledger.sent(ctx, r.MessageID)
-	if err != nil {
-		return r, err
-	}
-	if known {
-		r.Known = true
-		return r, nil
-	}
-	text, err := o.letter(ctx, e.Campaign)
-	if err != nil {
-		return r, err
-	}
-	body, err := text.mailTo(e, r.MessageID)
-	if err != nil {
-		return r, heddle.NoRetry(err)
-	}
-	if err := o.post.Send(ctx, bounceAddress(e.Address), e.Address, body); err != nil {
-		if mail.RefusedForGood(err) || errors.Is(err, mail.ErrUnanswered) {
-			return r, heddle.NoRetry(err)
-		}
-		return r, err // put off: the policy says when to come back
-	}
-	return r, o.ledger.record(ctx, r.MessageID)
-}
-
-// letter reads the result of the job "letter", which the batch waited for.
-func (o *office) letter(ctx context.Context, campaign string) (letter, error) {
-	if known, ok := o.letters.Load(campaign); ok {
-		return known.(letter), nil
-	}
-	text, err := renderKind.Result(ctx, "letter")
-	if err == nil {
-		o.letters.Store(campaign, text)
-	}
-	return text, err
-}
-
-// finish marks the campaign finished and tells the administrator.
-func (o *office) finish(ctx context.Context, c campaign) error {
-	if err := o.ledger.finish(ctx, c.ID); err != nil {
-		return err
-	}
-	return o.post.Deliver(ctx, mail.Administrator, "<"+c.ID+".finished>", "campaign finished", "All mails are out.\n")
-}
-
-// complain lists the addresses that were refused.
-func (o *office) complain(ctx context.Context, c campaign) ([]string, error) {
-	var refused []string
-	for m, err := range sendKind.AllResults(ctx, "emails") {
+// addReminders adds a job for each customer who got the offer.
+func addReminders(ctx context.Context, _ heddle.None) error {
+	for offer, err := range Send.AllResults(ctx, "offers") {
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if m.Outcome != heddle.Succeeded {
-			refused = append(refused, m.Error)
+		e, err := Send.ArgsOf(offer)
+		if err != nil {
+			return err
+		}
+		if offer.Outcome == heddle.Succeeded {
+			heddle.Then(ctx).Add(Send.Job(email{Customer: e.Customer, Reminder: true}))
 		}
 	}
-	return refused, nil
+	return nil
 }
 
-// summarise streams the results of the batch, of whatever size it is.
-func (o *office) summarise(ctx context.Context, c campaign) (counts, error) {
-	var sum counts
-	for m, err := range sendKind.AllResults(ctx, "emails") {
-		switch {
-		case err != nil:
-			return sum, err
-		case m.Outcome != heddle.Succeeded:
-			sum.Refused++
-		default:
-			sum.Sent++
-			if m.Value.Attempt > 1 {
-				sum.Retried++
+// send reads the customer at every attempt, because they may unsubscribe or buy while their email waits.
+// The mailer's error tells Heddle whether to retry the job, to postpone it or to fail it.
+func (s shop) send(ctx context.Context, e email) (sdkmail.Receipt, error) {
+	var address, name, token string
+	var bought bool
+	err := s.db.QueryRow(ctx, "SELECT email, name, token, bought FROM customers WHERE id = $1 AND subscribed", e.Customer).
+		Scan(&address, &name, &token, &bought)
+	subject, text := offerSubject, "Our new looms are 10% off this week."
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return sdkmail.Receipt{}, heddle.Skip("has unsubscribed")
+	case err != nil:
+		return sdkmail.Receipt{}, err
+	case e.Reminder && bought:
+		return sdkmail.Receipt{}, heddle.Skip("has bought")
+	case e.Reminder:
+		subject, text = reminderSubject, "Our offer ends tomorrow."
+	}
+	link := "https://example.com/unsubscribe/" + token
+	body := fmt.Sprintf("Dear %s,\n\n%s\n\nUnsubscribe: %s\n", name, text, link)
+	return s.mailer.Send(ctx, sdkmail.Message{To: []string{address}, Subject: subject, Text: body, Unsubscribe: link})
+}
+
+// report emails and returns the number of jobs for each batch and outcome, under keys such as "offers failed".
+func (s shop) report(ctx context.Context, _ heddle.None) (map[string]int, error) {
+	counts := map[string]int{}
+	for _, batch := range []string{"offers", "reminders"} {
+		for job, err := range Send.AllResults(ctx, batch) {
+			if err != nil {
+				return nil, err
 			}
+			counts[batch+" "+job.Outcome.String()]++
 		}
 	}
-	return sum, nil
+	_, err := s.mailer.Send(ctx, sdkmail.Message{To: []string{team}, Subject: reportSubject, Text: fmt.Sprint(counts)})
+	return counts, err
 }

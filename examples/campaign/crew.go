@@ -8,9 +8,12 @@ import (
 	"os"
 	"os/exec"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"github.com/heddle-io/heddle/examples/internal/local"
 	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
 // crew is the workers: one in this process, or two processes of their own, of
@@ -29,12 +32,11 @@ type process struct {
 	dead  bool
 }
 
-func startCrew(ctx context.Context, o options, l *local.Local, box *mail.Inbox, book *ledger) (*crew, error) {
+func startCrew(ctx context.Context, o options, l *local.Local, mailServer string) (*crew, error) {
 	if !o.killWorker {
 		ctx, end := context.WithCancel(ctx)
 		c := &crew{end: end, done: make(chan error, 1)}
-		office := &office{post: mail.NewSender(box.Addr(), slots), ledger: book}
-		go func() { c.done <- work(ctx, l.URL, office, o.verbose) }()
+		go func() { c.done <- work(ctx, l.URL, l.DSN, mailServer, o.verbose) }()
 		return c, nil
 	}
 	self, err := os.Executable()
@@ -43,7 +45,7 @@ func startCrew(ctx context.Context, o options, l *local.Local, box *mail.Inbox, 
 	}
 	c := &crew{}
 	for range 2 {
-		cmd := exec.Command(self, "worker", l.URL, box.Addr())
+		cmd := exec.Command(self, "worker", l.URL, mailServer)
 		cmd.Env = append(os.Environ(), "CAMPAIGN_DSN="+l.DSN, fmt.Sprint("CAMPAIGN_VERBOSE=", o.verbose))
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		input, err := cmd.StdinPipe()
@@ -102,23 +104,27 @@ func workerMain(ctx context.Context, args []string) error {
 		io.Copy(io.Discard, os.Stdin) // until the parent closes it, or dies
 		cancel()
 	}()
-	book, err := openLedger(ctx, os.Getenv("CAMPAIGN_DSN"))
-	if err != nil {
-		return err
-	}
-	defer book.pool.Close()
-	return work(ctx, args[0], &office{post: mail.NewSender(args[1], slots), ledger: book}, os.Getenv("CAMPAIGN_VERBOSE") == "true")
+	return work(ctx, args[0], os.Getenv("CAMPAIGN_DSN"), args[1], os.Getenv("CAMPAIGN_VERBOSE") == "true")
 }
 
 // work serves the campaign's jobs until ctx ends.
-func work(ctx context.Context, engine string, o *office, verbose bool) error {
-	defer o.post.Close()
+func work(ctx context.Context, engine, dsn, mailServer string, verbose bool) error {
+	db, err := pgxpool.New(ctx, dsn)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	mailer, err := sdkmail.New(sdkmail.Config{Addr: mailServer, Security: sdkmail.NoTLS, From: "Loom shop <" + mail.Sender + ">"})
+	if err != nil {
+		return err
+	}
+	defer mailer.Close()
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{engine}, Logger: workerLog(verbose)})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	w := heddle.NewWorker(c, heddle.WorkerConfig{Queues: []string{"default", "bulk"}, Slots: slots})
-	o.register(w)
+	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: slots})
+	shop{db, mailer}.register(w)
 	return w.Run(ctx)
 }

@@ -1,7 +1,9 @@
-// Command campaign runs an email campaign from end to end: Postgres, an engine,
-// workers and a mail server on loopback, a batch with a job per mail,
-// continuations on its success and on its failure. In the end it compares what
-// the engine says with what the mail server has seen.
+// Command campaign runs a chained email campaign: an offer to the customers in a Postgres table, a wait, a reminder
+// to those who have not bought, a report, and an alert if too many emails fail.
+//
+// The workflow and its handlers are in campaign.go, so read that first. The other files are the demo: they start
+// Postgres, an engine, workers and a mail server on loopback, play the customers, and compare the campaign's report
+// with what the mail server has received.
 package main
 
 import (
@@ -15,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/term"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
 	"github.com/heddle-io/heddle/examples/internal/mail"
@@ -24,14 +26,13 @@ import (
 )
 
 const (
-	// slots is how many mails a worker sends at once.
+	// slots is how many emails a worker sends at once.
 	slots = 32
-	// provider is what the mails use; it accepts so many connections at once.
-	provider    = "smtp/campaign"
+	// connections is how many emails all workers together send at once.
 	connections = 20
 	// lostAfter is how soon the jobs of a worker that was killed start elsewhere.
 	lostAfter = 2 * time.Second
-	// lookTime is how long the page stays for somebody at a terminal.
+	// lookTime is how long the admin page stays for somebody at a terminal.
 	lookTime = 10 * time.Minute
 )
 
@@ -59,6 +60,7 @@ type options struct {
 	listen       string
 	refuse, busy float64
 	tolerance    float64
+	wait         time.Duration
 	killWorker   bool
 	verbose      bool
 	stay         time.Duration
@@ -75,12 +77,13 @@ func parse(args []string) (o options, err error) {
 	fs.BoolVar(&o.skipBadRows, "skip-bad-rows", false, "leave out the rows without a usable address and repeated addresses, instead of stopping")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "print who would get an email, and send nothing")
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:0", "address of the engine")
-	fs.Float64Var(&o.refuse, "refuse", 0.008, "share of the addresses that the mail server refuses for good")
-	fs.Float64Var(&o.busy, "busy", 0.05, "share of the addresses that it puts off once or twice")
-	fs.Float64Var(&o.tolerance, "tolerance", 2, "percent of the mails that may fail")
-	fs.BoolVar(&o.killWorker, "kill-worker", false, "run the workers as processes, and kill one of them half way")
-	fs.BoolVar(&o.verbose, "verbose", false, "also show what the workers log about mails that are refused or put off")
-	fs.DurationVar(&o.stay, "stay", 0, "how long the page stays afterwards; Ctrl+C ends it (default: 10m on a terminal, else 0s)")
+	fs.Float64Var(&o.refuse, "refuse", 0.008, "share of the addresses that the mail server refuses permanently")
+	fs.Float64Var(&o.busy, "busy", 0.05, "share of the addresses that it greylists once or twice")
+	fs.Float64Var(&o.tolerance, "tolerance", 2, "percent of the emails that may fail")
+	fs.DurationVar(&o.wait, "wait", time.Second, "time between the last offer and the first reminder")
+	fs.BoolVar(&o.killWorker, "kill-worker", false, "run the workers as processes, and kill one of them half-way through the offers")
+	fs.BoolVar(&o.verbose, "verbose", false, "also show what the workers log about emails that are refused, greylisted or throttled")
+	fs.DurationVar(&o.stay, "stay", 0, "how long the admin page stays afterwards; Ctrl+C ends it (default: 10m on a terminal, else 0s)")
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
@@ -93,6 +96,9 @@ func parse(args []string) (o options, err error) {
 	if o.tolerance < 0 || o.tolerance > 100 {
 		return o, fmt.Errorf("-tolerance: %g is not in 0..100", o.tolerance)
 	}
+	if o.wait <= 0 {
+		return o, fmt.Errorf("-wait: %s is not positive", o.wait)
+	}
 	if o.stay < 0 {
 		return o, fmt.Errorf("-stay: %s is negative", o.stay)
 	}
@@ -104,7 +110,7 @@ func parse(args []string) (o options, err error) {
 	return o, nil
 }
 
-func run(ctx context.Context, args []string, out io.Writer) (err error) {
+func run(ctx context.Context, args []string, out io.Writer) error {
 	o, err := parse(args)
 	if err != nil {
 		return err
@@ -124,28 +130,39 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		list.show(out)
 		return nil
 	}
+	return demo(ctx, out, o, list.to)
+}
+
+// demo starts everything that a campaign needs, runs one, and checks it.
+func demo(ctx context.Context, out io.Writer, o options, to []recipient) (err error) {
 	fmt.Fprintln(out, "starting Postgres and the engine …")
 	l, err := local.Start(ctx, o.listen, lostAfter)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
-	box, err := mail.Serve(o.refuse, o.busy, nil)
+	db, err := pgxpool.New(ctx, l.DSN)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	customers, err := newAudience(ctx, db, to)
+	if err != nil {
+		return err
+	}
+	server := mail.Config{Refuse: o.refuse, Greylist: o.busy, Staff: []string{team}}
+	server.Arrived = func(to, subject string) { customers.read(ctx, to, subject) }
+	if len(to) >= longBatch {
+		server.ThrottleAfter = len(to) * 3 / 4
+	}
+	box, err := mail.Serve(server)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, box.Close()) }()
-	book, err := openLedger(ctx, l.DSN)
-	if err != nil {
-		return err
-	}
-	defer book.pool.Close()
-	if err := book.create(ctx); err != nil {
-		return err
-	}
 	fmt.Fprintf(out, "engine: %[1]s  admin page: %[1]s/  mail server: %[2]s\n", l.URL, box.Addr())
 
-	crew, err := startCrew(ctx, o, l, box, book)
+	crew, err := startCrew(ctx, o, l, box.Addr())
 	if err != nil {
 		return err
 	}
@@ -160,16 +177,23 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		return err
 	}
 	start := time.Now()
-	run, err := c.Submit(ctx, build(campaign{ID: fmt.Sprintf("c%d", start.Unix()), Subject: "The new looms are here"}, list.to, o.tolerance))
+	run, err := c.Submit(ctx, newCampaign(o.wait, o.tolerance))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "workflow %s: %d mails; see it at %s/workflows/%[1]s\n", run.ID(), len(list.to), l.URL)
+	fmt.Fprintf(out, "workflow %s: %d customers; see it at %s/workflows/%[1]s\n", run.ID(), len(to), l.URL)
 	atRisk, err := follow(ctx, out, run, crew)
 	if err != nil {
 		return err
 	}
-	if err := conclude(ctx, out, run, box, start, atRisk); err != nil {
+	elapsed := time.Since(start)
+	f, err := readFigures(ctx, c, run, box, customers)
+	if err != nil {
+		return err
+	}
+	f.atRisk = atRisk
+	f.print(out, elapsed)
+	if err := f.check(); err != nil {
 		return err
 	}
 	stay(ctx, out, o.stay, l.URL+"/workflows/"+run.ID())
@@ -187,132 +211,32 @@ func stay(ctx context.Context, out io.Writer, d time.Duration, page string) {
 	<-ctx.Done()
 }
 
-// follow shows the progress until the workflow has ended. Half way it lets the
-// crew lose a worker, and gives the number of mails that were being sent then.
+// follow shows the progress until the workflow has finished. Half-way through the offers, it lets the crew lose a
+// worker, and returns how many emails may have been in flight then.
 func follow(ctx context.Context, out io.Writer, run *heddle.Run, crew *crew) (atRisk int, err error) {
 	bar := newBar(out)
+	defer bar.end()
+	finished := map[string]bool{}
 	for s, err := range run.Watch(ctx) {
 		if err != nil {
 			return 0, err
 		}
-		bar.show(s.Jobs)
-		if s.Jobs.Succeeded*2 >= s.Jobs.Total && s.Outcome() == 0 && crew.canLose() {
-			if err := crew.lose(); err != nil {
-				return 0, err
+		for _, b := range s.Batches {
+			emails := b.Members // without the producer, which has succeeded once there are others
+			emails.Total, emails.Succeeded = emails.Total-1, emails.Succeeded-1
+			if b.Path == "" || emails.Total < 1 || finished[b.Path] {
+				continue
 			}
-			atRisk = slots
-			bar.note("killed one of the workers; its mails start elsewhere in a moment")
+			bar.show(b.Path, emails)
+			finished[b.Path] = !b.FinishedAt.IsZero()
+			if emails.Ended()*2 >= emails.Total && s.Outcome() == 0 && crew.canLose() {
+				if err := crew.lose(); err != nil {
+					return 0, err
+				}
+				atRisk = connections
+				bar.note("killed one of the workers; its emails start elsewhere in a moment")
+			}
 		}
 	}
-	bar.end()
 	return atRisk, nil
-}
-
-// conclude prints the last line and checks that the inbox agrees with it.
-func conclude(ctx context.Context, out io.Writer, run *heddle.Run, box *mail.Inbox, start time.Time, atRisk int) error {
-	outcome, err := run.Wait(ctx)
-	if err != nil {
-		return err
-	}
-	var said counts
-	for m, err := range sendKind.AllResultsOf(ctx, run, "emails") {
-		switch {
-		case err != nil:
-			return err
-		case m.Outcome == heddle.Succeeded:
-			said.Sent++
-			if m.Value.Attempt > 1 {
-				said.Retried++
-			}
-		default:
-			said.Refused++
-		}
-	}
-	seen := box.Tally()
-	duplicates := seen.Mails - seen.Distinct
-	summary, err := summaryKind.ResultOf(ctx, run, "summary")
-	if err != nil {
-		return fmt.Errorf("the summary: %w", err)
-	}
-	if outcome == heddle.Failed {
-		refused, err := complaintKind.ResultOf(ctx, run, "refused")
-		if err != nil {
-			return fmt.Errorf("the report of refused addresses: %w", err)
-		}
-		fmt.Fprintf(out, "more failed than tolerated; the report lists %d refused addresses\n", len(refused))
-	}
-	fmt.Fprintf(out, "campaign finished: sent=%d refused=%d retried=%d duplicates=%d elapsed=%.1fs\n",
-		said.Sent, said.Refused, said.Retried, duplicates, time.Since(start).Seconds())
-	switch {
-	case said.Sent != seen.Distinct || said.Refused != seen.Refused:
-		return fmt.Errorf("the inbox disagrees: %d mails, %d refused addresses", seen.Distinct, seen.Refused)
-	case summary != said:
-		return fmt.Errorf("the summary says %+v", summary)
-	case duplicates > atRisk:
-		return fmt.Errorf("%d mails were delivered twice, at most %d were being sent when the worker was killed", duplicates, atRisk)
-	case (outcome == heddle.Succeeded) != (seen.Notices > 0):
-		return fmt.Errorf("the workflow %s, and the administrator got %d mails", outcome, seen.Notices)
-	}
-	return nil
-}
-
-// bar shows progress: one line that is drawn anew on a terminal, plain lines
-// elsewhere.
-type bar struct {
-	out   io.Writer
-	tty   bool
-	tenth int64
-	drawn int // columns of the line on the terminal
-}
-
-func newBar(out io.Writer) *bar {
-	f, ok := out.(*os.File)
-	return &bar{out: out, tty: ok && terminal(f), tenth: -1}
-}
-
-func terminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
-
-func (b *bar) show(c heddle.Counts) {
-	const width = 40
-	if c.Total == 0 {
-		return
-	}
-	done := c.Ended() * width / c.Total
-	line := fmt.Sprintf("%d of %d jobs ended, %d running, %d to be retried, %d failed", c.Ended(), c.Total, c.Running, c.Retryable, c.Failed)
-	if b.tty {
-		cells := make([]rune, width)
-		for i := range cells {
-			cells[i] = '·'
-			if int64(i) < done {
-				cells[i] = '█'
-			}
-		}
-		b.draw(string(cells) + " " + line)
-		return
-	}
-	if tenth := c.Ended() * 10 / c.Total; tenth != b.tenth {
-		b.tenth = tenth
-		fmt.Fprintln(b.out, line)
-	}
-}
-
-func (b *bar) note(text string) {
-	if b.tty {
-		b.draw("")
-		fmt.Fprint(b.out, "\r")
-	}
-	fmt.Fprintln(b.out, text)
-}
-
-// draw writes over the last line. It needs no escape sequences, which some consoles of Windows
-// show as text.
-func (b *bar) draw(line string) {
-	fmt.Fprintf(b.out, "\r%-*s", b.drawn, line)
-	b.drawn = len([]rune(line))
-}
-
-func (b *bar) end() {
-	if b.tty {
-		fmt.Fprintln(b.out)
-	}
 }

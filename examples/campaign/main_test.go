@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,11 +55,14 @@ func TestCampaign(t *testing.T) {
 	rounds.Usual(t)
 	log := captureLog(t)
 	n, out := finish(t)
-	if strings.Contains(log.String(), "SMTP error") {
-		t.Errorf("the log names single mails:\n%s", log)
+	if strings.Contains(log.String(), "mail server") {
+		t.Errorf("the log names single emails:\n%s", log)
 	}
-	if n[0] == "0" || n[1] == "0" || n[2] == "0" || n[3] != "0" {
+	if n[0] != "990" || n[1] != "10" || n[2] == "0" || n[3] != "0" {
 		t.Errorf("sent, refused, retried, duplicates: %v\n%s", n, out)
+	}
+	if !strings.Contains(out, " unsubscribed=2)\ncampaign finished") || !strings.Contains(out, "throttled 2 emails") {
+		t.Errorf("two customers should unsubscribe, and two emails be throttled:\n%s", out)
 	}
 	if !strings.Contains(out, "engine: http://127.0.0.1:") {
 		t.Errorf("the engine's address is not shown:\n%s", out)
@@ -95,7 +99,7 @@ func TestPageStays(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	v := &visitor{end: cancel}
-	if err := run(ctx, []string{"-stay", "1h", "-recipients", save(t, "email,name\na@example.org,A\n")}, v); err != nil || v.status != "200 OK" {
+	if err := run(ctx, []string{"-stay", "1h", "-wait", "1ms", "-recipients", save(t, "email,name\na@example.org,A\n")}, v); err != nil || v.status != "200 OK" {
 		t.Errorf("the page answers %q, %v\n%s", v.status, err, v.String())
 	}
 }
@@ -105,10 +109,19 @@ func TestFailureBranch(t *testing.T) {
 	file := save(t, "email,name\r\n\r\na@example.org,\"A, a\"\r\nb@example.org,Bé\r\na@example.org,again\r\n")
 	log := captureLog(t)
 	n, out := finish(t, "-recipients", file, "-skip-bad-rows", "-refuse", "1", "-busy", "0", "-verbose")
-	if !strings.Contains(log.String(), "SMTP error 550") {
-		t.Errorf("-verbose does not name the refused mails:\n%s", log)
+	if !strings.Contains(log.String(), "550 5.1.1") {
+		t.Errorf("-verbose does not name the refused emails:\n%s", log)
 	}
-	if n[0] != "0" || n[1] != "2" || !strings.Contains(out, "the report lists 2 refused addresses") {
+	if n[0] != "0" || n[1] != "2" || !strings.Contains(out, "got an alert; the report counts 2 refused addresses") {
+		t.Errorf("%v\n%s", n, out)
+	}
+}
+
+func TestShortList(t *testing.T) {
+	rounds.Usual(t)
+	file := save(t, "email,name\na@example.org,\nb@example.org,'); DROP TABLE customers; --\n")
+	n, out := finish(t, "-recipients", file, "-refuse", "0", "-busy", "1", "-wait", "1ms")
+	if !slices.Equal(n, []string{"2", "0", "2", "0"}) || !strings.Contains(out, "reminders: sent=2 skipped=0 ") {
 		t.Errorf("%v\n%s", n, out)
 	}
 }
@@ -125,6 +138,7 @@ func TestBadArguments(t *testing.T) {
 		"-tolerance: 101":       {"-tolerance", "101"},
 		"-refuse 0.7":           {"-refuse", "0.7", "-busy", "0.7"},
 		"-stay: -1s":            {"-stay", "-1s"},
+		"-wait: 0s":             {"-wait", "0"},
 		"/no/such/file":         {"-recipients", "/no/such/file"},
 		`unexpected argument "`: {"x"},
 	} {

@@ -19,7 +19,7 @@ import (
 //go:embed recipients.csv
 var bundled string
 
-// recipient is who gets a mail.
+// recipient is who gets an email.
 type recipient struct{ Address, Name string }
 
 // entry is a row of the table.
@@ -155,7 +155,7 @@ func (l list) check(out io.Writer, leaveOut bool) error {
 	return nil
 }
 
-// show prints who would get a mail. A name must not give orders to a terminal.
+// show prints who would get an email. A name must not give orders to a terminal.
 func (l list) show(out io.Writer) {
 	for _, r := range l.to {
 		fmt.Fprintf(out, "%s  %s\n", r.Address, strings.Map(func(c rune) rune {

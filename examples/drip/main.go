@@ -1,5 +1,5 @@
 // Command drip runs a welcome series for a thousand readers. The series is a flow, one function
-// in series.go: it sends a mail, waits three days for a click, sends one of two follow-ups a day
+// in series.go: it sends an email, waits three days for a click, sends one of two follow-ups a day
 // later, and stops at an unsubscribe. A day lasts a second here. In the end, the example compares
 // the results of the flows with what the mail server has received.
 package main
@@ -20,12 +20,13 @@ import (
 	"github.com/heddle-io/heddle/examples/internal/local"
 	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
 const (
 	// slots is how many jobs and rounds the one worker runs at once, however many flows wait.
 	slots = 16
-	// busy is the share of the addresses that the mail server puts off at first.
+	// busy is the share of the addresses that the mail server greylists.
 	busy = 0.05
 )
 
@@ -59,7 +60,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, l.Stop()) }()
 	fmt.Fprintf(out, "admin page: %s/\n", l.URL)
-	// Each mail that is put off would log a warning.
+	// Each greylisted email would log a warning.
 	quiet := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 	c, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{l.URL}, Logger: quiet})
 	if err != nil {
@@ -68,13 +69,17 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	defer c.Close()
 
 	a := newAudience(*readers, *day)
-	box, err := mail.Serve(0, busy, func(to, subject string) { a.read(ctx, c, to, subject) })
+	box, err := mail.Serve(mail.Config{Greylist: busy, Arrived: func(to, subject string) { a.read(ctx, c, to, subject) }})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, box.Close()) }()
-	o := &office{post: mail.NewSender(box.Addr(), slots), day: *day}
-	defer o.post.Close()
+	mailer, err := sdkmail.New(sdkmail.Config{Addr: box.Addr(), Security: sdkmail.NoTLS, From: mail.Sender})
+	if err != nil {
+		return err
+	}
+	defer mailer.Close()
+	o := &office{mailer: mailer, day: *day}
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: slots})
 	o.register(w)
 	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, out, c, a, box) })
@@ -116,6 +121,6 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 		ended[last]++
 	}
 	fmt.Fprintf(out, "drip finished: mails=%d tips=%d reminders=%d unsubscribed=%d\n",
-		box.Tally().Mails, ended[tips], ended[reminder], ended[welcome])
+		box.Tally().Emails, ended[tips], ended[reminder], ended[welcome])
 	return nil
 }

@@ -2,26 +2,31 @@ package main
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"net/url"
 	"time"
 
-	"github.com/heddle-io/heddle/examples/internal/mail"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
-// The subjects of the mails.
+// The subjects of the emails.
 const (
 	welcome  = "Welcome"
 	tips     = "Five tips for your first warp"
 	reminder = "Your guide is still waiting"
 )
 
-// letter is one mail to one reader.
-type letter struct{ To, Subject string }
+// email is what one reader is sent.
+type email struct{ To, Subject string }
 
 var (
-	// The series takes the reader's address, and returns the subject of the last mail that it has sent.
+	// The series takes the reader's address, and returns the subject of the last email that it has sent.
 	seriesKind = heddle.NewFlowKind[string, string]("drip.series").Strict()
-	sendKind   = heddle.NewKind[letter, heddle.None]("drip.send", heddle.JobOptions{
+	sendKind   = heddle.NewKind[email, sdkmail.Receipt]("drip.send", heddle.JobOptions{
+		Uses:  []string{"smtp/drip"},
 		Retry: &heddle.Retry{Attempts: 6, Backoff: heddle.Exponential, Initial: 100 * time.Millisecond, Max: time.Second},
 	})
 
@@ -31,18 +36,18 @@ var (
 
 // office has what the handlers need.
 type office struct {
-	post *mail.Sender
-	day  time.Duration
+	mailer *sdkmail.Mailer
+	day    time.Duration
 }
 
 func (o *office) register(w heddle.Registry) {
 	seriesKind.Handle(w, o.series)
-	sendKind.Do(w, o.send)
+	sendKind.Handle(w, o.send)
 }
 
 // series is the whole welcome series of one reader. It holds no worker while it waits.
 func (o *office) series(f *heddle.Flow, address string) (last string, err error) {
-	if _, err := sendKind.Run(f, letter{address, welcome}); err != nil {
+	if _, err := sendKind.Run(f, email{address, welcome}); err != nil {
 		return "", err
 	}
 	followUp := reminder
@@ -54,18 +59,25 @@ func (o *office) series(f *heddle.Flow, address string) (last string, err error)
 	if _, gone := unsubscribed.ReceiveWithin(f, o.day); gone {
 		return welcome, nil
 	}
-	_, err = sendKind.Run(f, letter{address, followUp})
+	_, err = sendKind.Run(f, email{address, followUp})
 	return followUp, err
 }
 
-// send delivers one mail. Its Message-ID is the same in every attempt.
-func (o *office) send(ctx context.Context, l letter) error {
-	id := "<" + heddle.IdempotencyKey(ctx) + "@example.com>"
-	err := o.post.Deliver(ctx, l.To, id, l.Subject, "Dear reader,\n\nthank you for your interest in our looms.\n")
-	if mail.RefusedForGood(err) {
-		return heddle.NoRetry(err)
-	}
-	return err
+// send sends one email. The mailer's error tells Heddle whether to retry the job, to postpone it or to fail it.
+func (o *office) send(ctx context.Context, e email) (sdkmail.Receipt, error) {
+	link := unsubscribeLink(e.To)
+	text := "Dear reader,\n\nThank you for your interest in our looms.\n\nUnsubscribe: " + link + "\n"
+	return o.mailer.Send(ctx, sdkmail.Message{To: []string{e.To}, Subject: e.Subject, Text: text, Unsubscribe: link})
+}
+
+// linkKey signs the links, so that nobody can unsubscribe another reader. A real program reads it from its secrets.
+const linkKey = "made up for this example"
+
+// unsubscribeLink returns the URL at which a web server would check the signature, and call notify.
+func unsubscribeLink(address string) string {
+	mac := hmac.New(sha256.New, []byte(linkKey))
+	mac.Write([]byte(address))
+	return fmt.Sprintf("https://example.com/unsubscribe?address=%s&signature=%x", url.QueryEscape(address), mac.Sum(nil))
 }
 
 // seriesFor returns the series of a reader. With the key, nobody gets two at once.

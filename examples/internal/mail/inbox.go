@@ -1,5 +1,5 @@
 // Package mail has the mail server of the examples, which listens on loopback and passes nothing
-// on, and a sender for it. The server runs goroutines until it is closed.
+// on. The server runs goroutines until it is closed.
 package mail
 
 import (
@@ -9,36 +9,52 @@ import (
 	"io"
 	"net"
 	"net/textproto"
+	"slices"
 	"sync"
 
 	"github.com/emersion/go-smtp"
 )
 
-// Inbox is a mail server on loopback that keeps count of what it is sent. Some
-// addresses it refuses for good, some it puts off the first time or two; which
-// ones is decided by a hash of the address, so that a run can be repeated.
-type Inbox struct {
-	refuse, busy float64 // shares of all addresses, 0 to 1
-	server       *smtp.Server
-	listener     net.Listener
-	arrived      func(to, subject string)
-	served       chan error
+// Sender is the address from which the examples send. The server always accepts it as a recipient.
+const Sender = "news@example.com"
 
-	mu        sync.Mutex
-	delivered map[string]int  // mails by Message-ID
-	refused   map[string]bool // addresses refused for good
-	putOff    map[string]int  // how often an address was put off
-	notices   int             // mails to the administrator
+// throttledEmails is how many emails the server throttles. A longer series of such replies looks like a quota, for which
+// the mailer holds back all emails for at least five seconds.
+const throttledEmails = 2
+
+// Config says how an inbox treats emails. With the zero value, it accepts all.
+type Config struct {
+	// Refuse is the share of all addresses, from 0 to 1, that the server refuses permanently, and Greylist the share that
+	// it defers the first time or two. A hash of the address decides, so that a run can be repeated.
+	Refuse, Greylist float64
+	// Staff are addresses that are never refused or greylisted.
+	Staff []string
+	// ThrottleAfter is the number of accepted emails after which the server briefly says that the sender is too fast.
+	// If 0, it never does.
+	ThrottleAfter int
+	// Arrived, unless it is nil, is called with each accepted email, before the sender gets the reply.
+	Arrived func(to, subject string)
 }
 
-// Administrator is the address whose mails are always accepted, and counted apart.
-const Administrator = "admin@example.com"
+// Inbox is a mail server on loopback that counts the emails that it receives.
+type Inbox struct {
+	cfg      Config
+	server   *smtp.Server
+	listener net.Listener
+	served   chan error
 
-// Serve starts an inbox that refuses and puts off these shares of all addresses. If arrived is
-// not nil, it is called with each mail, before the sender gets its answer.
-func Serve(refuse, busy float64, arrived func(to, subject string)) (*Inbox, error) {
-	b := &Inbox{refuse: refuse, busy: busy, arrived: arrived, served: make(chan error, 1),
-		delivered: map[string]int{}, refused: map[string]bool{}, putOff: map[string]int{}}
+	mu         sync.Mutex
+	delivered  map[email]int   // how many copies have arrived
+	refused    map[string]bool // by address
+	greylisted map[string]int  // how often, by address
+	throttled  int
+}
+
+type email struct{ to, subject string }
+
+// Serve starts an inbox.
+func Serve(cfg Config) (*Inbox, error) {
+	b := &Inbox{cfg: cfg, served: make(chan error, 1), delivered: map[email]int{}, refused: map[string]bool{}, greylisted: map[string]int{}}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -67,17 +83,41 @@ func (b *Inbox) Close() error {
 }
 
 // Tally is what the inbox has seen.
-type Tally struct{ Mails, Distinct, Refused, PutOff, Notices int }
+type Tally struct {
+	// Emails counts all accepted emails.
+	Emails int
+	// Recipients counts, for each subject, the addresses that got it, and Duplicates the further copies.
+	Recipients, Duplicates map[string]int
+	// Refused and Greylisted count addresses, and Throttled counts emails.
+	Refused, Greylisted, Throttled int
+}
 
 // Tally returns the counts so far.
 func (b *Inbox) Tally() Tally {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := Tally{Distinct: len(b.delivered), Refused: len(b.refused), PutOff: len(b.putOff), Notices: b.notices}
-	for _, n := range b.delivered {
-		t.Mails += n
+	t := Tally{
+		Recipients: map[string]int{}, Duplicates: map[string]int{},
+		Refused: len(b.refused), Greylisted: len(b.greylisted), Throttled: b.throttled,
+	}
+	for e, copies := range b.delivered {
+		t.Emails += copies
+		t.Recipients[e.subject]++
+		t.Duplicates[e.subject] += copies - 1
 	}
 	return t
+}
+
+// accept counts an email, unless the server throttles it.
+func (b *Inbox) accept(e email) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.cfg.ThrottleAfter > 0 && len(b.delivered) >= b.cfg.ThrottleAfter && b.throttled < throttledEmails {
+		b.throttled++
+		return &smtp.SMTPError{Code: 454, EnhancedCode: smtp.EnhancedCode{4, 7, 0}, Message: "Throttling failure: Maximum sending rate exceeded."}
+	}
+	b.delivered[e]++
+	return nil
 }
 
 // fate places an address in [0, 1).
@@ -99,18 +139,18 @@ func (d *delivery) Mail(string, *smtp.MailOptions) error { return nil }
 
 func (d *delivery) Rcpt(to string, _ *smtp.RcptOptions) error {
 	d.to = to
-	if to == Administrator {
+	b := d.box
+	if to == Sender || slices.Contains(b.cfg.Staff, to) {
 		return nil
 	}
-	b := d.box
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch f := fate(to); {
-	case f < b.refuse:
+	case f < b.cfg.Refuse:
 		b.refused[to] = true
 		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such mailbox"}
-	case f < b.refuse+b.busy && b.putOff[to] < 1+int(f*1e6)%2:
-		b.putOff[to]++
+	case f < b.cfg.Refuse+b.cfg.Greylist && b.greylisted[to] < 1+int(f*1e6)%2:
+		b.greylisted[to]++
 		return &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 1}, Message: "greylisted, come back later"}
 	}
 	return nil
@@ -125,16 +165,13 @@ func (d *delivery) Data(r io.Reader) error {
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return err
 	}
-	if d.box.arrived != nil {
-		d.box.arrived(d.to, header.Get("Subject"))
+	subject := header.Get("Subject")
+	if err := d.box.accept(email{d.to, subject}); err != nil {
+		return err
 	}
-	d.box.mu.Lock()
-	defer d.box.mu.Unlock()
-	if d.to == Administrator {
-		d.box.notices++
-		return nil
+	if d.box.cfg.Arrived != nil {
+		d.box.cfg.Arrived(d.to, subject)
 	}
-	d.box.delivered[header.Get("Message-Id")]++
 	return nil
 }
 

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+const createCustomers = `CREATE TABLE customers (
+	id         bigint PRIMARY KEY,
+	email      text NOT NULL UNIQUE,
+	name       text NOT NULL,
+	token      text NOT NULL UNIQUE DEFAULT gen_random_uuid(), -- for the unsubscribe link
+	subscribed boolean NOT NULL DEFAULT true,
+	bought     boolean NOT NULL DEFAULT false
+)`
+
+const (
+	// One in buyersOneIn customers buys as soon as the offer arrives.
+	buyersOneIn = 5
+	// longBatch is the number of emails from which somebody unsubscribes, and the mail server throttles. In a shorter
+	// batch, the email of the person who unsubscribes could be in flight, so the check could not tell who was first.
+	longBatch = 200
+)
+
+// audience plays the customers. It sees each email before the mail server replies to the sender, so a purchase
+// or an unsubscribe is in the table before that email's job finishes.
+type audience struct {
+	db  *pgxpool.Pool
+	ids map[string]int // by address
+
+	mu           sync.Mutex
+	offered      map[int]bool
+	reminded     map[int]bool
+	due          []int // who should get a reminder, in the order in which their offers arrived
+	unsubscribed []int
+	err          error
+}
+
+// newAudience creates the table of customers, and fills it.
+func newAudience(ctx context.Context, db *pgxpool.Pool, to []recipient) (*audience, error) {
+	a := &audience{db: db, ids: map[string]int{}, offered: map[int]bool{}, reminded: map[int]bool{}}
+	if _, err := db.Exec(ctx, createCustomers); err != nil {
+		return nil, err
+	}
+	rows := make([][]any, len(to))
+	for i, r := range to {
+		a.ids[r.Address] = i + 1
+		rows[i] = []any{i + 1, r.Address, cmp.Or(r.Name, "reader")}
+	}
+	_, err := db.CopyFrom(ctx, pgx.Identifier{"customers"}, []string{"id", "email", "name"}, pgx.CopyFromRows(rows))
+	return a, err
+}
+
+// read lets a customer react to an email. Half-way through the offers, the first reader unsubscribes. Half-way
+// through the reminders, the last one does, whose job is already waiting in the queue.
+func (a *audience) read(ctx context.Context, address, subject string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	id := a.ids[address]
+	buys := id%buyersOneIn == 0
+	switch {
+	case id == 0, subject != offerSubject && subject != reminderSubject: // an email to the team
+	case slices.Contains(a.unsubscribed, id):
+		a.fail(fmt.Errorf("%s was emailed after unsubscribing", address))
+	case subject == offerSubject && !a.offered[id]:
+		a.offered[id] = true
+		if buys {
+			a.update(ctx, "UPDATE customers SET bought = true WHERE id = $1", id)
+		} else {
+			a.due = append(a.due, id)
+		}
+		if isHalfWay(len(a.offered), len(a.ids)) && len(a.due) > 0 {
+			a.unsubscribe(ctx, a.due[0])
+		}
+	case subject == reminderSubject && (buys || !a.offered[id]):
+		a.fail(fmt.Errorf("%s got a reminder after buying, or without the offer", address))
+	case subject == reminderSubject && !a.reminded[id]:
+		a.reminded[id] = true
+		if isHalfWay(len(a.reminded), len(a.due)) {
+			a.unsubscribe(ctx, slices.Max(a.due))
+		}
+	}
+}
+
+func isHalfWay(arrived, all int) bool { return all >= longBatch && arrived == all/2 }
+
+// unsubscribe does what the shop's web server would do for the link in the email (a.mu is held).
+func (a *audience) unsubscribe(ctx context.Context, id int) {
+	a.update(ctx, "UPDATE customers SET subscribed = false WHERE id = $1", id)
+	a.unsubscribed = append(a.unsubscribed, id)
+}
+
+func (a *audience) update(ctx context.Context, statement string, id int) {
+	_, err := a.db.Exec(ctx, statement, id)
+	a.fail(err)
+}
+
+func (a *audience) fail(err error) { a.err = errors.Join(a.err, err) }
+
+// reactions returns how many have bought and unsubscribed. The error names those who got an email that they should not have.
+func (a *audience) reactions() (bought, unsubscribed int, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.offered) - len(a.due), len(a.unsubscribed), a.err
+}
