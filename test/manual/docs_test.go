@@ -37,6 +37,8 @@ var imports = map[string]string{
 	"engine": "github.com/heddle-io/heddle/engine",
 	"heddle": "github.com/heddle-io/heddle/sdk",
 	"bytes":  "bytes", "gzip": "compress/gzip", "io": "io",
+	"json": "encoding/json", "maps": "maps", "strconv": "strconv",
+	"sdkmail":  "github.com/heddle-io/heddle/sdk/sdkmail",
 	"sdklock":  "github.com/heddle-io/heddle/sdk/sdklock",
 	"sdkcodec": "github.com/heddle-io/heddle/sdk/sdkcodec",
 	"sdkotel":  "github.com/heddle-io/heddle/sdk/sdkotel",

@@ -1,0 +1,153 @@
+package page
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkmail"
+	"github.com/heddle-io/heddle/sdk/sdktest"
+)
+
+const (
+	offer, reminder = "Spring sale", "Last chance"
+	report, alert   = "Campaign report", "Too many emails have failed"
+)
+
+func subscribers(n int64) fakeCustomers {
+	customers := fakeCustomers{}
+	for id := range n {
+		customers[id] = &Customer{Email: fmt.Sprintf("%d@example.org", id), Subscribed: true}
+	}
+	return customers
+}
+
+// shop runs the guide's campaign with a mailer that counts.
+type shop struct {
+	*testing.T
+	e         *sdktest.Engine
+	customers fakeCustomers
+	errs      map[string]error // by address
+	sent      map[string]int   // by subject
+}
+
+func newShop(t *testing.T, customers int64) *shop {
+	s := &shop{T: t, e: sdktest.New(t), customers: subscribers(customers), errs: map[string]error{}, sent: map[string]int{}}
+	Register(s.e, s.customers, func(_ context.Context, m sdkmail.Message) (sdkmail.Receipt, error) {
+		err := s.errs[m.To[0]]
+		if err == nil {
+			s.sent[m.Subject]++
+		}
+		return sdkmail.Receipt{}, err
+	})
+	return s
+}
+
+func (s *shop) wantSent(want map[string]int) {
+	s.Helper()
+	if !maps.Equal(s.sent, want) {
+		s.Fatalf("sent %v, want %v", s.sent, want)
+	}
+}
+
+var errRefused = heddle.NoRetry(errors.New("no such mailbox"))
+
+func TestAlertAndRetry(t *testing.T) {
+	s := newShop(t, 3)
+	s.errs["1@example.org"] = errRefused
+	run := s.e.Submit(Campaign("spring"))
+	s.e.Advance(100 * time.Hour)
+	s.wantSent(map[string]int{offer: 2, alert: 1, report: 1})
+
+	clear(s.errs)
+	run.Retry()
+	s.e.Advance(100 * time.Hour)
+	s.wantSent(map[string]int{offer: 3, reminder: 3, alert: 1, report: 1})
+	run.Rerun("report")
+	s.e.Submit(Campaign("spring"))
+	s.e.Advance(100 * time.Hour)
+	s.wantSent(map[string]int{offer: 3, reminder: 3, alert: 1, report: 2})
+}
+
+func TestRepairsAfterTheReminders(t *testing.T) {
+	for name, c := range map[string]struct {
+		repair func(*sdktest.Run)
+		want   map[string]int
+	}{
+		"retry":      {func(r *sdktest.Run) { r.Retry() }, map[string]int{offer: 50, reminder: 49, report: 1}},
+		"downstream": {func(r *sdktest.Run) { r.RetryDownstream() }, map[string]int{offer: 50, reminder: 99, report: 2}},
+		"rerun":      {func(r *sdktest.Run) { r.Rerun("offers") }, map[string]int{offer: 99, reminder: 99, report: 2}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, 50)
+			s.errs["1@example.org"] = errRefused
+			run := s.e.Submit(Campaign("spring"))
+			s.e.Advance(100 * time.Hour)
+			s.wantSent(map[string]int{offer: 49, reminder: 49, report: 1})
+
+			clear(s.errs)
+			c.repair(run)
+			s.e.Advance(100 * time.Hour)
+			s.wantSent(c.want)
+		})
+	}
+}
+
+func TestCancelUnsubscribeAndRetry(t *testing.T) {
+	s := newShop(t, 4)
+	s.e.PutLimit(heddle.Limit{Match: "smtp/shop", Rate: 2, Per: time.Hour})
+	run := s.e.Submit(Campaign("spring"))
+	s.e.Drain()
+	run.Cancel()
+	s.e.Advance(100 * time.Hour)
+	s.wantSent(map[string]int{offer: 2})
+
+	s.customers[3].Subscribed = false
+	run.Retry()
+	s.e.Advance(100 * time.Hour)
+	s.wantSent(map[string]int{offer: 3, reminder: 3, report: 1})
+}
+
+func TestHTTPMailer(t *testing.T) {
+	var mu sync.Mutex
+	statuses := map[string][]int{"0@example.org": {429, 500, 202}, "1@example.org": {422}, team[0]: {200, 200}}
+	keys := map[string][]string{}
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		var m struct{ To []string }
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil || len(statuses[m.To[0]]) == 0 {
+			t.Errorf("an unexpected request for %v: %v", m.To, err)
+			return
+		}
+		to := m.To[0]
+		keys[to] = append(keys[to], r.Header.Get("Idempotency-Key"))
+		w.Header().Set("Retry-After", "30")
+		w.WriteHeader(statuses[to][0])
+		statuses[to] = statuses[to][1:]
+	}))
+	defer provider.Close()
+	e := sdktest.New(t)
+	Register(e, subscribers(2), HTTPMailer(provider.URL, "secret"))
+
+	run := e.Submit(Campaign("spring"))
+	e.Advance(time.Hour)
+
+	if got := sdktest.Result(run, Report, "report"); !maps.Equal(got, map[string]int{"offers succeeded": 1, "offers failed": 1}) {
+		t.Errorf("the report is %v", got)
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if got := slices.Compact(keys["0@example.org"]); len(got) != 1 || got[0] == keys["1@example.org"][0] {
+		t.Errorf("the idempotency keys are %v", keys)
+	}
+}
