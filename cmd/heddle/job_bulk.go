@@ -216,8 +216,17 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 		return nil, err
 	}
 	if c.isRetry() && strings.HasPrefix(f.GetTag(), series.Tag("")) {
-		c.p.say("the runs of a series have that tag, but not their jobs; to retry the runs: " +
-			c.p.commandLine("list", "--by", "workflow", "tag:"+f.GetTag(), "--state", "failed,cancelled", "-q") + " | " + c.p.commandLine("retry", "-"))
+		// The runs of a series have that tag, but not their jobs.
+		ids, err := runsToRetry(ctx, c.e, f.GetTag())
+		switch {
+		case err != nil:
+			return nil, err
+		case len(ids) > 0 && len(args) == 1:
+			c.idsCameFromSearch = true
+			return c.planIDs(ctx, ids)
+		case len(ids) > 0:
+			c.p.say("the runs of a series have that tag, but not their jobs; to retry all its runs: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
+		}
 	}
 	return &changePlan{selections: []*heddlev1.Selection{c.selectionFor(f)}, usesOperations: true, needsConfirmation: true}, nil
 }

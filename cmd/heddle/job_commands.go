@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/series"
@@ -194,6 +195,23 @@ tag: also takes the workflows that have the tag. Runs that the work has started,
 	})
 }
 
+// withRunOrSeries is withRunOrNode for a command that also takes the name of a series.
+func (p *program) withRunOrSeries(cmd *cobra.Command, doSeries func(ctx context.Context, e *dial.Engine, name string) (proto.Message, string, error),
+	do func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error),
+) *cobra.Command {
+	forRun := p.withRunOrNode(cmd, do).RunE
+	return p.withEngine(cmd, func(ctx context.Context, e *dial.Engine, args []string) error {
+		if cmd.Flags().Changed("unique") || !isNameOfSeries(ctx, e, args[0]) {
+			return forRun(cmd, args)
+		}
+		answer, text, err := doSeries(ctx, e, args[0])
+		if err != nil {
+			return err
+		}
+		return p.printResult(answer, args[0], "%s: %s", output.Plain(args[0]), text)
+	})
+}
+
 // withRunOrNode makes a command that changes what one id names.
 func (p *program) withRunOrNode(cmd *cobra.Command, do func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error)) *cobra.Command {
 	cmd.Args = namedArgs("ID")
@@ -282,12 +300,15 @@ func (p *program) requireOpenWorkflow(s snapshot, verb string) error {
 }
 
 func (p *program) pauseCommand() *cobra.Command {
-	return p.withRunOrNode(&cobra.Command{
-		Use:        "pause ID",
-		Short:      "hold back the jobs of a workflow that have not started",
+	return p.withRunOrSeries(&cobra.Command{
+		Use:   "pause ID",
+		Short: "hold back the jobs of a workflow or series that have not started",
+		Long: `Holds back the jobs of a workflow that have not started. ID may also be the name of a series, unless that is a unique key too.
+The pause of a series also covers the rows that start meanwhile. To correct the emails of a paused campaign or series, edit its
+file, and use "heddle run FILE --replace".`,
 		Example:    "heddle pause 01a28863-1f0e",
 		SuggestFor: []string{"suspend", "hold"},
-	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
+	}, p.pauseSeries, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		if err := p.requireOpenWorkflow(s, "pause"); err != nil {
 			return nil, "", err
 		}
@@ -296,12 +317,12 @@ func (p *program) pauseCommand() *cobra.Command {
 }
 
 func (p *program) resumeCommand() *cobra.Command {
-	return p.withRunOrNode(&cobra.Command{
+	return p.withRunOrSeries(&cobra.Command{
 		Use:        "resume ID",
-		Short:      "let a paused workflow continue",
+		Short:      "let a paused workflow or series continue",
 		Example:    "heddle resume 01a28863-1f0e",
 		SuggestFor: []string{"continue", "unpause"},
-	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
+	}, p.resumeSeries, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		if err := p.requireOpenWorkflow(s, "resume"); err != nil {
 			return nil, "", err
 		}

@@ -11,9 +11,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
 	"github.com/heddle-io/heddle/internal/series"
 )
 
@@ -28,8 +30,8 @@ type retriedRows struct {
 	isIncomplete bool
 	// repeatsSucceeded is set for a rerun.
 	repeatsSucceeded bool
-	// failedSeriesMail is the id of a failed mail of a series, if there is one.
-	failedSeriesMail string
+	// series is the name of a series that has a failed or cancelled email, and failedSeriesMail the id of a failed one.
+	series, failedSeriesMail string
 }
 
 // repeatsSucceeded reports whether the change is a rerun.
@@ -53,7 +55,9 @@ func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*ret
 			case headers[series.Header] == "":
 				rows.jobs[j.GetId()], rows.runs[j.GetWorkflowId()] = true, true
 			case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_FAILED:
-				rows.failedSeriesMail = j.GetId()
+				rows.series, rows.failedSeriesMail = headers[series.Header], j.GetId()
+			case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_CANCELLED:
+				rows.series = headers[series.Header]
 			}
 			searched++
 			if searched > maxJobsSearched {
@@ -92,9 +96,12 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	if err != nil {
 		return err
 	}
-	if rows.failedSeriesMail != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
-		r.p.say("a failed mail of a series goes again as it was, whatever the list and the letter say now; a worker that may read the file refuses it if except has the row",
-			"  to correct its address: "+r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
+	if rows.series != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
+		r.p.say("the emails of a series are retried with the cells and the template that they have, whatever the files say now",
+			"  to send a corrected text, use "+r.p.commandLine("pause", output.ShellWord(rows.series))+" before the retry, and run the file with --replace after it")
+		if rows.failedSeriesMail != "" {
+			r.p.say("  to correct an address: " + r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
+		}
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
 	if len(runs) > maxRunsCompared {
@@ -160,7 +167,7 @@ func (r *retryChange) missedEditWarnings(ctx context.Context, id string, rows *r
 			excepted[name] = &rowGroup{}
 		}
 		current, err := run.CurrentRow(ctx, line)
-		if c := comparisons[name]; err == nil && c != nil && c.Of(line.List.List, line.Row, current).Reason == workfile.Excepted {
+		if c := comparisons[name]; err == nil && c != nil && !rechecks(run, name) && c.Of(line.List.List, line.Row, current).Reason == workfile.Excepted {
 			excepted[name].add(line.Row, true)
 		}
 		return err
@@ -186,6 +193,8 @@ func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *w
 	case len(edits) == 0:
 	case r.repeatsSucceeded():
 		warnings = append(warnings, "  to use the new files for all rows, run the file again; if it has once, give that another value")
+	case !hasEnded(run.Workflow.GetState()) && placeholder.Ready(e.Kind):
+		warnings = append(warnings, "  "+r.p.correctionAdvice(run))
 	default:
 		warnings = append(warnings, "  to use the new files for the rest, "+r.p.newRunAdvice(ctx, run, e.Path()))
 	}

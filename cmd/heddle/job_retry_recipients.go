@@ -40,7 +40,7 @@ func (r *retryChange) reviewRecipients(ctx context.Context, s snapshot) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(list.List.Except, func(c workfile.ExceptCount) bool { return c.IDs > c.Found }) {
+	if !rechecks(run, list.Name()) && slices.ContainsFunc(list.List.Except, func(c workfile.ExceptCount) bool { return c.IDs > c.Found }) {
 		r.p.say("warning: the run knows only those in except who were in its list; see for yourself that except does not have " + added[0])
 	}
 	r.p.say(warnings...)

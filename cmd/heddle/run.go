@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/url"
 	"strings"
 	"time"
@@ -25,6 +27,9 @@ type fileRun struct {
 
 	file *workfile.File
 	e    *dial.Engine
+	// staysPaused is set if the command has corrected a paused run, so that there is nothing to follow.
+	staysPaused bool
+	said        []string // see sayOnce
 }
 
 func (p *program) runCommand() *cobra.Command {
@@ -79,7 +84,7 @@ heddle run close-day.yaml region=us`,
 	f.BoolVar(&r.addRows, "add-rows", false, "add the rows that are new to the run that exists, after a new approval")
 	f.BoolVar(&r.dropRows, "drop-rows", false, "leave out, for good, the unsent rows of the run that the files now leave out")
 	f.BoolVarP(&r.yes, "yes", "y", false, "let --drop-rows drop a large part of a list without asking")
-	f.BoolVar(&r.replace, "replace", false, "if the run that exists has sent nothing, delete it and submit the files as they are now")
+	f.BoolVar(&r.replace, "replace", false, "use the files as they are now: start a run anew that has sent nothing, or replace the templates of a paused run or series")
 	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "leave out rows with a repeated id, a bad address or a missing value")
 	f.BoolVar(&r.noWait, "no-wait", false, "print the run's id, and do not follow it")
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
@@ -137,7 +142,7 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 		if err := r.readRows(ctx); err != nil {
 			return err
 		}
-		return r.out.Line("%s has no mistakes", path)
+		return r.printVerdict(path)
 	}
 	r.e, err = r.openEngine()
 	if err != nil {
@@ -155,11 +160,22 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 		return r.printDryRun(ctx)
 	}
 	id, err := r.joinOrSubmit(ctx)
-	if err != nil || r.isDryRun {
+	if err != nil || r.isDryRun || r.staysPaused && !r.noWait {
 		return err
 	}
 	r.file.Close()
 	return r.followRun(ctx, id)
+}
+
+// printVerdict ends --check. A list that a job reads later may be corrected until then, so only that of a series is a mistake.
+func (r *fileRun) printVerdict(path string) error {
+	switch err := r.file.ErrorAhead(); {
+	case err == nil:
+		return r.out.Line("%s has no mistakes", path)
+	case r.file.OnlyReadsSeries() && !errors.Is(err, fs.ErrNotExist):
+		return usageErrorf("%s can start no row until you correct that", path)
+	}
+	return r.out.Line("%s itself has no mistakes, but a list that it reads later cannot be used as it is now", path)
 }
 
 func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
@@ -183,6 +199,11 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	}
 	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
 		return "", err
+	}
+	if r.replace {
+		if err := r.correctSeries(ctx); err != nil {
+			return "", err
+		}
 	}
 	if err := r.confirmIfSentTwice(ctx); err != nil {
 		return "", err

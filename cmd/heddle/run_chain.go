@@ -47,11 +47,11 @@ func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfi
 func missingReaderWarnings(file *workfile.File, workers []*heddlev1.Session) []string {
 	var lines []string
 	for _, entry := range file.AllEntries() {
-		if entry.Run == nil {
+		queue, file, reads := entry.WorkerReads()
+		if file == "" {
 			continue
 		}
-		job, _ := entry.Preview(workfile.Row{}) // The file has been checked.
-		queue := cmp.Or(job.GetQueue(), "default")
+		queue = cmp.Or(queue, "default")
 		if slices.ContainsFunc(workers, func(w *heddlev1.Session) bool { return serves(w, placeholder.RunKind, queue) }) {
 			continue
 		}
@@ -59,11 +59,11 @@ func missingReaderWarnings(file *workfile.File, workers []*heddlev1.Session) []s
 		if allAreDevWorkers(workers) {
 			worker = "heddle dev"
 		}
-		flags := "--allow-run " + output.ShellWord(filepath.Dir(entry.Run.File))
+		flags := "--allow-run " + output.ShellWord(filepath.Dir(file))
 		if queue != "default" {
 			flags += ", and with " + output.ShellWord(queue) + " among its --queues"
 		}
-		lines = append(lines, fmt.Sprintf("%s runs %s, but no worker may read files; start %s with %s", entry.Path(), filepath.Base(entry.Run.File), worker, flags))
+		lines = append(lines, fmt.Sprintf("%s %s %s, but no worker may read files; start %s with %s", entry.Path(), reads, filepath.Base(file), worker, flags))
 	}
 	return lines
 }

@@ -17,6 +17,9 @@ import (
 type fileDiff struct {
 	// edits describes the differences in the workflow file and the files that it inserts, and rows those in the lists.
 	edits, rows []string
+	// otherEdits are the edits that new templates do not cover. hasReadFiles is set if jobs of the run have read files.
+	otherEdits   []string
+	hasReadFiles bool
 	// uncompared says what could not be compared, and notes has all other remarks.
 	uncompared, notes []string
 	// needsReplace is set if there is a difference that neither --add-rows nor --drop-rows removes.
@@ -30,6 +33,11 @@ type fileDiff struct {
 }
 
 func (c *fileDiff) hasDifferences() bool { return len(c.edits)+len(c.rows) > 0 }
+
+// needsOnlyCorrection reports whether a run is open, and the files may differ from it in templates, but in no other key.
+func (c *fileDiff) needsOnlyCorrection(run *account.Run) bool {
+	return (len(c.edits) > 0 || c.hasReadFiles) && len(c.otherEdits) == 0 && !hasEnded(run.Workflow.GetState())
+}
 
 // maxRowsNamed is how many rows a line names.
 const maxRowsNamed = 3
@@ -63,6 +71,7 @@ type listDiff struct {
 	*workfile.RowComparison
 	added, changed, gone rowGroup
 	leftOut              map[string]*rowGroup // by reason
+	rechecks             bool
 }
 
 func (l *listDiff) compareRow(line account.Line, current workfile.Row) {
@@ -78,6 +87,9 @@ func (l *listDiff) compareRow(line account.Line, current workfile.Row) {
 	case workfile.Gone:
 		l.gone.add(line.Row, unsent)
 	case workfile.NowLeftOut:
+		if l.rechecks && (change.Reason == workfile.Excepted || change.Reason == workfile.Where) {
+			return // The run applies that by itself.
+		}
 		if l.leftOut[change.Reason] == nil {
 			l.leftOut[change.Reason] = &rowGroup{}
 		}
@@ -101,7 +113,7 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*fileDiff, err
 			c.uncompared = append(c.uncompared, fmt.Sprintf("cannot compare the rows of %s: %v", e.Name, err))
 			continue
 		}
-		lists[e.Name] = &listDiff{RowComparison: comparison, leftOut: map[string]*rowGroup{}}
+		lists[e.Name] = &listDiff{RowComparison: comparison, leftOut: map[string]*rowGroup{}, rechecks: rechecks(run, e.Name)}
 	}
 	var outline *workfile.Outline
 	var entries []string
@@ -133,8 +145,13 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*fileDiff, err
 		outline = partialOutline(run, entries)
 		c.uncompared = append(c.uncompared, "cannot compare options, after, sleeps, questions and the arguments of jobs without rows: the run does not say what its file had, as is usual for a run of an earlier release")
 	}
+	for _, l := range run.Lists {
+		if _, isRevised := run.Revisions[l.TemplateNode()]; isRevised {
+			outline.SetArguments(l.Name(), l.Args)
+		}
+	}
 	c.outline = outline
-	c.edits = r.file.Differences(outline)
+	c.edits, c.otherEdits = r.file.Differences(outline), r.file.DifferencesBesideTemplates(outline)
 	c.needsReplace = len(c.edits) > 0
 	r.describeReaders(c, run)
 	c.notes = append(c.notes, r.unservedReaderWarnings(ctx, r.e, run.ID)...)
@@ -223,6 +240,7 @@ func (r *fileRun) describeReaders(c *fileDiff, run *account.Run) {
 		job := reader.Job
 		switch {
 		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
+			c.hasReadFiles = true
 			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
 			c.uncompared = append(c.uncompared, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
 		case r.movedFileNote(reader) != "":
@@ -281,6 +299,8 @@ func (r *fileRun) nextSteps(ctx context.Context, run *account.Run, c *fileDiff) 
 	case c.replaceWasRefused:
 	case c.begunJob == "" && !isOpenAndUpToDate(run, c):
 		lines = append(lines, "the run has sent nothing, so --replace can start it anew from the files as they are now")
+	case c.begunJob != "" && len(c.edits) > 0 && c.needsOnlyCorrection(run):
+		lines = append(lines, r.correctionAdvice(run))
 	case c.begunJob != "" && c.needsReplace:
 		lines = append(lines, r.cannotReplaceError(ctx, run, c.begunJob).Error())
 	}
@@ -303,6 +323,11 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 	switch {
 	case err != nil:
 		return append(lines, fmt.Sprintf("cannot compare the files with the run: %v", err)), true, ctx.Err()
+	case r.replace && canCorrect(run, c):
+		if obstacle := r.correctRun(ctx, run, c); obstacle != nil {
+			return []string{"--replace would be refused: " + obstacle.Error()}, true, ctx.Err()
+		}
+		return nil, false, nil
 	case r.replace && c.begunJob == "" && !isOpenAndUpToDate(run, c):
 		if obstacle := r.checkDeletable(ctx, run); obstacle != nil {
 			return slices.Concat(lines, c.summaryLines(), []string{"--replace would be refused: " + obstacle.Error()}), true, ctx.Err()

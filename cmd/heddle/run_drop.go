@@ -42,7 +42,7 @@ func (d *listDrop) compareRow(line account.Line, current workfile.Row) {
 		reason = reasonGone
 	}
 	switch {
-	case reason == "" || line.Job.GetLeftOut():
+	case reason == "" || line.Job.GetLeftOut() || line.Status == account.LeftOut:
 	case line.Status == account.Succeeded || line.Status == account.Dismissed:
 		d.alreadySent++
 	default:

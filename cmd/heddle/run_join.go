@@ -65,6 +65,10 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if r.replace && canCorrect(run, c) {
+		r.staysPaused = true
+		return id, r.correctRun(ctx, run, c)
+	}
 	if !r.addRows && !r.dropRows || c.hasDifferences() {
 		r.sayLines(c.summaryLines())
 	}
@@ -199,6 +203,12 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 
 func listsOf(run *account.Run, entry string) []*account.List {
 	return slices.DeleteFunc(slices.Clone(run.Lists), func(l *account.List) bool { return l.Name() != entry })
+}
+
+// rechecks reports whether a run applies the except and the where of an entry again before each attempt.
+func rechecks(run *account.Run, entry string) bool {
+	lists := listsOf(run, entry)
+	return len(lists) > 0 && lists[0].Recheck != nil
 }
 
 // readNewRows reads the rows of an entry that the run does not have.

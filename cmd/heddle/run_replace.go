@@ -38,13 +38,28 @@ func isOpenAndUpToDate(run *account.Run, c *fileDiff) bool {
 }
 
 func (r *fileRun) cannotReplaceError(ctx context.Context, run *account.Run, begunJob string) error {
-	list := ""
-	if lists := r.file.Lists(); len(lists) == 1 {
-		list = lists[0].Name
-	} else if len(lists) > 1 {
-		list = "ENTRY"
+	return fmt.Errorf("the run has begun its work (%s), so --replace cannot replace it; to use the new files for the rest, %s", begunJob, r.newRunAdvice(ctx, run, r.listToExport()))
+}
+
+// listToExport returns the list for newRunAdvice.
+func (r *fileRun) listToExport() string {
+	switch lists := r.file.Lists(); len(lists) {
+	case 0:
+		return ""
+	case 1:
+		return lists[0].Name
 	}
-	return fmt.Errorf("the run has begun its work (%s), so --replace cannot replace it; to use the new files for the rest, %s", begunJob, r.newRunAdvice(ctx, run, list))
+	return "ENTRY"
+}
+
+// correctionAdvice says how the unsent rows of an open run get the templates of the files.
+func (p *program) correctionAdvice(run *account.Run) string {
+	id := p.shortID(run.ID)
+	steps := "run the file with --replace, and then use " + p.commandLine("resume", id)
+	if !run.Workflow.GetPaused() {
+		steps = "use " + p.commandLine("pause", id) + ", " + steps
+	}
+	return "to give the unsent rows the new templates, " + steps
 }
 
 // rowResultsAdvice is for two entries that cannot have an export each, since they need the same list.
@@ -104,6 +119,8 @@ func rowsDoneByOtherEntries(ctx context.Context, run *account.Run, path string) 
 func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *fileDiff) (bool, error) {
 	mayDiffer := c.hasDifferences() || len(c.uncompared) > 0
 	switch {
+	case r.replace && c.begunJob != "" && c.needsOnlyCorrection(run):
+		return false, fmt.Errorf("the run has begun its work (%s), and is not paused; %s", c.begunJob, r.correctionAdvice(run))
 	case r.replace && c.begunJob != "" && mayDiffer:
 		return false, r.cannotReplaceError(ctx, run, c.begunJob)
 	case c.begunJob != "", isOpenAndUpToDate(run, c):

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -18,6 +19,9 @@ const maxRecordsRead = 500
 // The batch of a list then counts the rows of its stages. A record that has failed or waits for a worker still counts.
 func subtractRecords(ctx context.Context, e *dial.Engine, id string, jobs *heddlev1.Counts, batches []*heddlev1.Batch) {
 	for _, stage := range batches {
+		if _, _, isRevision := workfile.ParseRevisionName(stage.GetPath()); isRevision {
+			subtractJob(jobs, stage.GetState())
+		}
 		list := slices.IndexFunc(batches, func(b *heddlev1.Batch) bool { return b.GetNode() == stage.GetParent() })
 		recordCount := stage.GetNode() - stage.GetParent() - 1
 		if list < 0 || recordCount == 0 || !slices.Contains(builtin.FirstStages, stage.GetName()) {
@@ -35,6 +39,15 @@ func subtractRecords(ctx context.Context, e *dial.Engine, id string, jobs *heddl
 			}
 		}
 	}
+}
+
+// isList reports whether a batch with these inner batches is the list of a workflow file, whose rows are in its stages.
+func isList(ctx context.Context, e *dial.Engine, batch node, inner []*heddlev1.Batch) bool {
+	if !slices.ContainsFunc(inner, func(b *heddlev1.Batch) bool { return slices.Contains(builtin.FirstStages, b.GetName()) }) {
+		return false
+	}
+	first, err := getJob(ctx, e, node{batch.workflow, batch.number + 1})
+	return err == nil && builtin.IsRecord(first.GetKind(), first.GetName())
 }
 
 // withoutInternalGroups leaves out the groups of jobs that a list leaves out too, unless the search asks for them.

@@ -79,9 +79,13 @@ func readSnapshot(ctx context.Context, e *dial.Engine, n node, wait time.Duratio
 		}, nil
 	}
 	b := batch.GetBatch().GetBatch()
+	counts := b.GetMembers()
+	if isList(ctx, e, n, batch.GetNested()) {
+		counts = rowCountsOfList(batch.GetNested(), n.number)
+	}
 	return snapshot{
 		node: n, name: b.GetPath(), state: b.GetState(), ended: hasEnded(b.GetState()), response: batch,
-		duration: durationBetween(b.GetStartedAt(), b.GetFinishedAt()), counts: b.GetMembers(),
+		duration: durationBetween(b.GetStartedAt(), b.GetFinishedAt()), counts: counts,
 	}, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/resource"
@@ -135,7 +136,11 @@ func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.
 	if err := limitFieldError("", resource.CheckName(req.Msg.GetResource())); err != nil {
 		return nil, err
 	}
-	d, err := wire.Duration("for", req.Msg.GetFor(), resource.MaxPer)
+	maxDuration := resource.MaxPer
+	if resource.IsOfSeries(req.Msg.GetResource()) { // A paused series must not resume by itself.
+		maxDuration = bounds.Duration
+	}
+	d, err := wire.Duration("for", req.Msg.GetFor(), maxDuration)
 	if err == nil && d <= 0 {
 		err = wire.Invalid("for", "is not set; say for how long, such as 600s")
 	}

@@ -100,10 +100,14 @@ func (v *Views) addClosedProblems(ctx context.Context, streams []db.StreamEndsRo
 		closings = slices.DeleteFunc(closings, func(c model.Closing) bool { return !isUsed[c.Resource] })
 	}
 	for _, c := range closings {
+		title := c.Resource + " is closed"
+		if name, isSeries := strings.CutPrefix(c.Resource, resource.Series); isSeries {
+			title = "the series " + name + " is paused"
+		}
 		found.All = append(found.All, &heddlev1.Problem{
 			Type:    heddlev1.ProblemType_PROBLEM_TYPE_CLOSED,
 			Subject: c.Resource,
-			Title:   c.Resource + " is closed",
+			Title:   title,
 			Cause:   c.Cause,
 			First:   timestamppb.New(c.Since),
 			Until:   timestamppb.New(c.Until),

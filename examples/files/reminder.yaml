@@ -2,7 +2,7 @@
 name: tea-reminder
 jobs:
   mails:
-    each: {file: people.xlsx, id: email, except: [bought.csv, unsubscribed.csv], empty: ok}
+    each: {file: people.xlsx, id: email, except: [bought.csv, unsubscribed.csv], recheck: true, empty: ok}
     tolerance: 2%
     uses: smtp/shop
     kind: smtp

@@ -1,4 +1,4 @@
-# A letter to everybody in people.xlsx. Start "heddle dev", and then: heddle run spring-news.yaml
+# A letter to everybody in people.xlsx. Start "heddle dev --allow-run .", and then: heddle run spring-news.yaml
 name: spring-news
 once: spring-2027
 limits:
@@ -9,7 +9,7 @@ jobs:
     within: 2d
   mails:
     after: ok
-    each: {file: people.xlsx, id: email, except: unsubscribed.csv}
+    each: {file: people.xlsx, id: email, except: unsubscribed.csv, recheck: true}
     stages: {sizes: [100, 5000], pause: 1h}
     tolerance: 2%
     uses: smtp/shop

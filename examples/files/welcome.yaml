@@ -1,7 +1,7 @@
 # Three letters for each newcomer in signups.csv. Start "heddle dev --allow-run .", and then: heddle run welcome.yaml
 name: welcome
 schedule: {cron: '*/15 * * * *'}
-each: {file: signups.csv, id: email, except: unsubscribed.csv}
+each: {file: signups.csv, id: email, except: unsubscribed.csv, recheck: true}
 limits:
   smtp/shop: {running: 3, rate: 30/1m}
 jobs:

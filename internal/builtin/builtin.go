@@ -28,6 +28,8 @@ const (
 
 	// TemplateName is that of the job that keeps the arguments for the rows of a list.
 	TemplateName = "template"
+	// RevisionPrefix begins the names of the batches that keep a corrected template. Each has one job, called TemplateName.
+	RevisionPrefix = TemplateName + "."
 	// LeftOutPrefix begins the names of the jobs that keep the rows that were left out.
 	LeftOutPrefix = "left-out-"
 )
@@ -98,7 +100,7 @@ func ShownTitle(title, subject string) string {
 	return title
 }
 
-var argsOfRow = regexp.MustCompile(`^\{"template":"(?:[^"\\]|\\.)*/template","row":(\{.*?)(?:(\})\})?$`)
+var argsOfRow = regexp.MustCompile(`^\{"template":"(?:[^"\\]|\\.)*/template","row":(\{.*?)(?:(\})(?:,"recheck":true)?\})?$`)
 
 // ShownArgs returns what a list shows for the beginning of a job's arguments. For the row of a list, that is its cells.
 // For a job with a template of its own it is nothing, since all such jobs begin alike.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // These are in the errors of flows.
@@ -93,6 +94,9 @@ const (
 	// ClosedUntil follows the name of a closed resource in the reason for which a job waits.
 	ClosedUntil = " is closed until "
 )
+
+// HoldUntil returns Hold with a time. The reason follows it.
+func HoldUntil(end time.Time) string { return Hold + end.UTC().Format(time.TimeOnly) + " UTC: " }
 
 // HasHold reports whether the error of an attempt has Hold.
 func HasHold(text string) bool { return strings.Contains(text, Hold) }

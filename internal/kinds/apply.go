@@ -7,13 +7,18 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/overlay"
+	"github.com/heddle-io/heddle/internal/resource"
 )
 
 // Apply returns a job with the defaults in place of what it leaves unset. It changes neither argument, but the result shares
-// values with both. If defaults is nil, it returns the job itself.
+// values with both. If defaults is nil, it returns the job itself. The reserved key of a series counts as unset.
 func Apply(defaults *heddlev1.KindDefaults, job *heddlev1.JobSpec) *heddlev1.JobSpec {
 	if defaults == nil {
 		return job
+	}
+	key := job.GetKey()
+	if key == "" || resource.IsOfSeries(key) {
+		key = cmp.Or(defaults.GetKey(), key)
 	}
 	return &heddlev1.JobSpec{
 		Kind:     job.GetKind(),
@@ -22,7 +27,7 @@ func Apply(defaults *heddlev1.KindDefaults, job *heddlev1.JobSpec) *heddlev1.Job
 		ArgsJson: job.GetArgsJson(),
 		Queue:    cmp.Or(job.GetQueue(), defaults.GetQueue()),
 		Priority: cmp.Or(job.GetPriority(), defaults.GetPriority()),
-		Key:      cmp.Or(job.GetKey(), defaults.GetKey()),
+		Key:      key,
 		Tenant:   cmp.Or(job.GetTenant(), defaults.GetTenant()),
 		Uses:     combine(defaults.GetUses(), job.GetUses()),
 		Options:  mergeOptions(defaults.GetOptions(), job.GetOptions()),

@@ -25,6 +25,8 @@ func TestApply(t *testing.T) {
 	retry := func(fields string) string { return `{"options": {"retry": {` + fields + `}}}` }
 	for name, c := range map[string]struct{ defaults, job, want string }{
 		"a bare job":      {everything, `{}`, everything},
+		"a series":        {`{"key": "k"}`, `{"key": "heddle.series/a"}`, `{"key": "k"}`},
+		"a series alone":  {`{"queue": "q"}`, `{"key": "heddle.series/a"}`, `{"queue": "q", "key": "heddle.series/a"}`},
 		"an empty policy": {everything, retry(``), everything},
 		"empty defaults":  {retry(``), everything, everything},
 		"built-in values": {`{"queue": "q", "priority": 1, "options": {"timeout": "1s", "retry": {"attempts": 1, "jitter": 0.5}}}`, builtIn, builtIn},

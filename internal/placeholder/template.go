@@ -56,6 +56,9 @@ type Call struct {
 	// Results has the paths of the same row's jobs in the earlier entries whose results the template reads. A path is
 	// empty if the row has no job there.
 	Results map[string]string `json:"results,omitempty"`
+	// Recheck says that the job must not run before its row has been compared with the files. A worker of an earlier
+	// release, which cannot do that, refuses the field.
+	Recheck bool `json:"recheck,omitempty"`
 }
 
 // Known returns the value of a placeholder that needs no running job, and whether it is such a one.

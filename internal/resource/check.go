@@ -15,7 +15,7 @@ const (
 	maxBytes = 400 // of key, tenant and names together
 
 	// MaxRow is more than a row's key takes in bytes.
-	MaxRow = maxBytes + 16
+	MaxRow = maxBytes + 2*(len(Series)+maxSeriesName) + 16
 )
 
 // Fault is what is wrong with a lane.
@@ -37,10 +37,17 @@ func (l *Lane) Check() error {
 		return &Fault{"tenant", problem}
 	}
 	uses := slices.Compact(slices.Sorted(slices.Values(l.Uses)))
+	// The reserved name of a series leaves the bounds to the user's own names.
+	if at := slices.IndexFunc(uses, IsOfSeries); at >= 0 && misnamed(uses[at]) == "" {
+		uses = slices.Delete(uses, at, at+1)
+	}
 	if len(uses) > maxUses {
 		return &Fault{"uses", fmt.Sprintf("%d names, but at most %d are allowed; leave out those that no limit needs", len(uses), maxUses)}
 	}
-	size := len(l.Key) + len(l.Tenant)
+	size := len(l.Tenant)
+	if !IsOfSeries(l.Key) {
+		size += len(l.Key)
+	}
 	for _, name := range uses {
 		if name == "" {
 			return &Fault{"uses", `a name is empty; name what the job uses, such as "smtp/gmail.com", or leave it out`}

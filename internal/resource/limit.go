@@ -15,7 +15,7 @@ const Unlimited = -1
 const (
 	// maxMatch is the longest name there is, and a star.
 	maxMatch = len(Tenant) + maxName + 1
-	// MaxPer is the longest time of a rate, and of a closing.
+	// MaxPer is the longest time of a rate, and of a closing other than the pause of a series.
 	MaxPer = 31 * 24 * time.Hour
 )
 

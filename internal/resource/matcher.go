@@ -48,13 +48,15 @@ func (m *Matcher[L]) placeOf(match string) (limits map[string]L, key string) {
 }
 
 // Deciding returns the most specific limit that matches a name and sets a field, or the zero value if there is none.
-// The name itself is more specific than any prefix, and a longer prefix more than a shorter one.
+// The name itself is more specific than any prefix, and a longer prefix more than a shorter one. A prefix matches the reserved
+// name of a series only if it includes Series: a limit on key/* is meant for the keys that users choose.
 func (m *Matcher[L]) Deciding(name string, setsField func(L) bool) L {
 	if limit, matches := m.byName[name]; matches && setsField(limit) {
 		return limit
 	}
+	reserved := reservedLength(name)
 	for _, length := range slices.Backward(m.prefixLengths) {
-		if length > len(name) {
+		if length > len(name) || length < reserved {
 			continue
 		}
 		if limit, matches := m.byPrefix[name[:length]]; matches && setsField(limit) {

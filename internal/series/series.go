@@ -27,7 +27,7 @@ const Header = "heddle-series"
 // returns, which keeps the idempotency keys of the two runs apart.
 const FreedHeader = "heddle-series-freed"
 
-// ReaderHeader is set in the job of an entry that has an except. It has the path of the job that has read the file for it.
+// ReaderHeader is set in the job of an entry that has an except, or a where with recheck. It has the path of the job that has read the file for it.
 const ReaderHeader = "heddle-series-reader"
 
 // Tag returns the tag that the runs of all rows of a series have.

@@ -136,7 +136,7 @@ func opened(t *testing.T, raw string) (mail.Header, map[string]string) {
 
 func TestRunTheExampleCampaign(t *testing.T) {
 	t.Parallel()
-	o, file := newOffice(t), "../../examples/files/spring-news.yaml"
+	o, file := newOffice(t, "--allow-run", examplesFolder), "../../examples/files/spring-news.yaml"
 	o.want(call(t, nil, "run", file, "--check"), exitDone, "people.xlsx has 8 rows = 1 left out (1 by except) + 7 jobs", "has no mistakes")
 	o.want(o.heddle("", "run", file, "--dry-run"), exitDone,
 		"asks: Send the spring letter to 7 people?", `"Zoë" <zoe@example.com>`, "$19.90", "[mails.succeeded] sent", "smtp/shop would be created", "nothing was submitted")

@@ -57,12 +57,12 @@ func (f folders) check(path string) error {
 			return nil
 		}
 	}
+	if len(f) == 0 {
+		return fmt.Errorf("this worker may not read %s; start it with --allow-run %s", target, clioutput.ShellWord(filepath.Dir(target)))
+	}
 	return fmt.Errorf("%s is outside the folders that this worker may read (%s); move it there, or start the worker with --allow-run %s",
 		target, strings.Join(f, ", "), clioutput.ShellWord(filepath.Dir(target)))
 }
-
-// has reports whether a file is in one of the folders.
-func (f folders) has(path string) bool { return f.check(path) == nil }
 
 // followLinks returns a path without symbolic links. Its end need not exist.
 func followLinks(path string) (string, error) {

@@ -89,6 +89,8 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 		logNote(ctx, line)
 		notes = append(notes, line)
 	})
+	// The run keeps the arguments of this job, so an edit of the file that has run would not reach it.
+	check.SkipBadHint = fmt.Sprintf("heddle retry %s --set skip_bad_rows:=true (for later runs, write skip-bad-rows: true beside run)", job.ID())
 	err = check.ReadAll(ctx, file)
 	if ctx.Err() != nil {
 		return runResult{}, context.Cause(ctx)

@@ -65,7 +65,7 @@ func (s *seriesReading) read(ctx context.Context, among map[string]bool) error {
 	if err != nil {
 		return faultOfFiles(ctx, err)
 	}
-	if err := checkBlankExcept(ctx, s.file); err != nil {
+	if err := checkBlankExcept(ctx, s.file, s.file.BlankExcepts()); err != nil {
 		return faultOfFiles(ctx, err)
 	}
 	s.goneRows = len(among)
@@ -251,7 +251,7 @@ func (r fileRunner) addDueJob(ctx context.Context, args workfile.RunArgs) (runRe
 	if graph == nil {
 		return runResult{workfile.RunResult{Notes: []string{"left out: " + why}}}, nil
 	}
-	if err := checkBlankExcept(ctx, file); err != nil {
+	if err := checkBlankExcept(ctx, file, file.BlankExcepts()); err != nil {
 		return runResult{}, err
 	}
 	ownrun.From(ctx).ContinueWith(graph)

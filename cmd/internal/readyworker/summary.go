@@ -22,7 +22,7 @@ import (
 func summarized[R any](run func(context.Context, json.RawMessage) (R, error)) func(context.Context, json.RawMessage) (R, error) {
 	return func(ctx context.Context, args json.RawMessage) (R, error) {
 		result, err := run(ctx, args)
-		if err == nil || !ownrun.HidesPayloads(ctx) {
+		if err == nil || errors.As(err, new(skippedRow)) || !ownrun.HidesPayloads(ctx) {
 			return result, err
 		}
 		ownrun.From(ctx).RecordLogLine(time.Now(), slog.LevelWarn, []byte(err.Error()))

@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/noresult"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -31,9 +31,6 @@ func keepTemplate(_ context.Context, raw []byte) ([]byte, error) {
 // anyKind reads the results of jobs of all kinds.
 var anyKind = heddle.NewKind[json.RawMessage, json.RawMessage](placeholder.Kind)
 
-// templatesKept is how many templates a worker keeps in memory. Each has 1 MiB at most, unless the engine takes more.
-const templatesKept = 32
-
 // filler fills the placeholders in the arguments of jobs.
 type filler struct {
 	client   *heddle.Client
@@ -41,23 +38,9 @@ type filler struct {
 	programs programs
 	folders  folders
 
-	mu   sync.Mutex
-	kept map[templateKey]*keptTemplate
-}
-
-// templateKey has the batch of the rows, since a file that is read again puts another template at the same path.
-type templateKey struct {
-	workflow, path, kind string
-	batch                int
-}
-
-type keptTemplate struct {
-	used time.Time     // guarded by the filler's mutex
-	turn chan struct{} // full while a job reads or sets the rest
-	form *form
-	// due is the RunAt of the job that has read the form's results. A job that became due later may follow a
-	// retry that has changed them.
-	due time.Time
+	templates  *recent[templateKey, *keptTemplate]
+	recheckers *recent[string, *workfile.Rechecker]
+	outages    *recent[string, *atomic.Int64] // see unreadableSince
 }
 
 // form is a template that is ready to be filled.
@@ -65,10 +48,17 @@ type form struct {
 	placeholder.Template
 	args    *placeholder.Args
 	results map[string]any // of earlier nodes, by placeholder
+	// isRevised is set if the job was made for an earlier template.
+	isRevised bool
 }
 
 func newFiller(client *heddle.Client, cfg config) *filler {
-	return &filler{client: client, secrets: cfg.secrets, programs: cfg.programs, folders: cfg.folders, kept: map[templateKey]*keptTemplate{}}
+	return &filler{
+		client: client, secrets: cfg.secrets, programs: cfg.programs, folders: cfg.folders,
+		templates:  newRecent[templateKey, *keptTemplate](templatesKept),
+		recheckers: newRecent[string, *workfile.Rechecker](recheckersKept),
+		outages:    newRecent[string, *atomic.Int64](recheckersKept),
+	}
 }
 
 // filled lets a handler also take a placeholder.Call. It keeps secrets and hidden payloads out of its errors.
@@ -95,10 +85,15 @@ func filled[R any](f *filler, run func(context.Context, json.RawMessage) (R, err
 // fill returns the finished arguments of the running job, and the secrets that are in them.
 func (f *filler) fill(ctx context.Context, call placeholder.Call) ([]byte, usedSecrets, error) {
 	job := heddle.JobInfo(ctx)
-	if err := f.checkExcept(ctx, job, call.Row); err != nil {
+	t, record, err := f.form(ctx, job, call)
+	if err != nil {
 		return nil, nil, err
 	}
-	t, err := f.form(ctx, job, call)
+	if record != nil {
+		err = f.recheckList(ctx, job, call, record)
+	} else {
+		err = f.recheckSeries(ctx, job, call)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -106,7 +101,10 @@ func (f *filler) fill(ctx context.Context, call placeholder.Call) ([]byte, usedS
 	if err != nil {
 		return nil, nil, err
 	}
-	cells := call.Cells()
+	cells, err := t.cellsOf(job, call, record)
+	if err != nil {
+		return nil, nil, heddle.NoRetry(err)
+	}
 	used, err := f.secrets.read(t.args)
 	if err != nil {
 		return nil, nil, err
@@ -135,6 +133,18 @@ func (f *filler) fill(ctx context.Context, call placeholder.Call) ([]byte, usedS
 	return args, used, nil
 }
 
+// cellsOf returns the cells for the form. A revised one may use columns that only the job's headers have.
+func (t *form) cellsOf(job heddle.Info, call placeholder.Call, record *workfile.Record) (map[string]string, error) {
+	if !t.isRevised {
+		return call.Cells(), nil
+	}
+	row, _ := workfile.RowOf(job.Headers)
+	if record != nil && record.List != nil {
+		row.Columns = record.List.Columns
+	}
+	return row.AddCells(call.Cells(), t.args)
+}
+
 func (t *form) ofRun(r *placeholder.Ref, job heddle.Info) (any, error) {
 	switch r.Source + "." + r.Field {
 	case "job.id":
@@ -151,50 +161,6 @@ func (t *form) ofRun(r *placeholder.Ref, job heddle.Info) (any, error) {
 		return at.UTC().Format(time.RFC3339), nil
 	}
 	return nil, errors.New("this worker does not know that field; upgrade it")
-}
-
-// form returns a job's template: the one in its arguments, or the result of the job at a path.
-func (f *filler) form(ctx context.Context, job heddle.Info, call placeholder.Call) (*form, error) {
-	run := f.client.Run(job.WorkflowID) // paths start at the workflow: a row's name must not hide an entry's
-	var path string
-	if json.Unmarshal(call.Template, &path) != nil {
-		return readForm(ctx, run, job.Kind, call, call.Template)
-	}
-	kept := f.place(templateKey{job.WorkflowID, path, job.Kind, job.Batch})
-	select {
-	case kept.turn <- struct{}{}:
-		defer func() { <-kept.turn }()
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	if kept.form != nil && (len(kept.form.results) == 0 || !job.RunAt.After(kept.due)) {
-		return kept.form, nil
-	}
-	template, err := anyKind.ResultOf(ctx, run, path)
-	if err != nil {
-		return nil, unreadable(fmt.Errorf("template: %w", err))
-	}
-	t, err := readForm(ctx, run, job.Kind, call, template)
-	if err == nil {
-		kept.form, kept.due = t, job.RunAt
-	}
-	return t, err
-}
-
-// place returns where a template is kept. A new one takes the place of the one that was not used for longest.
-func (f *filler) place(key templateKey) *keptTemplate {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	kept := f.kept[key]
-	if kept == nil {
-		if len(f.kept) == templatesKept {
-			delete(f.kept, slices.MinFunc(slices.Collect(maps.Keys(f.kept)), func(a, b templateKey) int { return f.kept[a].used.Compare(f.kept[b].used) }))
-		}
-		kept = &keptTemplate{turn: make(chan struct{}, 1)}
-		f.kept[key] = kept
-	}
-	kept.used = time.Now()
-	return kept
 }
 
 // unreadable fails a job for good if another attempt would not find the result either.

@@ -116,10 +116,10 @@ func TestASecretGoesOnlyToItsHostOrProgram(t *testing.T) {
 func TestFewTemplatesAreKept(t *testing.T) {
 	f := newFiller(nil, config{})
 	for i := range 3 * templatesKept {
-		f.place(templateKey{workflow: fmt.Sprint(i)})
+		f.templates.get(templateKey{workflow: fmt.Sprint(i)}, func() *keptTemplate { return nil })
 	}
-	if len(f.kept) != templatesKept {
-		t.Errorf("%d are kept", len(f.kept))
+	if len(f.templates.values) != templatesKept {
+		t.Errorf("%d are kept", len(f.templates.values))
 	}
 }
 

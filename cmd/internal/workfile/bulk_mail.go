@@ -69,7 +69,8 @@ var (
 	ownPlaceholder = regexp.MustCompile(`\$\{[^}]*\}`)
 	// mergeTag matches what other mail programs fill in, and hardly anybody writes for its own sake.
 	mergeTag = regexp.MustCompile(`\{\{\{? *([\pL_.$#][^{}\n]{0,80}?) *\}\}|\*\|([\pL_][^|\n]{0,80})\|\*|%%(\pL[\pL\d_. -]*)%%|\[\[ *(\pL[^\[\]\n]{0,80}?) *\]\]|` +
-		`\{%-? *\pL[^%\n]*%\}|%(recipient\.\w+|[G-Z][A-Z_]{3,}|[A-F][G-Z_][A-Z_]{2,})%`)
+		`\{%-? *\pL[^%\n]*%\}|%(recipient\.\w+|[G-Z][A-Z_]{3,}|[A-F][G-Z_][A-Z_]{2,})%|` +
+		`\{(?:contact|company|lead|owner)field=([^{}|\n]{1,80})(?:\|[^{}\n]{0,80})?\}|\{(?:unsubscribe|webview)_(?:url|text)\}`)
 	// markedWord matches what is a merge tag only if the word is a column.
 	markedWord = regexp.MustCompile(`«([^«»]+)»|<<([^<>]+)>>|&lt;&lt;([^&]+)&gt;&gt;|\{([^{}]+)\}|\[([^\[\]]+)\](?:[^(]|$)`)
 )

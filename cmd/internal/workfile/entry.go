@@ -47,7 +47,7 @@ type Entry struct {
 	retry       *heddlev1.RetryPolicy
 	timeout     *durationpb.Duration
 	deadline    *durationpb.Duration
-	first       *placeholder.Template // of the run to which rows are added
+	first       *Record // of the run to which rows are added
 
 	// users is set in the list of a series, and has the entries whose cells it reads.
 	users []*Entry
@@ -79,6 +79,7 @@ type Each struct {
 	options table.Options
 	except  []string
 	where   []condition
+	recheck bool
 	hidden  string
 	count   int32 // the tolerance
 	percent float64
@@ -99,7 +100,7 @@ var (
 		"sleep":  {"sleep", "after", "need"},
 		"run":    {"run", "inputs", "skip-bad-rows", "queue", "after", "need"},
 	}
-	eachKeys   = []string{"file", "id", "sheet", "delimiter", "encoding", "header-row", "ragged", "except", "where", "hidden", "empty"}
+	eachKeys   = []string{"file", "id", "sheet", "delimiter", "encoding", "header-row", "ragged", "except", "where", "recheck", "hidden", "empty"}
 	stagesKeys = []string{"sizes", "pause"}
 	retryKeys  = []string{"attempts", "delay"}
 	fieldKeys  = []string{"label", "type", "choices", "required", "value"}
@@ -222,6 +223,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 		e.Each = r.each(at["each"])
 		r.stages(e.Each, at["stages"])
 		r.tolerance(e.Each, at["tolerance"])
+		r.checkCanRecheck(e, e.Each)
 	}
 	for _, key := range []string{"stages", "tolerance"} {
 		if at[key] != nil && e.Each == nil {
@@ -282,6 +284,14 @@ func (r *reader) each(n *yaml.Node) *Each {
 		r.fault(at["except"], "except lists ids, but each has no id; name the column, such as id: email")
 	}
 	each.where = r.where(at["where"])
+	each.recheck = r.boolean(at["recheck"], "recheck")
+	switch {
+	case !each.recheck:
+	case at["except"] == nil && at["where"] == nil:
+		r.fault(at["recheck"], "recheck applies except and where again, but each has neither; add one of them, or remove recheck")
+	case at["id"] == nil && at["except"] == nil:
+		r.fault(at["recheck"], "recheck finds a row in the list by its id, but each has no id; name the column, such as id: email")
+	}
 	return each
 }
 

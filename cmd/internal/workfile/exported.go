@@ -25,8 +25,10 @@ const (
 	leftOutByOtherRow = LeftOutLater + ": another row of the export says so"
 	// listedInExcept ends the error of a row that except has left out.
 	listedInExcept = "is listed in except"
-	// ExceptedWhenDue is the error of a series' entry that except has left out for a row.
+	// ExceptedWhenDue is the error of a job that except has left out after its list was read.
 	ExceptedWhenDue = "the row " + listedInExcept
+	// NotKeptWhenDue is the error of a job that where has left out, because of recheck.
+	NotKeptWhenDue = "the row is no longer kept by where"
 )
 
 // exportMarks has the ids that an export has left out for the sake of the person. The export of a chain has
@@ -103,7 +105,7 @@ func (l *listReader) whyMarked(from tableRow, row Row) string {
 		why = ""
 	}
 	isForPerson := strings.HasPrefix(why, LeftOutLater) || strings.HasSuffix(why, listedInExcept)
-	isAskedFor := l.Each.hasStarted || slices.ContainsFunc(l.Each.where, func(c condition) bool { return fold(c.column) == statusColumn && !c.not })
+	isAskedFor := l.Each.hasStarted || slices.ContainsFunc(l.Each.where, func(c condition) bool { return fold(c.Column) == statusColumn && !c.Not })
 	switch {
 	case isMarked(from) && isForPerson, from.Get(statusColumn) != "" && strings.HasPrefix(why, LeftOutLater):
 		return why // An export of this run then says the same.

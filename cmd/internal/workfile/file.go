@@ -54,8 +54,8 @@ type File struct {
 	inRun map[string]*listInRun
 	// limitKeys are the places of Limits, by their match.
 	limitKeys map[string]*yaml.Node
-	// unchecked is set if LookAhead could not read the file's lists.
-	unchecked bool
+	// listsErr says why LookAhead could not read the file's lists.
+	listsErr error
 }
 
 var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule", "each"}

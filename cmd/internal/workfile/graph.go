@@ -112,7 +112,11 @@ func (g *Graph) link(parent, child int32, on uint32) {
 
 func (g *Graph) addRows(e *Entry, batch int32) error {
 	t := e.template()
-	record, err := e.record(templateName, placeholder.JSON(Record{Template: *t, List: &e.Rows.List}))
+	recheck, err := e.recheckOfList()
+	if err != nil {
+		return err
+	}
+	record, err := e.record(templateName, placeholder.JSON(Record{Template: *t, List: &e.Rows.List, Recheck: recheck}))
 	if err != nil {
 		return err
 	}

@@ -176,7 +176,8 @@ func (e *Entry) rowCall(row Row, template string) ([]byte, error) {
 		return nil, err
 	}
 	results, err := e.earlierJobs(row)
-	return placeholder.JSON(placeholder.Call{Template: placeholder.JSON(template), Row: row.Used, Under: e.resultsUnder(), Files: files, Results: results}), err
+	call := placeholder.Call{Template: placeholder.JSON(template), Row: row.Used, Under: e.resultsUnder(), Files: files, Results: results, Recheck: e.Rechecks()}
+	return placeholder.JSON(call), err
 }
 
 // Preview returns the job of a row, or of an entry without rows, with finished arguments. What only a running job
@@ -261,6 +262,6 @@ func (e *Entry) Continue(first *Record) error {
 	if first.EscapesCells {
 		args.EscapeCells()
 	}
-	e.args, e.rawArgs, e.first = args, first.Args, &first.Template
+	e.args, e.rawArgs, e.first = args, first.Args, first
 	return e.checkFileKeys()
 }

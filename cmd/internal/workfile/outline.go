@@ -156,6 +156,27 @@ func (s settings) setArguments(raw json.RawMessage) {
 	}
 }
 
+// SetArguments gives an entry of the outline other arguments, as a revision does.
+func (o *Outline) SetArguments(entry string, args json.RawMessage) {
+	if s := o.Entries[entry]; s != nil {
+		maps.DeleteFunc(s, func(key, _ string) bool { return key == "args" || strings.HasPrefix(key, "args.") })
+		s.setArguments(args)
+	}
+}
+
+// DifferencesBesideTemplates is Differences without those that a revision can remove.
+func (f *File) DifferencesBesideTemplates(run *Outline) []string {
+	corrected := *run
+	corrected.Entries = maps.Clone(run.Entries)
+	for _, e := range f.Lists() {
+		if run.Entries[e.Name] != nil && placeholder.Ready(e.Kind) {
+			corrected.Entries[e.Name] = maps.Clone(run.Entries[e.Name])
+			corrected.SetArguments(e.Name, e.rawArgs)
+		}
+	}
+	return f.Differences(&corrected)
+}
+
 // keepOutline stores the outline of a file that can be run again in the first record of its graph or, if there is
 // none, in the first job.
 func (g *Graph) keepOutline(f *File) {

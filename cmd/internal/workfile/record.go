@@ -27,6 +27,8 @@ type Record struct {
 	placeholder.Template
 	List    *List `json:"list,omitempty"`
 	LeftOut []Row `json:"left_out,omitempty"`
+	// Recheck is set in the first record of a list that has recheck.
+	Recheck *Exclusion `json:"recheck,omitempty"`
 }
 
 // List describes the rows that were read for an entry.
@@ -80,6 +82,24 @@ type Row struct {
 	// workbook shows them.
 	Columns []string          `json:"columns,omitempty"`
 	Shown   map[string]string `json:"shown,omitempty"`
+}
+
+// WithCells returns the row with other cells, which are named by their columns. The row must have its Columns.
+func (r Row) WithCells(cells map[string]string, idColumn string) Row {
+	stored := r.Cells
+	r.Cells = make([]string, len(r.Columns))
+	copy(r.Cells, stored)
+	for column, cell := range cells {
+		at := columnAt(r.Columns, column)
+		if at < 0 {
+			continue
+		}
+		r.Cells[at] = cell
+		if fold(column) == fold(idColumn) {
+			r.ID = cell
+		}
+	}
+	return r
 }
 
 // rowHeader holds the row of a job. The engine lists headers with the jobs, which it does not do with arguments,

@@ -155,7 +155,7 @@ func (l *listReader) options() table.Options {
 	}
 	need(l.Each.ID)
 	for _, c := range l.Each.where {
-		need(c.column)
+		need(c.Column)
 	}
 	for _, ref := range l.refs() {
 		if ref.Source == placeholder.Row {
@@ -240,10 +240,10 @@ func original(from tableRow, cell string) string {
 // notice counts the cells that where looks at, and warns of the first row that may not look as it should.
 func (l *listReader) notice(from tableRow, row Row) {
 	for _, c := range l.Each.where {
-		cell := original(from, from.Get(c.column))
+		cell := original(from, from.Get(c.Column))
 		l.Rows.whereCells.add(c, cell)
-		if value := c.valueAmong(cell); value != "" && !slices.Contains(l.warnedOfTags, c.column) {
-			l.warnedOfTags = append(l.warnedOfTags, c.column)
+		if value := c.valueAmong(cell); value != "" && !slices.Contains(l.warnedOfTags, c.Column) {
+			l.warnedOfTags = append(l.warnedOfTags, c.Column)
 			l.Rows.Warnings = append(l.Rows.Warnings, c.tagsWarning(from.Where(), cell, value))
 		}
 	}
@@ -342,10 +342,10 @@ func (l *listReader) judge(from tableRow, row *Row, identity digest, excepted st
 		return Hidden, "the row is hidden"
 	}
 	for _, c := range l.Each.where {
-		if err := from.CellError(c.column); err != nil {
+		if err := from.CellError(c.Column); err != nil {
 			return Bad, err.Error()
 		}
-		if cell := original(from, from.Get(c.column)); !c.keeps(cell) {
+		if cell := original(from, from.Get(c.Column)); !c.keeps(cell) {
 			return Where, c.why(cell)
 		}
 	}

@@ -198,7 +198,9 @@ func (r *reader) warnOfEarlyLists() {
 		}
 		files := []string{filepath.Base(e.Each.File)}
 		for _, path := range e.Each.except {
-			files = append(files, filepath.Base(path))
+			if !e.Rechecks() {
+				files = append(files, filepath.Base(path))
+			}
 		}
 		r.warn(e.Each.at, "%s waits for %s, but Heddle reads %s %s, and does not see later changes; to read later, move %[1]s into a file of its own, and write here: %[1]s: {after: %[5]s, run: %[1]s.yaml}",
 			e.Name, r.file.Entries[at].Name, strings.Join(files, " and "), when, e.After[0].Name)
@@ -206,8 +208,12 @@ func (r *reader) warnOfEarlyLists() {
 }
 
 // mayOutdate reports whether somebody may expect a list that waits for e to show what has changed meanwhile. A question
-// is about the rows as they were read, and so is an entry that reads the same files.
+// is about the rows as they were read, and so is an entry that reads the same files. With recheck, only the rows
+// themselves can be missed, which a single job may be meant to fetch.
 func (e *Entry) mayOutdate(list *Entry) bool {
+	if list.Rechecks() {
+		return e.Each == nil && e.Wait == nil
+	}
 	if e.Each != nil {
 		return e.Each.File != list.Each.File || !slices.Equal(e.Each.except, list.Each.except)
 	}

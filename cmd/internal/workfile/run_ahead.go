@@ -69,6 +69,16 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 	return ctx.Err()
 }
 
+// ErrorAhead returns the first error that LookAhead has met in a list, and has only warned of.
+func (f *File) ErrorAhead() error {
+	for _, e := range f.AllEntries() {
+		if e.Run != nil && e.Run.Ahead != nil && e.Run.Ahead.listsErr != nil {
+			return e.Run.Ahead.listsErr
+		}
+	}
+	return nil
+}
+
 func (e *Entry) mistake(format string, args ...any) error {
 	return Mistakes{{e.file.Path, e.at.Line, e.at.Column, fmt.Sprintf(format, args...)}}
 }
@@ -100,7 +110,7 @@ func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line str
 	}
 	check := args.Check(func(line string) { tell("  as of now, " + line) })
 	if err := check.ReadAll(ctx, e.Run.Ahead); err != nil {
-		e.Run.Ahead.unchecked = true
+		e.Run.Ahead.listsErr = err
 		tell(fmt.Sprintf("warning: %s would fail if it started now:", e.Path()))
 		for line := range strings.Lines(err.Error()) {
 			tell("  " + strings.TrimSuffix(line, "\n"))
@@ -110,7 +120,7 @@ func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line str
 }
 
 // Checked reports whether the entry can be previewed. It is false in a file whose lists LookAhead could not read.
-func (e *Entry) Checked() bool { return !e.file.unchecked }
+func (e *Entry) Checked() bool { return e.file.listsErr == nil }
 
 // AllEntries returns the file's entries, each followed by those that LookAhead has found in the file that it runs.
 func (f *File) AllEntries() []*Entry {

@@ -78,6 +78,9 @@ func (r *reader) checkSeriesEntries() {
 	}
 	f.Series.list.users = f.Entries
 	for _, e := range f.Entries {
+		if e.IsReadWhenDue() {
+			r.checkCanRecheck(e, f.Series.list.Each)
+		}
 		switch {
 		case e.Each != nil:
 			r.fault(e.Each.at, "the file has each at its top, so %s runs for each row already; remove its own each", e.Name)
@@ -213,15 +216,15 @@ func (c ListCheck) readSeries(ctx context.Context, f *File) error {
 	}
 	if f.hasOnlyWhereToStopLetters() {
 		c.Tell(fmt.Sprintf("warning: %s: where only says which rows start, so a later change in the column %s stops no letter; "+
-			"for those who unsubscribe, add a file such as except: unsubscribed.csv to each", f.Name, list.Each.where[0].column))
+			"to stop the emails of such rows, add recheck: true to each", f.Name, list.Each.where[0].Column))
 	}
 	return err
 }
 
-// hasOnlyWhereToStopLetters reports whether a series sends other mails than receipts, and has a where but no except.
+// hasOnlyWhereToStopLetters reports whether a series sends other mails than receipts, and has a where but neither except nor recheck.
 func (f *File) hasOnlyWhereToStopLetters() bool {
 	each := f.Series.list.Each
-	return len(each.where) > 0 && len(each.except) == 0 && slices.ContainsFunc(f.Entries, func(e *Entry) bool {
+	return len(each.where) > 0 && len(each.except) == 0 && !each.recheck && slices.ContainsFunc(f.Entries, func(e *Entry) bool {
 		return e.isListOfMails() && !e.SendsReceipts() && len(e.recipientColumns()) > 0
 	})
 }

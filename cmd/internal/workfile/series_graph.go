@@ -1,6 +1,7 @@
 package workfile
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/series"
 )
 
@@ -21,7 +23,7 @@ import (
 //	welcome.yaml      reads the file and its except when the entry is due, and adds the next job
 //	ada@example.com   the entry's job, unless except has left the row out
 //
-// All its jobs have the row in their headers.
+// All its jobs have the row in their headers, and use the resource by which the series is paused.
 
 // dueRetry lets the job that reads a file for a row outlast a day on which a file is missing or half written.
 func dueRetry() *heddlev1.RetryPolicy {
@@ -49,7 +51,7 @@ func (f *File) RowRun(row Row, reading RunArgs, queue string, freedGroups []stri
 		case e.IsReadWhenDue():
 			n.Node = &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}
 			args := RunArgs{File: reading.File, Inputs: reading.Inputs, URL: reading.URL, Under: e.Name, Entry: e.Name}
-			reader := &heddlev1.JobSpec{Kind: placeholder.RunKind, Queue: queue, Args: placeholder.JSON(args)}
+			reader := &heddlev1.JobSpec{Kind: placeholder.RunKind, Queue: queue, Uses: []string{resource.OfSeries(f.Name)}, Args: placeholder.JSON(args)}
 			reader.Options = &heddlev1.JobOptions{Retry: dueRetry(), Headers: f.headersOf(row)}
 			name := (&Run{File: reading.File}).jobName()
 			graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: name, Container: numbers[e.Name], Node: &heddlev1.NodeSpec_Job{Job: reader}})
@@ -121,7 +123,7 @@ func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *hed
 	if err != nil {
 		return nil, "", err
 	}
-	if f.HasExcept() {
+	if f.SeriesExclusion() != nil {
 		job.Options.Headers[series.ReaderHeader] = e.Name + "/" + (&Run{File: f.Path}).jobName()
 	}
 	for _, tag := range row.tags() {
@@ -159,12 +161,15 @@ func (e *Entry) seriesJob(row Row) (*heddlev1.JobSpec, error) {
 	if err != nil {
 		return nil, err
 	}
+	reserved := resource.OfSeries(e.file.Name)
+	job.Key, job.Uses = cmp.Or(job.GetKey(), reserved), append(job.Uses, reserved)
 	job.Options.Headers = e.withLeaveOutKeys(e.file.headersOf(row), t, row)
 	if !placeholder.Ready(e.Kind) {
 		job.Args, err = e.args.Fill(values)
 		return job, err
 	}
 	call := placeholder.Call{Template: placeholder.JSON(t), Row: map[string]string{}, Results: map[string]string{}}
+	call.Recheck = e.file.Series.list.Each.recheck && e.IsReadWhenDue()
 	for _, ref := range e.refs() {
 		if isCell(ref) {
 			call.Row[ref.Cell()] = row.Used[ref.Cell()]

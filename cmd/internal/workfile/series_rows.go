@@ -121,10 +121,6 @@ func (each *Each) source(options table.Options) iter.Seq2[tableRow, error] {
 	if each.onlyRow == nil {
 		return readTable(each.File, options)
 	}
-	var text bytes.Buffer
-	cells := make([]string, len(each.onlyRow.Columns))
-	copy(cells, each.onlyRow.Cells)
-	_ = csv.NewWriter(&text).WriteAll([][]string{each.onlyRow.Columns, cells}) // a buffer takes everything
 	return func(yield func(tableRow, error) bool) {
 		if each.afterFile {
 			for row, err := range readTable(each.File, options) {
@@ -133,7 +129,18 @@ func (each *Each) source(options table.Options) iter.Seq2[tableRow, error] {
 				}
 			}
 		}
-		for row, err := range table.ReadFrom(&text, table.Options{Columns: options.Columns, Delimiter: ",", HeaderRow: 1}) {
+		each.onlyRow.asTable(options.Columns)(yield)
+	}
+}
+
+// asTable returns a table that has only this row, which must have its Columns. needed are as in table.Options.Columns.
+func (r Row) asTable(needed []string) iter.Seq2[tableRow, error] {
+	return func(yield func(tableRow, error) bool) {
+		var text bytes.Buffer
+		cells := make([]string, len(r.Columns))
+		copy(cells, r.Cells)
+		_ = csv.NewWriter(&text).WriteAll([][]string{r.Columns, cells}) // a buffer takes everything
+		for row, err := range table.ReadFrom(&text, table.Options{Columns: needed, Delimiter: ",", HeaderRow: 1}) {
 			if !yield(tableRow{Row: row}, err) {
 				return
 			}

@@ -54,5 +54,5 @@ func (l *listReader) foldedID(from tableRow, row Row) string {
 // isDropped reports whether hidden or where leaves a row out.
 func (l *listReader) isDropped(from tableRow) bool {
 	return from.Hidden && l.Each.hidden == "skip" ||
-		slices.ContainsFunc(l.Each.where, func(c condition) bool { return !c.keeps(original(from, from.Get(c.column))) })
+		slices.ContainsFunc(l.Each.where, func(c condition) bool { return !c.keeps(original(from, from.Get(c.Column))) })
 }

@@ -9,29 +9,29 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// condition is one key of where.
+// condition is one key of where. Runs store it, as a part of an Exclusion.
 type condition struct {
-	column string
-	values []string
-	// not keeps the rows that have none of the values.
-	not bool
+	Column string   `json:"column"`
+	Values []string `json:"values"`
+	// Not keeps the rows that have none of the values.
+	Not bool `json:"not,omitempty"`
 }
 
 func (r *reader) where(n *yaml.Node) []condition {
 	var all []condition
 	for _, p := range r.pairs(n, "where") {
-		c, values := condition{column: p.name}, p.value
+		c, values := condition{Column: p.name}, p.value
 		if values.Kind == yaml.MappingNode {
-			c.not, values = true, r.fields(values, "where "+p.name, []string{"not"})["not"]
+			c.Not, values = true, r.fields(values, "where "+p.name, []string{"not"})["not"]
 		}
 		for _, value := range items(values) {
 			if value.Kind == yaml.ScalarNode && value.Value == "" {
-				c.values = append(c.values, "")
+				c.Values = append(c.Values, "")
 			} else {
-				c.values = append(c.values, r.withInputs(value, "where "+p.name))
+				c.Values = append(c.Values, r.withInputs(value, "where "+p.name))
 			}
 		}
-		if c.values == nil && (values != nil || len(p.value.Content) == 0) { // else fields has named the wrong key
+		if c.Values == nil && (values != nil || len(p.value.Content) == 0) { // else fields has named the wrong key
 			r.fault(p.key, `where %s has no value; for empty cells, write ""`, p.name)
 		}
 		all = append(all, c)
@@ -41,17 +41,18 @@ func (r *reader) where(n *yaml.Node) []condition {
 
 func (c condition) keeps(cell string) bool {
 	cell = fold(cell)
-	return slices.ContainsFunc(c.values, func(value string) bool { return fold(value) == cell }) != c.not
+	return slices.ContainsFunc(c.Values, func(value string) bool { return fold(value) == cell }) != c.Not
 }
 
 // valueAmong returns the value that is one of several in a cell, such as a tag. It is empty if the whole cell matches.
 func (c condition) valueAmong(cell string) string {
-	if !strings.ContainsAny(cell, ",;|\n") || c.keeps(cell) != c.not {
+	cell = strings.ReplaceAll(cell, ":::", ",") // Google Contacts separates labels so
+	if !strings.ContainsAny(cell, ",;|\n") || c.keeps(cell) != c.Not {
 		return ""
 	}
 	for part := range strings.FieldsFuncSeq(cell, func(r rune) bool { return strings.ContainsRune(",;|\n", r) }) {
 		part = strings.Trim(part, ` "'[]`)
-		if part != "" && c.keeps(part) != c.not {
+		if part != "" && c.keeps(part) != c.Not {
 			return part
 		}
 	}
@@ -61,19 +62,19 @@ func (c condition) valueAmong(cell string) string {
 // tagsWarning says that a cell does not match, although it has one of the values.
 func (c condition) tagsWarning(place, cell, value string) string {
 	effect := "is left out"
-	if c.not {
+	if c.Not {
 		effect = "stays in"
 	}
 	return fmt.Sprintf("where compares whole cells, so %s %s, although %q in the column %s has %q; add such cells to where, in quotes, or give that value a column of its own",
-		place, effect, clip(cell, 80), c.column, value)
+		place, effect, clip(cell, 80), c.Column, value)
 }
 
 // why says why a row with this cell is not kept.
 func (c condition) why(cell string) string {
-	if c.not {
-		return fmt.Sprintf("%s is %q", c.column, cell)
+	if c.Not {
+		return fmt.Sprintf("%s is %q", c.Column, cell)
 	}
-	return fmt.Sprintf("%s is %q, not %s", c.column, cell, strings.Join(c.values, " or "))
+	return fmt.Sprintf("%s is %q, not %s", c.Column, cell, strings.Join(c.Values, " or "))
 }
 
 // cellCounts counts the rows by their folded cell, for each folded column of where.
@@ -83,10 +84,10 @@ type cellCounts map[string]map[string]int
 const maxCounted = 1000
 
 func (counts cellCounts) add(c condition, cell string) {
-	column, cell := fold(c.column), fold(cell)
+	column, cell := fold(c.Column), fold(cell)
 	if counts[column] == nil {
 		counts[column] = map[string]int{}
-		for _, value := range c.values {
+		for _, value := range c.Values {
 			counts[column][fold(value)] = 0
 		}
 	}
@@ -98,10 +99,10 @@ func (counts cellCounts) add(c condition, cell string) {
 // idleValues warns of values below not that no row has. If they are mistyped, the rows that were meant get a job.
 func (e *Entry) idleValues() (warnings []string) {
 	for _, c := range e.Each.where {
-		counts := e.Rows.whereCells[fold(c.column)]
-		for _, value := range c.values {
-			if c.not && value != "" && counts != nil && counts[fold(value)] == 0 {
-				warnings = append(warnings, fmt.Sprintf("where: no row has %q in the column %s, so that value leaves out nobody", value, c.column))
+		counts := e.Rows.whereCells[fold(c.Column)]
+		for _, value := range c.Values {
+			if c.Not && value != "" && counts != nil && counts[fold(value)] == 0 {
+				warnings = append(warnings, fmt.Sprintf("where: no row has %q in the column %s, so that value leaves out nobody", value, c.Column))
 			}
 		}
 	}
@@ -119,7 +120,7 @@ func (f *File) forgottenRows() (warnings []string) {
 	shares := map[columnOfList][]share{}
 	for _, e := range f.Lists() {
 		for _, c := range e.Each.where {
-			key := columnOfList{e.Each.File, e.Each.options.Sheet, fold(c.column)}
+			key := columnOfList{e.Each.File, e.Each.options.Sheet, fold(c.Column)}
 			if shares[key] == nil {
 				columns = append(columns, key)
 			}
@@ -128,7 +129,7 @@ func (f *File) forgottenRows() (warnings []string) {
 	}
 	for _, key := range columns {
 		first := shares[key][0]
-		if !slices.ContainsFunc(shares[key], func(s share) bool { return !slices.Equal(s.values, first.values) }) {
+		if !slices.ContainsFunc(shares[key], func(s share) bool { return !slices.Equal(s.Values, first.Values) }) {
 			continue // one condition for all, such as consent
 		}
 		counts := maps.Clone(first.entry.Rows.whereCells[key.column])
@@ -138,7 +139,7 @@ func (f *File) forgottenRows() (warnings []string) {
 		if len(counts) > 0 {
 			cells := slices.Sorted(maps.Keys(counts))
 			warnings = append(warnings, fmt.Sprintf("no job takes the rows of %s whose %s is one of %.40q; for all others, add a job with where: {%[2]s: {not: [...]}}",
-				first.entry.Rows.File, first.column, cells[:min(len(cells), 5)]))
+				first.entry.Rows.File, first.Column, cells[:min(len(cells), 5)]))
 		}
 	}
 	return warnings

@@ -90,7 +90,7 @@ func (t Target) Open() (*Engine, error) {
 		return nil, err
 	}
 	transport := &http.Transport{
-		TLSClientConfig: config, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment,
+		TLSClientConfig: config, IdleConnTimeout: idleTime, Proxy: http.ProxyFromEnvironment,
 		DialContext: (&net.Dialer{Timeout: dialTime}).DialContext,
 	}
 	caller := &http.Client{Transport: &firstReached{urls: urls, next: transport}, CheckRedirect: refuseRedirect}
@@ -126,7 +126,10 @@ func (e *Engine) Connection() (addr string, caller *http.Client, interceptors []
 }
 
 const (
-	dialTime   = 5 * time.Second  // for an address to accept a connection
+	dialTime = 5 * time.Second // for an address to accept a connection
+	// idleTime is how long a connection is kept. Calls in quick succession share one. A later call opens a new one,
+	// and so finds out whether another address has to be tried.
+	idleTime   = 200 * time.Millisecond
 	answerTime = 30 * time.Second // for an engine to answer a call
 )
 

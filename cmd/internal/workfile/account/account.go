@@ -97,6 +97,8 @@ type Run struct {
 	Workflow *heddlev1.Workflow
 	Lists    []*List
 	Readers  []Reader
+	// Revisions are by the number of the job with the original template.
+	Revisions map[int32]Revision
 }
 
 func call[Q, A any](ctx context.Context, r *Run, method func(context.Context, *connect.Request[Q]) (*connect.Response[A], error), request *Q) (*A, error) {
@@ -118,7 +120,7 @@ func (r *Run) Load(ctx context.Context) error {
 		return err
 	}
 	r.Workflow, r.Lists = res.GetWorkflow(), nil
-	r.Readers = nil
+	r.Readers, r.Revisions = nil, map[int32]Revision{}
 	err = batchlist.Complete(func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
 		return call(ctx, r, r.Batches.List, req)
 	}, r.Workflow)
@@ -134,7 +136,7 @@ func (r *Run) Load(ctx context.Context) error {
 		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			return err
 		}
-		if first.GetBatch() != b.GetNode() {
+		if first.GetBatch() != b.GetNode() || r.noteRevision(b, first) {
 			continue
 		}
 		if first.GetKind() == placeholder.RunKind {
@@ -149,6 +151,7 @@ func (r *Run) Load(ctx context.Context) error {
 			r.Lists = append(r.Lists, &List{record, b})
 		}
 	}
+	r.applyRevisions()
 	return nil
 }
 
@@ -269,7 +272,7 @@ func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	if s.doubts && line.List != nil {
 		s.noteRepetition(&line)
 	}
-	if line.Status == LeftOut {
+	if isLeftOut(job) {
 		line.Error = whyLeftOut(job, line.Error)
 	}
 	return s.do(line)
@@ -319,7 +322,7 @@ func (s *scan) leftOutBefore(ctx context.Context, number int) error {
 }
 
 func statusOf(job *heddlev1.Job) string {
-	if isLeftOut(job) {
+	if isLeftOut(job) || recheckReason(job) != "" {
 		return LeftOut
 	}
 	switch job.GetState() {

@@ -9,12 +9,26 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/leftout"
+	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // isLeftOut reports whether a job was left out before it had done its work, and is not doing it now.
 func isLeftOut(job *heddlev1.Job) bool {
 	hasWorked := job.GetState() == heddlev1.State_STATE_SUCCEEDED && !job.GetDismissed()
 	return job.GetLeftOut() && !hasWorked && job.GetState() != heddlev1.State_STATE_RUNNING
+}
+
+// recheckReason returns workfile.Excepted or workfile.Where if the ready-made worker has skipped a job for that reason,
+// and otherwise "".
+func recheckReason(job *heddlev1.Job) string {
+	switch {
+	case job.GetState() != heddlev1.State_STATE_SKIPPED || !placeholder.Ready(job.GetKind()):
+	case job.GetError() == workfile.ExceptedWhenDue:
+		return workfile.Excepted
+	case job.GetError() == workfile.NotKeptWhenDue:
+		return workfile.Where
+	}
+	return ""
 }
 
 // whyLeftOut says why a job was left out, and keeps the error that it had.

@@ -102,7 +102,7 @@ func (r *Run) lineOfEntry(ctx context.Context, reader *heddlev1.Job, added []*he
 		if err := (&scan{Run: r, doubts: true}).lookBack(ctx, &line); err != nil {
 			return line, err
 		}
-		if line.Status == LeftOut {
+		if isLeftOut(job) {
 			line.Error = whyLeftOut(job, line.Error)
 		}
 		if line.Status == Succeeded || line.Doubt != "" {

@@ -101,7 +101,7 @@ func (s *Sum) count(l Line) {
 		s.Failed.add(l)
 	}
 	if l.Status == LeftOut && l.Job != nil {
-		s.LeftOut[workfile.Later]++
+		s.LeftOut[cmp.Or(recheckReason(l.Job), workfile.Later)]++
 	}
 	if l.Doubt != "" {
 		if s.Doubts[l.Doubt] == nil {

@@ -39,7 +39,7 @@ export function JobName({ job }: { job: Job }): JSX.Element {
 
 /** What tells a job from others of its kind: its unique key, and the start of its arguments. */
 export function JobSummary({ job }: { job: Job }): JSX.Element | null {
-  const args = (job.argsStart ?? "").replace(/^\{"template":\{"args":.*/s, "").replace(/^\{"template":"(?:[^"\\]|\\.)*\/template","row":(\{.*?)(?:(\})\})?$/, "$1$2"); // as ShownArgs in package builtin
+  const args = (job.argsStart ?? "").replace(/^\{"template":\{"args":.*/s, "").replace(/^\{"template":"(?:[^"\\]|\\.)*\/template","row":(\{.*?)(?:(\})(?:,"recheck":true)?\})?$/, "$1$2"); // as ShownArgs in package builtin
   const text = [job.unique, unescaped(args)].filter(Boolean).join(" ");
   return text ? <span class="about mono muted" title={text}>{text}</span> : null;
 }

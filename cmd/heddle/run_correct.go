@@ -1,0 +1,197 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/builtin"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/placeholder"
+)
+
+// This file has what "heddle run --replace" does to a run that has begun and is paused: it replaces the templates.
+
+// correction is a new template for the unsent jobs of one list, or for one job of a series.
+type correction struct {
+	*workfile.Correction
+	run *account.Run
+	// node is the job with the original template. after is as for Correction.Graph.
+	node         int32
+	after, queue string
+	unsent       int
+}
+
+// badRows collects the rows whose jobs would fail with a new template.
+type badRows struct {
+	count int
+	first []string
+}
+
+func (b *badRows) check(c *correction, entry string, row workfile.Row) {
+	c.unsent++
+	err := c.CheckRow(row)
+	if err == nil {
+		return
+	}
+	b.count++
+	if b.count <= account.Named {
+		b.first = append(b.first, fmt.Sprintf("%s: %s: %v", entry, cmp.Or(row.ID, "row "+numberText(row.Number)), err))
+	}
+}
+
+func (b *badRows) err() error {
+	if b.count == 0 {
+		return nil
+	}
+	return fmt.Errorf("the new template does not work for %s; correct it, or take those rows out with heddle leave-out\n%s",
+		workfile.Count(b.count, "unsent row"), strings.Join(b.first, "\n"))
+}
+
+// isUnsent reports whether a row may still be sent, if only after a retry.
+func isUnsent(status string) bool {
+	return status != account.Succeeded && status != account.Dismissed && status != account.LeftOut
+}
+
+// canCorrect reports whether --replace would replace the templates of a run, and not the run itself.
+func canCorrect(run *account.Run, c *fileDiff) bool {
+	return c.begunJob != "" && run.Workflow.GetPaused() && !hasEnded(run.Workflow.GetState())
+}
+
+// correctRun gives the unsent rows of a paused run the templates that the files have now. It changes nothing unless that
+// works for all of them.
+func (r *fileRun) correctRun(ctx context.Context, run *account.Run, c *fileDiff) error {
+	if len(c.otherEdits) > 0 {
+		return fmt.Errorf("the run has begun its work (%s), so --replace can only replace the templates of its lists; nothing was changed, because the file has other edits:\n  %s\nrevert those or, to use the whole file for the rest, %s",
+			c.begunJob, strings.Join(c.otherEdits, "\n  "), r.newRunAdvice(ctx, run, r.listToExport()))
+	}
+	files, err := r.rereadFiles(run)
+	for _, file := range files {
+		defer file.Close()
+	}
+	var corrections map[string]*correction
+	if err == nil {
+		corrections, err = planCorrections(ctx, run, append(files, r.file))
+	}
+	if err != nil {
+		return usageErrorf("%w\nnothing was changed", err)
+	}
+	r.sayLines(c.rows)
+	var all []*correction
+	for _, l := range run.Lists {
+		if c := corrections[l.Name()]; c != nil && c.unsent > 0 && !slices.Contains(all, c) {
+			all = append(all, c)
+		}
+	}
+	if err := r.storeCorrections(ctx, all); err != nil {
+		return err
+	}
+	for _, c := range all {
+		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), path.Dir(c.after), r.replacedWord(), workfile.Count(c.unsent, "unsent row"))
+	}
+	if len(all) == 0 {
+		r.sayf("the unsent rows already have the templates of the files")
+	}
+	r.sayf("the run is still paused; to let it continue: %s", r.commandLine("resume", r.shortID(run.ID)))
+	return nil
+}
+
+func (r *fileRun) replacedWord() string {
+	if r.isDryRun {
+		return "would replace"
+	}
+	return "replaced"
+}
+
+// planCorrections returns the corrections for the lists of a run, by their names, and checks the unsent rows with them.
+func planCorrections(ctx context.Context, run *account.Run, files []*workfile.File) (map[string]*correction, error) {
+	corrections := map[string]*correction{}
+	for _, file := range files {
+		if err := file.CheckArguments(); err != nil {
+			return nil, err
+		}
+		for _, e := range file.Lists() {
+			lists := listsOf(run, e.Path())
+			if len(lists) == 0 || len(e.ArgumentDifferences(&lists[0].Record)) == 0 {
+				continue
+			}
+			first := lists[0] // Rows that were added later use its template.
+			if e.Kind != first.List.Kind || !placeholder.Ready(e.Kind) {
+				return nil, fmt.Errorf("%s: only the arguments of the kinds smtp, http and exec can be replaced, and the kind cannot change; revert that edit", e.Path())
+			}
+			corrected, err := e.Correct(&first.Template)
+			if err != nil {
+				return nil, err
+			}
+			corrections[e.Path()] = &correction{Correction: corrected, run: run, node: first.TemplateNode(), after: e.Path() + "/" + builtin.TemplateName}
+		}
+	}
+	var bad badRows
+	err := run.Each(ctx, false, func(line account.Line) error {
+		if line.List == nil || corrections[line.List.Name()] == nil || !isUnsent(line.Status) {
+			return nil
+		}
+		row, err := run.CurrentRow(ctx, line)
+		row.Columns = line.List.List.Columns
+		c := corrections[line.List.Name()]
+		c.queue = line.Job.GetQueue()
+		bad.check(c, line.List.Name(), row)
+		return err
+	})
+	return corrections, errors.Join(err, bad.err())
+}
+
+// storeCorrections adds the corrections to their runs, and returns once every worker will use them.
+func (r *fileRun) storeCorrections(ctx context.Context, all []*correction) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if old := outdatedWorker(ctx, r.e); old != "" {
+		return fmt.Errorf("the worker %s is of an earlier release, and would keep using the old template; upgrade or stop it; nothing was changed", old)
+	}
+	if r.isDryRun {
+		return nil
+	}
+	line := r.progressLine()
+	defer line.Clear()
+	for i, c := range all {
+		line.Show(fmt.Sprintf("replacing: %d%%", 100*i/len(all)))
+		name := workfile.RevisionName(int(c.node), c.run.Revisions[c.node].Number+1)
+		req := &heddlev1.AppendRequest{WorkflowId: c.run.ID, Graph: c.Graph(name, c.after, c.queue), Key: newID()}
+		err := r.repeatUntilAnswered(ctx, func(bool) error {
+			_, err := c.run.Workflows.Append(ctx, connect.NewRequest(req))
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("%w\nnot all templates were replaced; repeat this command before you resume", err)
+		}
+	}
+	const clockMargin = workfile.RevisionDelay / 10
+	return pace.Sleep(ctx, workfile.RevisionDelay+clockMargin)
+}
+
+// beforeCorrections matches the versions of the workers that know neither revisions nor the pause of a series.
+var beforeCorrections = regexp.MustCompile(`^$|^go (v0\.[0-6]\.|[^v])`)
+
+// outdatedWorker returns the name of a connected ready-made worker of such a version, or "". A caller who may not list the
+// workers gets "".
+func outdatedWorker(ctx context.Context, e *dial.Engine) string {
+	workers, _ := listSessions(ctx, e)
+	for _, w := range workers {
+		if slices.Contains(w.GetKinds(), placeholder.Kind) && !w.GetClosing() && beforeCorrections.MatchString(w.GetVersion()) {
+			return w.GetWorker()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,154 @@
+package readyworker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/series"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// Every attempt of a row's job passes through this file, whoever has asked for it. If the files exclude the row, the job
+// is skipped, which is not a failure.
+
+// recheckersKept is for how many lists a worker keeps the parsed files in memory.
+const recheckersKept = 16
+
+// A job whose files cannot be read waits a tenth of the time for which that has been so, within these bounds.
+const (
+	shortestFileWait = 5 * time.Second
+	longestFileWait  = 5 * time.Minute
+)
+
+var errNothingToRecheck = heddle.NoRetry(errors.New("recheck is set, but the job is not the row of a file that has recheck; remove the field"))
+
+// recheckList applies the except and the where of a list with recheck to the row of a job.
+func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placeholder.Call, record *workfile.Record) error {
+	if record.Recheck == nil && !call.Recheck {
+		return nil
+	}
+	row, hasRow := workfile.RowOf(job.Headers)
+	if !hasRow || record.Recheck == nil {
+		return errNothingToRecheck
+	}
+	row.Columns = record.List.Columns
+	if err := f.checkAllowed(record.Recheck); err != nil {
+		return f.waitForFiles(job, err)
+	}
+	verdict, err := f.rechecker(record.Recheck).Check(ctx, row, call.Row)
+	for _, count := range record.List.Except {
+		if count.IDs > 0 && slices.Contains(verdict.BlankExcepts, count.File) {
+			err = blankExceptError(record.List.Entry, count.File, record.List.ID)
+		}
+	}
+	return f.conclude(job, verdict, err)
+}
+
+// recheckSeries applies a series' except to the row of a job, and with recheck its where too. Without recheck, a worker
+// that may not read the files runs the job.
+func (f *filler) recheckSeries(ctx context.Context, job heddle.Info, call placeholder.Call) error {
+	reader := job.Headers[series.ReaderHeader]
+	row, hasRow := workfile.RowOf(job.Headers)
+	switch isOfSeries := reader != "" && hasRow; {
+	case call.Recheck && !isOfSeries:
+		return errNothingToRecheck
+	case !call.Recheck && (!isOfSeries || len(f.folders) == 0):
+		return nil
+	}
+	var verdict workfile.Verdict
+	file, err := f.fileOfSeries(ctx, job, reader)
+	isStrict := call.Recheck
+	if err == nil {
+		defer file.Close()
+		isStrict = isStrict || file.SeriesRechecks()
+		if exclusion := file.SeriesExclusion(); exclusion != nil {
+			verdict, err = f.rechecker(exclusion).Check(ctx, row, call.Row)
+		}
+	}
+	if err == nil {
+		err = checkBlankExcept(ctx, file, verdict.BlankExcepts)
+	}
+	switch {
+	case isStrict || err == nil:
+		return f.conclude(job, verdict, err)
+	case errors.As(err, new(outOfReachError)):
+		return nil
+	case job.Attempt <= 1: // The files were read for this attempt, so one that is half written now must not cost it.
+		return nil
+	}
+	return err
+}
+
+// outOfReachError says that this worker cannot find the workflow file of a series, or may not read it.
+type outOfReachError struct{ error }
+
+// fileOfSeries reads the workflow file that the job at the path reader has read for the same row.
+func (f *filler) fileOfSeries(ctx context.Context, job heddle.Info, reader string) (*workfile.File, error) {
+	result, err := runKind.ResultOf(ctx, f.client.Run(job.WorkflowID), reader)
+	switch {
+	case errors.Is(err, heddle.ErrNoResult), errors.Is(err, heddle.ErrNotFound), err == nil && result.ReadForRow == nil:
+		return nil, outOfReachError{fmt.Errorf("the run does not say which file %s has read; rerun that job", reader)}
+	case err != nil:
+		return nil, err
+	}
+	if err := f.folders.check(result.ReadForRow.File); err != nil {
+		return nil, outOfReachError{err}
+	}
+	return workfile.ReadForJob(*result.ReadForRow, f.folders.check, time.Now())
+}
+
+func (f *filler) checkAllowed(exclusion *workfile.Exclusion) error {
+	for _, path := range exclusion.Files() {
+		if err := f.folders.check(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rechecker returns the Rechecker that all jobs with this exclusion share.
+func (f *filler) rechecker(exclusion *workfile.Exclusion) *workfile.Rechecker {
+	return f.recheckers.get(string(placeholder.JSON(exclusion)), func() *workfile.Rechecker { return workfile.NewRechecker(exclusion) })
+}
+
+// conclude returns the error that ends the attempt, or nil if the job may run. unknown says why the files cannot tell.
+func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown error) error {
+	if unknown != nil {
+		return f.waitForFiles(job, unknown)
+	}
+	f.unreadableSince(job).Store(0)
+	if verdict.Why != "" {
+		return skippedRow{heddle.Skip(verdict.Why)}
+	}
+	return nil
+}
+
+// skippedRow is the error of a job whose row the files exclude. Its text is constant, so it needs no summary.
+type skippedRow struct{ error }
+
+func (e skippedRow) Unwrap() error { return e.error }
+
+// waitForFiles postpones a job without using up an attempt. The engine recognizes the words of a hold, and reports the
+// cause as a problem.
+func (f *filler) waitForFiles(job heddle.Info, cause error) error {
+	since, now := f.unreadableSince(job), time.Now()
+	since.CompareAndSwap(0, now.UnixNano())
+	wait := min(max(now.Sub(time.Unix(0, since.Load()))/10, shortestFileWait), longestFileWait).Round(time.Second)
+	hold := errtext.HoldUntil(now.Add(wait)) + "recheck cannot read its files"
+	return ownrun.WithSummary(fmt.Errorf("%w: %s: %w", heddle.Snooze(wait), hold, cause), hold)
+}
+
+// unreadableSince returns the time, in Unix nanoseconds, since which the files of a job's run or series cannot be read. It
+// is 0 while they can.
+func (f *filler) unreadableSince(job heddle.Info) *atomic.Int64 {
+	return f.outages.get(cmp.Or(job.Headers[series.Header], job.WorkflowID), func() *atomic.Int64 { return new(atomic.Int64) })
+}

@@ -1,0 +1,129 @@
+package workfile
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+
+	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/sdk/table"
+)
+
+// Exclusion is the except and the where that a worker applies to a row just before it runs the row's job. The run of a
+// list stores it. That of a series comes from the workflow file each time.
+type Exclusion struct {
+	// File is the list, and ID the column that identifies its rows. The next fields say how the list is read.
+	File      string `json:"file"`
+	ID        string `json:"id"`
+	Sheet     string `json:"sheet,omitempty"`
+	Delimiter string `json:"delimiter,omitempty"`
+	Encoding  string `json:"encoding,omitempty"`
+	HeaderRow int    `json:"header_row,omitempty"`
+	Ragged    bool   `json:"ragged,omitempty"`
+
+	Except []string    `json:"except,omitempty"`
+	Where  []condition `json:"where,omitempty"`
+	// Recipients are the columns that the emails go to.
+	Recipients []string `json:"recipients,omitempty"`
+	OfSeries   bool     `json:"of_series,omitempty"`
+}
+
+func (e *Entry) exclusion() *Exclusion {
+	each, o := e.Each, e.Each.options
+	x := &Exclusion{
+		File: each.File, ID: each.ID, Sheet: o.Sheet, Delimiter: o.Delimiter, Encoding: o.Encoding, HeaderRow: o.HeaderRow, Ragged: o.Ragged,
+		Except: slices.Clone(each.except), Recipients: e.recipientColumns(), OfSeries: e.isSeriesList(),
+	}
+	if each.recheck {
+		x.Where = each.where
+	}
+	return x
+}
+
+// SeriesExclusion returns the Exclusion of a series, or nil if it can exclude nobody. Its except needs no recheck.
+func (f *File) SeriesExclusion() *Exclusion {
+	if f.Series == nil {
+		return nil
+	}
+	x := f.Series.list.exclusion()
+	if len(x.Except)+len(x.Where) == 0 {
+		return nil
+	}
+	return x
+}
+
+// SeriesRechecks reports whether the file is a series with recheck.
+func (f *File) SeriesRechecks() bool { return f.Series != nil && f.Series.list.Each.recheck }
+
+// Rechecks reports whether the entry is a list with recheck. Rows that are added to a run are treated like its first ones.
+func (e *Entry) Rechecks() bool {
+	if e.first != nil {
+		return e.first.Recheck != nil
+	}
+	return e.Each != nil && e.Each.recheck
+}
+
+// recheckOfList returns the Exclusion for the entry's first record, or nil. Its paths are absolute, since the worker has
+// another working directory.
+func (e *Entry) recheckOfList() (x *Exclusion, err error) {
+	if !e.Rechecks() {
+		return nil, nil
+	}
+	x = e.exclusion()
+	absolute := func(path string) string {
+		path, absErr := filepath.Abs(path)
+		err = cmp.Or(err, absErr)
+		return path
+	}
+	x.File = absolute(x.File)
+	for i, path := range x.Except {
+		x.Except[i] = absolute(path)
+	}
+	return x, err
+}
+
+// WorkerReads returns a file that a worker of the entry's queue has to read, and a verb for that. The path is empty if
+// there is none.
+func (e *Entry) WorkerReads() (queue, path, verb string) {
+	queue, _ = e.knownBeginning(e.queue)
+	if e.Run != nil {
+		job, _ := e.Preview(Row{}) // The file has been checked.
+		return job.GetQueue(), e.Run.File, "runs"
+	}
+	if x, err := e.recheckOfList(); x != nil && err == nil {
+		if e.Rows != nil && e.Rows.Jobs > 0 {
+			job, _ := e.spec(e.template().Preview(e.Rows.Samples[0].Used))
+			queue = job.GetQueue()
+		}
+		return queue, x.File, "rechecks"
+	}
+	return "", "", ""
+}
+
+// Files returns the paths of the files that may have to be read.
+func (x *Exclusion) Files() []string { return append([]string{x.File}, x.Except...) }
+
+// each returns what the readers of except and of the list need.
+func (x *Exclusion) each() *Each {
+	o := table.Options{
+		Sheet: x.Sheet, Delimiter: x.Delimiter, Encoding: x.Encoding, HeaderRow: x.HeaderRow, Ragged: x.Ragged,
+		StrictWidth: true, AllowCellErrors: true, Columns: []string{x.ID},
+	}
+	columns := slices.Clone(x.Recipients)
+	for _, c := range x.Where {
+		columns = append(columns, c.Column)
+	}
+	for _, column := range columns {
+		if columnAt(o.Columns, column) < 0 {
+			o.Columns = append(o.Columns, column)
+		}
+	}
+	return &Each{File: x.File, ID: x.ID, options: o, except: x.Except}
+}
+
+// checkCanRecheck refuses recheck for a job whose worker would not know of it.
+func (r *reader) checkCanRecheck(e *Entry, each *Each) {
+	if each.recheck && e.Kind != "" && !placeholder.Ready(e.Kind) {
+		r.fault(each.at, "recheck works only for the kinds smtp, http and exec, but %s has the kind %s; remove recheck, and let your handler check the row", e.Name, e.Kind)
+	}
+}

@@ -1,0 +1,211 @@
+package workfile
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Rechecker applies an Exclusion to rows, with the files as they are at each call. It parses a file again only when that
+// has changed. It is safe for concurrent use.
+type Rechecker struct {
+	exclusion *Exclusion
+	each      *Each
+	turn      chan struct{} // full during a call
+
+	// except is nil if its files could not be read. exceptSources include the list if that was needed to interpret them.
+	except        *exceptions
+	exceptErr     error
+	exceptSources []*fileVersion
+
+	// where has the verdict for each id that the list has, by the keys of idKeys.
+	where       map[digest]whereVerdict
+	whereErr    error
+	whereSource *fileVersion
+}
+
+// whereVerdict is what where says about the rows with one id. Among several rows, the highest verdict counts.
+type whereVerdict uint8
+
+const (
+	notListed whereVerdict = iota
+	notKept
+	undecided // a cell has an error, such as #N/A
+	kept
+)
+
+// Verdict is what the files say about a row.
+type Verdict struct {
+	// Why is ExceptedWhenDue or NotKeptWhenDue if the row is excluded, and otherwise empty.
+	Why string
+	// BlankExcepts names the files of except that have neither a row nor a header.
+	BlankExcepts []string
+}
+
+// NewRechecker returns a Rechecker that has not read anything yet.
+func NewRechecker(x *Exclusion) *Rechecker {
+	return &Rechecker{exclusion: x, each: x.each(), turn: make(chan struct{}, 1)}
+}
+
+// Check says whether the files exclude a row, which must have its Columns. cells are those that the row's job is about
+// to use; a retry may have corrected them. An error means that the files cannot tell.
+func (r *Rechecker) Check(ctx context.Context, stored Row, cells map[string]string) (Verdict, error) {
+	select {
+	case r.turn <- struct{}{}:
+		defer func() { <-r.turn }()
+	case <-ctx.Done():
+		return Verdict{}, context.Cause(ctx)
+	}
+	rows := []Row{stored.WithCells(nil, r.each.ID)}
+	if changed := stored.WithCells(cells, r.each.ID); !slices.Equal(changed.Cells, rows[0].Cells) {
+		rows = append(rows, changed)
+	}
+	var unknown error
+	for _, row := range rows {
+		isExcepted, exceptErr := r.isExcepted(ctx, row)
+		if isExcepted {
+			return Verdict{Why: ExceptedWhenDue}, nil
+		}
+		isNotKept, whereErr := r.isNotKept(ctx, row)
+		if isNotKept {
+			return Verdict{Why: NotKeptWhenDue}, nil
+		}
+		unknown = cmp.Or(unknown, exceptErr, whereErr)
+	}
+	if unknown != nil || r.except == nil {
+		return Verdict{}, unknown
+	}
+	return Verdict{BlankExcepts: r.except.blankFiles()}, nil
+}
+
+// isExcepted may report true together with an error about another file.
+func (r *Rechecker) isExcepted(ctx context.Context, stored Row) (bool, error) {
+	if len(r.exclusion.Except) == 0 {
+		return false, nil
+	}
+	for row, err := range stored.asTable(nil) {
+		if err != nil {
+			return false, err
+		}
+		if r.exceptSources == nil || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged) {
+			r.readExcept(ctx, row)
+		}
+		if r.except == nil {
+			break
+		}
+		why, err := r.except.match(row)
+		return why != "", cmp.Or(err, r.exceptErr)
+	}
+	return false, r.exceptErr
+}
+
+// readExcept parses the files of except. sample is a row of the list. That is enough to interpret the usual files, which
+// list addresses. For others, the whole list is read, as at submission.
+func (r *Rechecker) readExcept(ctx context.Context, sample tableRow) {
+	var sources []*fileVersion
+	for _, path := range r.exclusion.Except {
+		sources = append(sources, versionOf(ctx, path))
+	}
+	except := r.newExceptions()
+	if _, err := except.match(sample); err != nil {
+		r.except, r.exceptErr, r.exceptSources = nil, err, sources
+		return
+	}
+	err := except.report(&Rows{})
+	if err != nil || slices.ContainsFunc(except.files, r.dependsOnList) {
+		sources = append(sources, versionOf(ctx, r.each.File))
+		var whole *exceptions
+		whole, err = r.exceptionsForWholeList(sample)
+		if err == nil {
+			except = whole
+		}
+	}
+	r.except, r.exceptErr, r.exceptSources = except, err, sources
+}
+
+func (r *Rechecker) newExceptions() *exceptions {
+	return &exceptions{each: r.each, recipients: r.exclusion.Recipients, isOfSeries: r.exclusion.OfSeries}
+}
+
+// dependsOnList reports whether the other rows of the list could change how a file is compared with any row.
+func (r *Rechecker) dependsOnList(f *exceptFile) bool {
+	mayBeRevised := len(f.loose) > 0 && !f.isOfSeries || f.column != "" && f.forms&addressForm == 0
+	return mayBeRevised || f.needsWholeList(r.exclusion.Recipients)
+}
+
+// exceptionsForWholeList compares the files of except with the list, and then with a row that it may no longer have.
+func (r *Rechecker) exceptionsForWholeList(sample tableRow) (*exceptions, error) {
+	except := r.newExceptions()
+	for again := true; again; again = except.revise() {
+		for row, err := range readTable(r.each.File, r.each.options) {
+			if err == nil {
+				_, err = except.match(row)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+		if _, err := except.match(sample); err != nil {
+			return nil, err
+		}
+	}
+	return except, except.report(&Rows{})
+}
+
+// isNotKept reports whether the list has the row's id, and where keeps no row with it.
+func (r *Rechecker) isNotKept(ctx context.Context, row Row) (bool, error) {
+	if len(r.exclusion.Where) == 0 {
+		return false, nil
+	}
+	if r.whereSource.hasChanged() {
+		r.whereSource = versionOf(ctx, r.each.File)
+		r.where, r.whereErr = r.readWhere()
+	}
+	for _, key := range r.idKeys(row.ID) {
+		switch r.where[key] {
+		case notListed:
+		case undecided:
+			return false, fmt.Errorf("%s: the row of %s has an error, such as #N/A, in a column of where; correct that cell", r.each.File, row.ID)
+		default:
+			return r.where[key] == notKept, nil
+		}
+	}
+	return false, r.whereErr
+}
+
+func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
+	verdicts := map[digest]whereVerdict{}
+	for row, err := range readTable(r.each.File, r.each.options) {
+		if err != nil {
+			return nil, err
+		}
+		verdict := kept
+		for _, c := range r.exclusion.Where {
+			if row.CellError(c.Column) != nil {
+				verdict = min(verdict, undecided)
+			} else if !c.keeps(original(row, row.Get(c.Column))) {
+				verdict = notKept
+			}
+		}
+		for _, key := range r.idKeys(original(row, row.Get(r.each.ID))) {
+			verdicts[key] = max(verdicts[key], verdict)
+		}
+	}
+	return verdicts, nil
+}
+
+// idKeys returns the keys under which an id is looked up, the exact one first. A spreadsheet may have saved 0042 as 42
+// since the list was read. In a series, those are one id anyway.
+func (r *Rechecker) idKeys(id string) []digest {
+	exact := digestOf(Identity(strings.TrimSpace(id)))
+	number := PlainNumber(id)
+	switch {
+	case number == "":
+		return []digest{exact}
+	case r.exclusion.OfSeries:
+		return []digest{digestOf(number)}
+	}
+	return []digest{exact, digestOf("\x00" + number)}
+}

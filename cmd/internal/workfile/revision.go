@@ -1,0 +1,153 @@
+package workfile
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/heddle-io/heddle/internal/builtin"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/placeholder"
+)
+
+// A template is corrected by adding a revision to its run, which takes one transaction however many rows there are. The
+// original template is in a job: the first record of a list, or the job of a series' row. Its revisions are batches at the
+// top of the run, named after that job's number and counted from 1, such as template.2.1. Workers look for the next one.
+
+// RevisionDelay is how long a worker uses a template without looking for a newer revision.
+const RevisionDelay = time.Second
+
+// RevisionName returns the name of the batch with a revision of the template in the job with that node number.
+func RevisionName(node, number int) string {
+	return fmt.Sprintf("%s%d.%d", builtin.RevisionPrefix, node, number)
+}
+
+// ParseRevisionName is the reverse of RevisionName.
+func ParseRevisionName(name string) (node, number int, ok bool) {
+	_, err := fmt.Sscanf(name, builtin.RevisionPrefix+"%d.%d", &node, &number)
+	return node, number, err == nil
+}
+
+// Graph returns the nodes that add the correction to a run as a revision. after is the path of a job that succeeds before any job uses the
+// template. The revision waits for that job to be skipped, so it needs no worker, and is kept all the same.
+func (c *Correction) Graph(name, after, queue string) *heddlev1.Graph {
+	keeper := &heddlev1.JobSpec{Kind: placeholder.Kind, Queue: queue, Args: placeholder.JSON(c.template)}
+	return &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{
+		{Name: name, After: []*heddlev1.ParentRef{Parent{Name: after, On: outcomes["skipped"]}.ref()}, Node: &heddlev1.NodeSpec_Batch{Batch: &heddlev1.BatchSpec{}}},
+		{Name: templateName, In: name, Node: &heddlev1.NodeSpec_Job{Job: keeper}},
+	}}
+}
+
+// AddCells adds the cells of a row that some arguments use and that cells lacks, as it does after a revision.
+// The row must have its Columns.
+func (r Row) AddCells(cells map[string]string, args *placeholder.Args) (map[string]string, error) {
+	var missing error
+	args.Each(func(_ []string, ref *placeholder.Ref) {
+		if _, has := cells[ref.Cell()]; has || !isCell(ref) {
+			return
+		}
+		at := columnAt(r.Columns, ref.Field)
+		if at < 0 && isAddressColumn(ref.Field) {
+			at = slices.IndexFunc(r.Columns, isAddressColumn)
+		}
+		if at < 0 {
+			missing = fmt.Errorf("%s: the row had no such column when it was read", ref)
+			return
+		}
+		all := map[string]string{ref.Cell(): ""}
+		if at < len(r.Cells) {
+			all[ref.Cell()] = r.Cells[at]
+		}
+		maps.Copy(all, cells)
+		cells = all
+	})
+	return cells, missing
+}
+
+// Correction is a revision that has yet to be added to its run.
+type Correction struct {
+	template  *placeholder.Template
+	entry     *Entry
+	rehearsal *rehearsal
+}
+
+// Correct returns the correction that gives a stored template the entry's arguments, or nil if it has those already. It
+// refuses arguments that need something which the stored jobs do not have.
+func (e *Entry) Correct(stored *placeholder.Template) (*Correction, error) {
+	if len(e.ArgumentDifferences(&Record{Template: *stored})) == 0 {
+		return nil, nil
+	}
+	old, err := placeholder.ParseArgs(e.Kind, stored.Args)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.checkCanReplace(old); err != nil {
+		return nil, fmt.Errorf("%s: %w", e.Path(), err)
+	}
+	t, ofFile := *stored, e.template()
+	t.Args, t.EscapesCells, t.Inputs = ofFile.Args, ofFile.EscapesCells, ofFile.Inputs
+	maps.Copy(t.Inputs, stored.Inputs)
+	c := &Correction{template: &t, entry: e}
+	c.rehearsal, err = e.rehearse(&t, true)
+	return c, err
+}
+
+// CheckArguments finds the mistakes in the arguments of the file's lists that are the same for all rows. Unlike Check, it
+// does not need the rows.
+func (f *File) CheckArguments() error {
+	r := reader{path: f.Path}
+	for _, e := range f.Lists() {
+		if err := e.checkWithoutRows(); err != nil {
+			r.fault(e.at, "%s: %v", e.Name, err)
+		}
+	}
+	return r.err()
+}
+
+// checkCanReplace compares the entry's arguments with those for which the jobs were made.
+func (e *Entry) checkCanReplace(old *placeholder.Args) error {
+	key := func(ref *placeholder.Ref) string { return ref.Source + "." + ref.Cell() }
+	had := map[string]bool{}
+	old.Each(func(_ []string, ref *placeholder.Ref) { had[key(ref)] = true })
+	var errs []error
+	e.args.Each(func(_ []string, ref *placeholder.Ref) {
+		switch {
+		case had[key(ref)]:
+		case ref.FileKey() != "":
+			errs = append(errs, fmt.Errorf("the attachment %s is new, but the files of each row are stored with its job; put the old path back", ref.FileKey()))
+		case isCell(ref) && ref.Shown:
+			errs = append(errs, fmt.Errorf("%s is new with |shown, which the stored rows do not have; use the cell without it", ref))
+		case !slices.Contains(placeholder.Sources, ref.Source):
+			errs = append(errs, fmt.Errorf("%s is new, but the stored jobs cannot read further results; remove it", ref))
+		}
+		had[key(ref)] = true
+	})
+	before := (&Entry{Kind: e.Kind, args: old}).recipientColumns()
+	isSame := func(a, b string) bool { return fold(a) == fold(b) }
+	if !slices.EqualFunc(before, e.recipientColumns(), isSame) {
+		errs = append(errs, fmt.Errorf("the emails go to the column %q, and that cannot change; put it back", strings.Join(before, ", ")))
+	}
+	return errors.Join(errs...)
+}
+
+// CheckRow returns why the job of a row would fail with the correction. The row must have its Columns.
+func (c *Correction) CheckRow(row Row) error {
+	standIns := map[string]string{} // for the row's own files, which do not change
+	c.entry.args.Each(func(_ []string, ref *placeholder.Ref) {
+		if ref.FileKey() != "" {
+			standIns[ref.Cell()] = anyText
+		}
+	})
+	var err error
+	row.Used, err = row.AddCells(standIns, c.entry.args)
+	if err == nil {
+		err = c.entry.args.Check(c.template.Preview(row.Used))
+	}
+	if err == nil {
+		err = c.rehearsal.check(row)
+	}
+	return err
+}
