@@ -65,19 +65,21 @@ SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0)
 -- Attempts that did not finish their job: it waits again, and the attempt is
 -- kept. A job that was told to cancel, or that its batch has stopped, is left alone, it does not run again;
 -- so is a row whose being alone or in a graph is not as the caller saw it.
--- cut_off sets FlagCutOff.
+-- cut_off sets FlagCutOff. A lost attempt (how = 2) adds one to the losses. If a random delay replaces running
+-- alone, their number is stored negated, so that no dispatcher isolates the job, whatever its release.
 -- name: RequeueJobs :many
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
-           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767), stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
+           losses = CASE WHEN r.how = 2 THEN least(abs(j.losses::int4) + 1, 32767) * CASE WHEN r.delayed THEN -1 ELSE 1 END ELSE j.losses END,
+           stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
            flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | (1 << 31) ELSE j.flags END,
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@lone::bool[]) AS lone,
                    unnest(@counted::int2[]) AS counted, unnest(@hows::int2[]) AS how, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait,
                    unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran, unnest(@workers::text[]) AS worker, unnest(@errors::text[]) AS error,
-                   unnest(@cut_offs::bool[]) AS cut_off) r
+                   unnest(@cut_offs::bool[]) AS cut_off, unnest(@delayeds::bool[]) AS delayed) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,

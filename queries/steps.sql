@@ -73,10 +73,10 @@ DELETE FROM steps s
  WHERE s.workflow_id = ANY(ARRAY[x.id]) AND s.node = x.node AND ascii(s.name) = 21 AND (x.began IS NULL OR x.began <= s.stored_at);
 
 -- name: RenewAttempts :exec
--- Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows.
-UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = r.most
+-- Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows. They also forget their lost workers.
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = greatest(j.max_attempts, r.most), losses = 0
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@mosts::int2[]) AS most) r
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.max_attempts < r.most
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND (j.max_attempts < r.most OR j.losses <> 0)
    AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now());
 
 -- name: FindDone :many

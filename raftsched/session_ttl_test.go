@@ -33,3 +33,19 @@ func TestSessionWithItsOwnTTL(t *testing.T) {
 		}
 	})
 }
+
+// The time in which a lost worker was silent must not make its attempts look long.
+func TestLostAttemptHasTheSilenceOfItsWorker(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, w *world) {
+		k := w.worker("p1")
+		w.submit(1)
+		k.poll(1, time.Second)
+		time.Sleep(w.cfg.SessionTTL / 2) // only moves the fake clock of synctest
+		heardAt := time.Now()
+		k.mustBeat()
+		ends := <-w.ends
+		if want := time.Since(heardAt); len(ends) != 1 || ends[0].Reason != EndLost || (ends[0].Silence-want).Abs() > time.Second {
+			t.Errorf("%+v, want a silence of %v", ends, want)
+		}
+	})
+}

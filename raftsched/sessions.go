@@ -22,6 +22,7 @@ type session struct {
 
 	expiresAt      time.Time // the session is lost if no heartbeat arrives by then
 	lastHeartbeat  time.Time // zero if none has arrived in this reign
+	knownSince     time.Time // when this leader learned of the session
 	nextEndRequest time.Time // of a lost session: when the sink is asked again to end its attempts
 
 	polls       map[uint64]*waitingPoll // by number
@@ -77,6 +78,7 @@ func (l *loop) ensureSession(logged fsm.Session) *session {
 		closing:        logged.Closing,
 		ttl:            ttl,
 		expiresAt:      l.now.Add(ttl),
+		knownSince:     l.now,
 		polls:          map[uint64]*waitingPoll{},
 		cancels:        map[HeldLease]uint64{},
 		lostLeases:     map[HeldLease]uint64{},
@@ -224,10 +226,11 @@ func (l *loop) endLostAttempts(s *session) {
 		delete(l.sessions, s.id)
 		return
 	}
+	silence := min(l.now.Sub(s.lastHeartbeat), l.now.Sub(s.knownSince))
 	ends := make([]End, 0, len(leases))
 	for _, lease := range leases {
 		if l.runningAttempt(lease.Job, lease.ID) != nil {
-			ends = append(ends, End{Lease: lease, Reason: EndLost, Worker: s.worker})
+			ends = append(ends, End{Lease: lease, Reason: EndLost, Worker: s.worker, Silence: silence})
 		}
 	}
 	l.sendToSink(ends)

@@ -92,4 +92,6 @@ type End struct {
 	Lease  fsm.Lease
 	Reason EndReason
 	Worker string
+	// Silence is set for EndLost. It is how long ago this leader last heard from the worker, or else learned of its session.
+	Silence time.Duration
 }

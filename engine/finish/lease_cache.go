@@ -11,7 +11,7 @@ import (
 )
 
 // leasedJob is what the completer needs of a job when its attempt ends. It comes from the job's row at the grant.
-// Only maxAttempts, cancelRequested and hasOverrun change while the job runs.
+// Only maxAttempts, losses, cancelRequested and hasOverrun change while the job runs.
 type leasedJob struct {
 	leaseID         uint64
 	deadlineAt      int64 // in microseconds by the database's clock; 0 if the job has no deadline
@@ -21,6 +21,7 @@ type leasedJob struct {
 	flags           int32
 	attempt         int16
 	maxAttempts     int16
+	losses          int16
 	cancelRequested bool   // a cancel was requested while it ran
 	hasOverrun      bool   // its handler has gone on long after its time limit
 	opts            []byte // the encoded JobOptions, with the retry policy
@@ -29,7 +30,7 @@ type leasedJob struct {
 func newLeasedJob(lease uint64, r *dispatch.Row) leasedJob {
 	return leasedJob{
 		leaseID: lease, deadlineAt: r.DeadlineAt, runAt: r.RunAt, lane: r.Lane, batch: r.Batch, flags: r.Flags,
-		attempt: r.Attempt, maxAttempts: r.MaxAttempts, opts: r.Opts,
+		attempt: r.Attempt, maxAttempts: r.MaxAttempts, losses: r.Losses, opts: r.Opts,
 		cancelRequested: r.Flags&tables.FlagCancelled != 0,
 	}
 }
@@ -145,12 +146,13 @@ func (c *leaseCache) sweep(currentLease func(uid.Job) (lease uint64, ok bool)) {
 }
 
 // RaiseMaxAttempts raises the limit of attempts in the cached row of a lease. A job that stores a step gets all its attempts
-// again (T2).
+// again, and its losses are reset (T2).
 func (c *Completer) RaiseMaxAttempts(lease fsm.Lease, maxAttempts int16) {
 	c.leased.mu.Lock()
 	defer c.leased.mu.Unlock()
 	if j := c.leased.jobs.Find(lease.Job); j != nil && j.leaseID == lease.ID {
 		j.maxAttempts = max(j.maxAttempts, maxAttempts)
+		j.losses = 0
 	}
 }
 

@@ -2,6 +2,7 @@ package finish
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -9,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/raftsched"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
 // attemptEnd is how one attempt ended, before the job's policy has been applied: a
@@ -18,6 +20,8 @@ type attemptEnd struct {
 	// foundAt is when the scheduler found the end, in microseconds by the database's clock. It is 0 for a worker's
 	// report, which has Ago instead.
 	foundAt int64
+	// silence is how long a lost worker had been silent at foundAt.
+	silence time.Duration
 }
 
 // unreportedEnd describes an attempt that the scheduler has found at now to be lost or past its time limit. The
@@ -37,8 +41,31 @@ func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 		return end
 	}
 	end.Ending, end.Error = model.EndLost, errtext.LostWorker(found.Worker)
-	end.RetryDelay = new(time.Duration) // the job is not to blame, so it is retried without a delay
+	end.silence = found.Silence
+	end.RetryDelay = new(time.Duration) // the job is not to blame, so its retry policy does not delay it
 	return end
+}
+
+// delayAfterLoss applies dispatch.DelayAfterLoss to a job that will be retried after its worker was lost.
+func delayAfterLoss(finish *model.Finish, end *attemptEnd, job *leasedJob, now int64, jitter float64) {
+	if end.Ending != model.EndLost || !finish.WillRetry {
+		return
+	}
+	lost := dispatch.LostAttempt{
+		EarlierLosses:   job.losses,
+		AllowedAttempts: retry.Attempts(retry.Decode(job.opts).Retry),
+		Ran:             end.Ran - end.silence,
+	}
+	if isFlowRound(end, job) {
+		lost.AllowedAttempts = math.MaxInt
+	}
+	delay, replacesIsolation := dispatch.DelayAfterLoss(lost, jitter)
+	if job.deadlineAt != 0 { // the delay must leave time for another attempt
+		left := time.Duration(job.deadlineAt-now) * time.Microsecond
+		delay = min(delay, time.Duration(jitter*float64(left/2)))
+	}
+	finish.Delay = max(finish.Delay, delay)
+	finish.DelayReplacesIsolation = replacesIsolation
 }
 
 // applyPolicy decides by the job's retry policy what follows the end of an attempt, and sets that in finish. The
@@ -63,6 +90,7 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	// If a flush has failed, this is the second call for finish, and the first may have decided on a retry.
 	finish.WillRetry = false
 	finish.Delay = 0
+	finish.DelayReplacesIsolation = false
 	finish.WaitTimeout = 0
 	finish.CutOff = end.CutOff || end.Ending == model.EndLost || end.Ending == model.EndTimeout
 	if end.foundAt != 0 {
@@ -71,6 +99,7 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	switch {
 	case isFlowRound(&end, &job):
 		applyFlowPolicy(finish, &end, &job, jitter)
+		delayAfterLoss(finish, &end, &job, now, jitter)
 		return
 	case end.Ending == model.EndSucceeded:
 		finish.Result, finish.Then = end.Result, end.Then
@@ -106,4 +135,5 @@ func applyPolicy(finish *model.Finish, end attemptEnd, job leasedJob, now int64,
 	if next.Again {
 		finish.WaitTimeout = options.Wait
 	}
+	delayAfterLoss(finish, &end, &job, now, jitter)
 }

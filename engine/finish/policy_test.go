@@ -126,3 +126,49 @@ func TestWaitBeginsAnew(t *testing.T) {
 		}
 	}
 }
+
+// A job whose lost attempt was long waits for a random delay instead of running alone.
+func TestDelayAfterALostWorker(t *testing.T) {
+	const now = int64(1e12)
+	plain := leasedJob{attempt: 1, maxAttempts: 10, losses: 1}
+	with := func(change func(*leasedJob)) leasedJob {
+		job := plain
+		change(&job)
+		return job
+	}
+	for _, c := range []struct {
+		name         string
+		job          leasedJob
+		ran, silence time.Duration
+		want         time.Duration // 0 if the job is retried at once, alone if it was lost before
+	}{
+		{"second loss", plain, time.Minute, 15 * time.Second, 15 * time.Second},
+		{"third loss", with(func(j *leasedJob) { j.losses = -2 }), time.Minute, 15 * time.Second, time.Minute},
+		{"first loss", with(func(j *leasedJob) { j.losses = 0 }), time.Minute, 15 * time.Second, 0},
+		{"a quick death under a long TTL", plain, 5 * time.Minute, 5*time.Minute - time.Second, 0},
+		{"five attempts, renewed by steps", with(func(j *leasedJob) { j.opts = fixedPolicy(t, 5, time.Second) }), time.Minute, 0, 0},
+		{"a deadline", with(func(j *leasedJob) { j.deadlineAt = now + 8e6 }), time.Minute, 0, 2 * time.Second},
+		{"a flow", with(func(j *leasedJob) { j.flags, j.opts = model.FlagFlow, fixedPolicy(t, 1, time.Second) }), time.Minute, 0, 15 * time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found := raftsched.End{Reason: raftsched.EndLost, Lease: fsm.Lease{GrantedAt: now - c.ran.Microseconds()}, Silence: c.silence}
+			f := model.Finish{DelayReplacesIsolation: true} // of an earlier try
+			applyPolicy(&f, unreportedEnd(found, now), c.job, now, 0.5)
+			if !f.WillRetry || f.Delay != c.want || f.DelayReplacesIsolation != (c.want > 0) {
+				t.Errorf("retry %t after %v, instead of running alone: %t; want %v", f.WillRetry, f.Delay, f.DelayReplacesIsolation, c.want)
+			}
+		})
+	}
+}
+
+func TestStoredStepResetsTheCachedLosses(t *testing.T) {
+	var c Completer
+	lease := fsm.Lease{Job: jobID(1), ID: 4}
+	c.leased.put(lease.Job, leasedJob{leaseID: lease.ID, maxAttempts: 10, losses: -5})
+	c.RaiseMaxAttempts(lease, 15)
+	jobs := make([]leasedJob, 1)
+	c.leased.find([]fsm.Lease{lease}, jobs)
+	if jobs[0].losses != 0 || jobs[0].maxAttempts != 15 {
+		t.Errorf("%+v", jobs[0])
+	}
+}

@@ -42,6 +42,8 @@ type Finish struct {
 	Round *Round
 	// CutOff is true if nobody knows whether the attempt has done its work: it was lost, timed out or given up.
 	CutOff bool
+	// DelayReplacesIsolation is true if the worker was lost, and the job waits for a random delay instead of running alone.
+	DelayReplacesIsolation bool
 	// OverdueInQueue is true if the job ends because its deadline has passed while it was not running.
 	OverdueInQueue bool
 	// Stuck is true if the round of a flow has failed through its code. Undos is then as in Report.

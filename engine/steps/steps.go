@@ -37,7 +37,7 @@ type Config struct {
 	Reign func() (reign model.Reign, leading bool)
 	// Admit checks which of a session's leases are valid.
 	Admit func(session uint64, leases []raftsched.HeldLease) ([]raftsched.Admission, []fsm.Lease)
-	// RaiseMaxAttempts is called when a stored step has raised the limit of attempts of a leased job (T2). It may be nil.
+	// RaiseMaxAttempts is called when a stored step has renewed the attempts of a leased job, and reset its losses (T2). It may be nil.
 	RaiseMaxAttempts func(lease fsm.Lease, maxAttempts int16)
 	// HadStoredNothing reports whether the job of a lease had stored nothing when it was granted. It may be nil.
 	HadStoredNothing func(lease fsm.Lease) bool

@@ -202,6 +202,44 @@ func TestStepMeetsTheEndOfItsAttempt(t *testing.T) {
 	}
 }
 
+// Losses add up, whether the job runs alone or is delayed, until it stores a step.
+func TestStepResetsLosses(t *testing.T) {
+	l := lead(t)
+	job := l.job()
+	turn := int32(0)
+	wantLosses := func(want int64) {
+		t.Helper()
+		if got := storetest.QueryInt(t, l, `SELECT losses FROM jobs WHERE workflow_id = $1`, job.Workflow); got != want {
+			t.Fatalf("turn %d: %d losses, want %d", turn, got, want)
+		}
+	}
+	end := func(how model.Ending, isDelayed bool, want int64) {
+		t.Helper()
+		f := ended(job, turn, how, true)
+		f.DelayReplacesIsolation = isDelayed
+		storetest.MustFlush(t, l, l.reign, f)
+		turn++
+		wantLosses(want)
+	}
+	store := func(name string) {
+		t.Helper()
+		if got := l.stores(l.grant(job, turn), name, "1"); got.Verdict != model.Written {
+			t.Fatalf("step %s: %+v", name, got)
+		}
+		wantLosses(0)
+	}
+	end(model.EndLost, false, 1)
+	end(model.EndLost, true, -2)
+	end(model.EndFailed, false, -2)
+	end(model.EndLost, true, -3)
+	end(model.EndLost, false, 4)
+	store("first")
+	end(model.EndLost, false, 1)
+	end(model.EndLost, true, -2)
+	storetest.Exec(t, l, `UPDATE jobs SET max_attempts = 1000 WHERE workflow_id = $1`, job.Workflow) // a step cannot raise it further
+	store("second")
+}
+
 // The end of a session waits for its steps: the next attempts find them.
 func TestSettle(t *testing.T) {
 	l := lead(t)

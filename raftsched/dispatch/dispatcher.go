@@ -78,6 +78,8 @@ type Dispatcher struct {
 	numPolls      int    // that are waiting
 	pollsArrived  uint64 // since the Reset
 	lastSessions  lastSessions
+	// leftAfterIsolated has the keys of the classes that had lastWasIsolated set when their last session left.
+	leftAfterIsolated map[string]bool
 
 	// The current or last call of Match.
 	matchOrder    []*class // the classes with polls, by their oldest poll

@@ -14,6 +14,9 @@ import (
 //
 // A session is held back like this for at most HoldBackTime. The jobs that it still has then are
 // long-running, and an isolated job may start beside them.
+//
+// Isolated jobs return one at a time, which is too slow for a worker full of long jobs that is killed from outside.
+// A job whose lost attempt was long gets a random delay instead: see DelayAfterLoss.
 
 // HoldBackTime is how long a session gets no other jobs while it is drained for a job that runs alone, and again
 // while it runs that job.
@@ -28,7 +31,41 @@ const (
 	// it, at most maxDoublings times.
 	thirdLossWait = 5 * time.Minute
 	maxDoublings  = 8
+	// newSessionTime is how long a new session may need to send all its polls and have its streams read.
+	newSessionTime = time.Second
+
+	// minAttemptsForDelay is how many attempts a job must be allowed to get a random delay. Delays take several losses to
+	// separate a job that kills its workers from the others, which would use up fewer attempts.
+	minAttemptsForDelay = 10
+	// The delay is at most firstLossDelay after the second loss, four times longer after each further one,
+	// and never above maxLossDelay.
+	firstLossDelay = 30 * time.Second
+	maxLossDelay   = 24 * time.Hour
 )
+
+// LostAttempt describes an attempt whose worker was lost.
+type LostAttempt struct {
+	// EarlierLosses is Row.Losses before this loss.
+	EarlierLosses int16
+	// AllowedAttempts is how many attempts the job's retry policy allows.
+	AllowedAttempts int
+	// Ran is how long the attempt had run when its worker was last heard from.
+	Ran time.Duration
+}
+
+// DelayAfterLoss decides whether a job waits for a random delay instead of running alone, and returns that delay.
+// Running alone would not protect other jobs from an attempt that outlasts HoldBackTime. rnd is a random number in [0, 1).
+func DelayAfterLoss(lost LostAttempt, rnd float64) (delay time.Duration, replacesIsolation bool) {
+	losses := max(int(lost.EarlierLosses), -int(lost.EarlierLosses)) + 1
+	if losses < isolateFromLosses || lost.AllowedAttempts < minAttemptsForDelay || lost.Ran <= HoldBackTime {
+		return 0, false
+	}
+	longest := firstLossDelay
+	for range losses - isolateFromLosses {
+		longest = min(4*longest, maxLossDelay)
+	}
+	return time.Duration(rnd * float64(longest)), true
+}
 
 // startBesideLongJobsAt returns from when an isolated job may start beside long-running jobs. If it
 // keeps killing its workers, it takes those jobs with it less and less often.
@@ -146,30 +183,36 @@ func (d *Dispatcher) assignIsolated(j *job, p *waitingPoll, r *route) Match {
 	d.countAsStarted(j, d.laneFor(j.row.Lane))
 	s := p.session
 	s.runsIsolated = true
-	s.lastWasIsolated = true
+	for _, m := range s.memberships() {
+		if m.class != nil {
+			m.class.lastWasIsolated = true
+		}
+	}
 	s.heldBackSince = d.now
 	s.endDrain()
 	return d.assign(j, p, leaseBytes(&j.row, r))
 }
 
 // endOverdueHoldBacks lets the sessions take jobs again that have been held back for HoldBackTime.
-// The jobs that they have count as long-running from then on.
+// The jobs that they have count as long-running from then on. It also ends the drains that keep
+// ordinary jobs from their turn.
 func (d *Dispatcher) endOverdueHoldBacks(c *class) {
 	for _, p := range c.polls {
 		s := p.session
 		if !s.isHeldBack() {
 			continue
 		}
-		if s.heldBackSince == 0 { // its job was found at the takeover
+		if s.heldBackSince == 0 { // its job was found at the takeover, without the time of its grant
 			s.heldBackSince = d.now
 		}
-		if !differByMoreThan(d.now, s.heldBackSince, HoldBackTime.Microseconds()) {
-			continue
+		if differByMoreThan(d.now, s.heldBackSince, HoldBackTime.Microseconds()) {
+			s.generation++
+			s.recentJobs = 0
+			s.runsIsolated = false
+			s.endDrain()
+		} else if !s.runsIsolated && d.mustServeOrdinaryJobs(s) {
+			s.endDrain()
 		}
-		s.generation++
-		s.recentJobs = 0
-		s.runsIsolated = false
-		s.endDrain()
 	}
 }
 
@@ -181,11 +224,9 @@ func (d *Dispatcher) limitsAllowRow(row *Row) bool {
 }
 
 // findPollForIsolated returns a poll of a session without jobs. If there is none and allowLong is set,
-// a session with only long-running jobs will do. A session whose last job was isolated is passed over
-// while there are ordinary jobs, so that these do not starve.
+// a session with only long-running jobs will do.
 func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll {
 	var withLongJobs *waitingPoll
-	var hasOrdinaryJob, ordinaryChecked bool
 	for _, p := range c.polls {
 		s := p.session
 		if s.recentJobs > 0 || s.runsIsolated {
@@ -194,14 +235,8 @@ func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll 
 		if s.numJobs > 0 && (!allowLong || withLongJobs != nil) {
 			continue
 		}
-		if s.lastWasIsolated {
-			if !ordinaryChecked {
-				hasOrdinaryJob = d.hasOrdinaryJobFor(c)
-				ordinaryChecked = true
-			}
-			if hasOrdinaryJob {
-				continue
-			}
+		if c.lastWasIsolated && d.isNewSession(s) || d.mustServeOrdinaryJobs(s) {
+			continue
 		}
 		if s.numJobs == 0 {
 			return p
@@ -209,6 +244,40 @@ func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll 
 		withLongJobs = p
 	}
 	return withLongJobs
+}
+
+// isNewSession reports whether it is too early to know which ordinary jobs wait for a session. Its other poll may
+// not have arrived, and the streams of its routes may not have been read.
+func (d *Dispatcher) isNewSession(s *session) bool {
+	if s.hasHadJob {
+		return false
+	}
+	if s.newSince == 0 {
+		s.newSince = d.now
+	}
+	return !differByMoreThan(d.now, s.newSince, newSessionTime.Microseconds())
+}
+
+// mustServeOrdinaryJobs reports whether an ordinary job or round has to start before the session is held back again.
+// This keeps a long line of isolated jobs from starving other work.
+func (d *Dispatcher) mustServeOrdinaryJobs(s *session) bool {
+	for _, m := range s.memberships() {
+		if c := m.class; c != nil && c.active && c.lastWasIsolated && d.hasOrdinaryJobFor(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// rememberLastWasIsolated keeps lastWasIsolated of a class whose last session has left, for the worker that replaces it.
+func (d *Dispatcher) rememberLastWasIsolated(c *class) {
+	if !c.lastWasIsolated {
+		return
+	}
+	if d.leftAfterIsolated == nil || len(d.leftAfterIsolated) >= maxIsolated {
+		d.leftAfterIsolated = map[string]bool{}
+	}
+	d.leftAfterIsolated[c.key] = true
 }
 
 // hasOrdinaryJobFor reports whether a job that is not isolated could start in the class now.
@@ -228,17 +297,17 @@ func (d *Dispatcher) beginDrain(c *class, allowLong bool) {
 	for _, p := range c.polls {
 		s := p.session
 		hasLongJobs := s.numJobs > s.recentJobs
-		if s.runsIsolated || s.lastWasIsolated || hasLongJobs && !allowLong {
+		if s.runsIsolated || hasLongJobs && !allowLong || d.mustServeOrdinaryJobs(s) {
 			continue
 		}
 		if emptiest == nil || s.recentJobs < emptiest.recentJobs {
 			emptiest = s
 		}
 	}
-	c.draining = emptiest
-	if emptiest != nil {
+	if emptiest != nil && !emptiest.isHeldBack() { // its other class may be draining it already
 		emptiest.heldBackSince = d.now
 	}
+	c.draining = emptiest
 }
 
 // Isolation says how jobs that run alone affect a waiting job.

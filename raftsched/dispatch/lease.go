@@ -146,6 +146,7 @@ func (d *Dispatcher) AddFoundLease(lease fsm.Lease, row *Row) {
 	s.addJob(j)
 	if j.row.Losses >= isolateFromLosses {
 		s.runsIsolated = true
+		s.heldBackSince = max(s.heldBackSince, lease.GrantedAt)
 	}
 	d.numLeased++
 	entry.job = j

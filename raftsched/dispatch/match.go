@@ -124,7 +124,7 @@ func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int,
 		chosen.class.chargeQueue(cq)
 		j := d.startFirstJob(s)
 		into = append(into, d.assign(j, chosen, size))
-		chosen.session.lastWasIsolated = false
+		chosen.class.lastWasIsolated = false
 		if p.matchedJobs < p.maxJobs {
 			c.unfilled[numUnfilled] = p
 			numUnfilled++

@@ -64,11 +64,12 @@ type session struct {
 	dropped              bool // DropSession was called, and the session stays only until its jobs have ended
 
 	// These fields serve jobs that must run alone; see isolation.go.
-	runsIsolated    bool   // it has such a job, and gets no other
-	lastWasIsolated bool   // its last job was one, so an ordinary job comes first now
-	heldBackSince   int64  // since when it drains or runs such a job; 0 if that is not noted yet
-	generation      uint32 // rises after HoldBackTime; the jobs of earlier generations are long-running
-	recentJobs      int    // how many of numJobs are of this generation
+	runsIsolated  bool   // it has such a job, and gets no other
+	hasHadJob     bool   // of any sort
+	newSince      int64  // when isNewSession first saw it; 0 before that
+	heldBackSince int64  // since when it drains or runs such a job; 0 if that is not noted yet
+	generation    uint32 // rises after HoldBackTime; the jobs of earlier generations are long-running
+	recentJobs    int    // how many of numJobs are of this generation
 }
 
 // membership is the place of a session in a class.
@@ -89,6 +90,7 @@ func (s *session) memberships() [2]*membership { return [2]*membership{&s.forOth
 func (s *session) addJob(j *job) {
 	j.session = s
 	j.generation = s.generation
+	s.hasHadJob = true
 	s.numJobs++
 	s.recentJobs++
 }

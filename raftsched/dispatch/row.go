@@ -37,15 +37,17 @@ type Cursor struct {
 // Row is a ready job as the store reads it: an available row of the table jobs.
 // Its times are microseconds since the Unix epoch, by the database's clock.
 type Row struct {
-	Job         uid.Job
-	Lane        Lane
-	Priority    int16
-	RunAt       int64 // when the job is due
-	ExpiresAt   int64 // when the job fails if it has not started; 0 means never
-	DeadlineAt  int64 // when all of its attempts must have ended; 0 means never
-	Turn        int32
-	Attempt     int16 // the attempts counted so far; the next one is Attempt+1
-	Losses      int16 // how many sessions were lost while they ran it, in this life; from 2 on it runs alone
+	Job        uid.Job
+	Lane       Lane
+	Priority   int16
+	RunAt      int64 // when the job is due
+	ExpiresAt  int64 // when the job fails if it has not started; 0 means never
+	DeadlineAt int64 // when all of its attempts must have ended; 0 means never
+	Turn       int32
+	Attempt    int16 // the attempts counted so far; the next one is Attempt+1
+	// Losses is how many sessions were lost while they ran the job, since it last made progress. From 2 on, it runs alone.
+	// The number is negated if a random delay has replaced that: see DelayAfterLoss.
+	Losses      int16
 	MaxAttempts int16
 	Batch       int32 // the batch that it is in, or -1 for a lone job
 	Flags       int32 // as stored; the dispatcher does not read them

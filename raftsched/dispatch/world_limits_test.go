@@ -138,7 +138,7 @@ func (d *Dispatcher) inOrder() error {
 			u.Full++
 		}
 		byMatch[g.limitUse.Match] = u
-		if room, _ := g.allowsStart(d.tickTime); g.running != running[g] || g.dueStreams != ready[g] || g.blocksStarts == room || g.numLanes == 0 && g.rate == 0 {
+		if room, _ := d.limiterAllowsStart(g); g.running != running[g] || g.dueStreams != ready[g] || g.blocksStarts == room || g.numLanes == 0 && g.rate == 0 {
 			return fmt.Errorf("%s counts %d jobs, there are %d", name, g.running, running[g])
 		}
 	}

@@ -423,14 +423,15 @@ const requeueJobs = `-- name: RequeueJobs :many
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
-           losses = least(j.losses::int4 + CASE WHEN r.how = 2 THEN 1 ELSE 0 END, 32767), stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
+           losses = CASE WHEN r.how = 2 THEN least(abs(j.losses::int4) + 1, 32767) * CASE WHEN r.delayed THEN -1 ELSE 1 END ELSE j.losses END,
+           stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
            flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | (1 << 31) ELSE j.flags END,
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::bool[]) AS lone,
                    unnest($5::int2[]) AS counted, unnest($6::int2[]) AS how, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS wait,
                    unnest($9::int8[]) AS ago, unnest($10::int8[]) AS ran, unnest($11::text[]) AS worker, unnest($12::text[]) AS error,
-                   unnest($13::bool[]) AS cut_off) r
+                   unnest($13::bool[]) AS cut_off, unnest($14::bool[]) AS delayed) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
@@ -448,19 +449,20 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 `
 
 type RequeueJobsParams struct {
-	Ids     []uid.Workflow
-	Nodes   []int32
-	Turns   []int32
-	Lone    []bool
-	Counted []int16
-	Hows    []int16
-	Delays  []int64
-	Waits   []int64
-	Agos    []int64
-	Rans    []int64
-	Workers []string
-	Errors  []string
-	CutOffs []bool
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Turns    []int32
+	Lone     []bool
+	Counted  []int16
+	Hows     []int16
+	Delays   []int64
+	Waits    []int64
+	Agos     []int64
+	Rans     []int64
+	Workers  []string
+	Errors   []string
+	CutOffs  []bool
+	Delayeds []bool
 }
 
 type RequeueJobsRow struct {
@@ -487,7 +489,8 @@ type RequeueJobsRow struct {
 // Attempts that did not finish their job: it waits again, and the attempt is
 // kept. A job that was told to cancel, or that its batch has stopped, is left alone, it does not run again;
 // so is a row whose being alone or in a graph is not as the caller saw it.
-// cut_off sets FlagCutOff.
+// cut_off sets FlagCutOff. A lost attempt (how = 2) adds one to the losses. If a random delay replaces running
+// alone, their number is stored negated, so that no dispatcher isolates the job, whatever its release.
 func (q *Queries) RequeueJobs(ctx context.Context, arg RequeueJobsParams) ([]RequeueJobsRow, error) {
 	rows, err := q.db.Query(ctx, requeueJobs,
 		arg.Ids,
@@ -503,6 +506,7 @@ func (q *Queries) RequeueJobs(ctx context.Context, arg RequeueJobsParams) ([]Req
 		arg.Workers,
 		arg.Errors,
 		arg.CutOffs,
+		arg.Delayeds,
 	)
 	if err != nil {
 		return nil, err

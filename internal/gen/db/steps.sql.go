@@ -289,9 +289,9 @@ func (q *Queries) RemoveStepsOfDay(ctx context.Context, arg RemoveStepsOfDayPara
 }
 
 const renewAttempts = `-- name: RenewAttempts :exec
-UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = r.most
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = greatest(j.max_attempts, r.most), losses = 0
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS most) r
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.max_attempts < r.most
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND (j.max_attempts < r.most OR j.losses <> 0)
    AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now())
 `
 
@@ -302,7 +302,7 @@ type RenewAttemptsParams struct {
 	Mosts []int16
 }
 
-// Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows.
+// Of jobs whose attempts have just stored a step, so that StoreSteps holds their rows. They also forget their lost workers.
 func (q *Queries) RenewAttempts(ctx context.Context, arg RenewAttemptsParams) error {
 	_, err := q.db.Exec(ctx, renewAttempts,
 		arg.Ids,

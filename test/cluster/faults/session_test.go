@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -140,6 +141,52 @@ func TestPoisonJob(t *testing.T) {
 		// Charged twice at most: after that a job is granted alone.
 		if lost := after.tries[j][howLost]; j != poison && lost > 2 {
 			t.Errorf("job %v beside the poison was charged %d losses (attempt %d)", j, lost, f.attempt)
+		}
+	}
+}
+
+// A worker with 100 long jobs is killed three times. They store a step in between, so they all resume together,
+// and a new flow runs beside them.
+func TestJobsWithStepsResumeAfterThreeKills(t *testing.T) {
+	t.Parallel()
+	const jobs, kills = 100, 3
+	dsn := enginetest.Database(t)
+	s := serve(t, dsn, ttl)
+	v := newEvents(t)
+	client := s.client(nil)
+	works := make([]heddle.Work, jobs)
+	for i := range works {
+		works[i] = taskKind.Job(task{Step: true, Hold: 100})
+	}
+	if _, err := client.SubmitAll(t.Context(), works...); err != nil {
+		t.Fatal(err)
+	}
+	conn := dial(t, dsn)
+	defer conn.Close(t.Context())
+	var w *process
+	for i := range kills + 1 {
+		if w != nil {
+			w.kill()
+		}
+		w = hire(t, s, v, fmt.Sprint("worker", i), jobs+10, nil)
+		await.Until(t, fmt.Sprintf("all jobs have stored a step after %d kills", i), func() bool {
+			var steps int
+			if err := conn.QueryRow(t.Context(), `SELECT count(*) FROM steps`).Scan(&steps); err != nil {
+				t.Fatal(err)
+			}
+			return steps >= (i+1)*jobs
+		})
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
+	defer cancel()
+	if _, err := rig.Sale.Call(ctx, client, 0); err != nil {
+		t.Errorf("the flow beside the long jobs: %v", err)
+	}
+	w.tell("release")
+	settle(t, dsn)
+	for j, f := range readTables(t, dsn).finished {
+		if f.outcome != heddle.Succeeded {
+			t.Errorf("job %v ended %v: %s", j, f.outcome, f.error)
 		}
 	}
 }

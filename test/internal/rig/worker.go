@@ -33,6 +33,8 @@ type Task struct {
 	Then int `json:"then,omitempty"`
 	// Hold is the number of attempts that wait until the worker is told "release".
 	Hold int `json:"hold,omitempty"`
+	// Step tasks store a new step in each attempt, before they are held.
+	Step bool `json:"step,omitempty"`
 	// Stuck tasks do not listen to their context while they are held.
 	Stuck bool `json:"stuck,omitempty"`
 	// Poison kills the worker's process.
@@ -110,6 +112,12 @@ func playWorker(config func(any) error) error {
 
 func (k Task) run(ctx context.Context, journal *oracle.Journal, released <-chan struct{}) (string, error) {
 	info := heddle.JobInfo(ctx)
+	if k.Step {
+		_, err := heddle.Step(ctx, fmt.Sprint("attempt ", info.Attempt), func(context.Context) (bool, error) { return true, nil })
+		if err != nil {
+			return "", err
+		}
+	}
 	if info.Attempt <= k.Hold {
 		done := ctx.Done()
 		if k.Stuck {
