@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
@@ -249,12 +250,16 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 // mailsInDoubt names what findMailsInDoubt looks for.
 const mailsInDoubt = "mails that " + errtext.MayHaveBeenDelivered
 
-// eachJob calls do for the jobs of a filter. wanted says in the progress line what the caller looks for.
 func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
-	line := r.p.progressLine()
+	return r.p.eachJobOf(ctx, r.e, f, wanted, do)
+}
+
+// eachJobOf calls do for the jobs of a filter. wanted says in the progress line what the caller looks for.
+func (p *program) eachJobOf(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
+	line := p.progressLine()
 	defer line.Clear()
 	for token, read := "", int64(0); ; {
-		jobs, next, err := jobPageReader(ctx, r.e, f, false)(500, token)
+		jobs, next, err := jobPageReader(ctx, e, f, false)(500, token)
 		for i := 0; err == nil && i < len(jobs); i++ {
 			err = do(jobs[i])
 		}

@@ -134,6 +134,10 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 		read = workfile.ReadForTrial
 	}
 	r.file, err = r.parseWorkflowFile(read, path, text, inputs)
+	mistakes := err
+	if mistakes != nil && r.replace { // The later file of a chain has no key, and needs none to be corrected.
+		r.file, err = r.parseWorkflowFile(workfile.ReadForTrial, path, text, inputs)
+	}
 	if err != nil {
 		return err
 	}
@@ -150,7 +154,14 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	}
 	r.file.Page = r.adminPageURL()
 	r.file.KeepOrigin(inputs)
+	if r.replace {
+		if found, err := r.correctWithoutKey(ctx); found || err != nil {
+			return err
+		}
+	}
 	switch {
+	case mistakes != nil:
+		return mistakes
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {
 			return err

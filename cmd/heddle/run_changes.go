@@ -342,7 +342,8 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 func (r *fileRun) warnIfStale(ctx context.Context) error {
 	lines, isStale, err := r.previewJoin(ctx)
 	if isStale {
-		r.sayf("warning: these mails are made from the files, and the run that exists may send others\n%s", strings.Join(lines, "\n"))
+		r.sayf("warning: these mails are made from the files, and the run that exists may send others")
+		r.sayLines(lines)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,18 +32,36 @@ type correction struct {
 	node         int32
 	after, queue string
 	unsent       int
+	// exclusion is nil unless the worker applies one to the rows.
+	exclusion *workfile.Exclusion
 }
 
 // badRows collects the rows whose jobs would fail with a new template.
 type badRows struct {
-	count int
-	first []string
+	count      int
+	first      []string
+	recheckers map[*workfile.Exclusion]*workfile.Rechecker
 }
 
-func (b *badRows) check(c *correction, entry string, row workfile.Row) {
+// isExcluded reports whether the worker would leave a row out anyway.
+func (b *badRows) isExcluded(ctx context.Context, exclusion *workfile.Exclusion, row workfile.Row) bool {
+	if exclusion == nil {
+		return false
+	}
+	if b.recheckers == nil {
+		b.recheckers = map[*workfile.Exclusion]*workfile.Rechecker{}
+	}
+	if b.recheckers[exclusion] == nil {
+		b.recheckers[exclusion] = workfile.NewRechecker(exclusion)
+	}
+	verdict, _ := b.recheckers[exclusion].Check(ctx, row, nil) // Files that cannot be read exclude nobody.
+	return verdict.Why != ""
+}
+
+func (b *badRows) check(ctx context.Context, c *correction, entry string, row workfile.Row) {
 	c.unsent++
 	err := c.CheckRow(row)
-	if err == nil {
+	if err == nil || b.isExcluded(ctx, c.exclusion, row) {
 		return
 	}
 	b.count++
@@ -76,18 +95,24 @@ func (r *fileRun) correctRun(ctx context.Context, run *account.Run, c *fileDiff)
 		return fmt.Errorf("the run has begun its work (%s), so --replace can only replace the templates of its lists; nothing was changed, because the file has other edits:\n  %s\nrevert those or, to use the whole file for the rest, %s",
 			c.begunJob, strings.Join(c.otherEdits, "\n  "), r.newRunAdvice(ctx, run, r.listToExport()))
 	}
+	r.sayLines(c.rows)
+	return r.correctLists(ctx, run, r.file)
+}
+
+// correctLists replaces the templates of the lists in the files that a run has read and, if given, in the submitted one.
+func (r *fileRun) correctLists(ctx context.Context, run *account.Run, submitted ...*workfile.File) error {
 	files, err := r.rereadFiles(run)
 	for _, file := range files {
 		defer file.Close()
+		r.sayf("%s has already read %s, so it takes only the args of that file's lists", file.Under, filepath.Base(file.Path))
 	}
 	var corrections map[string]*correction
 	if err == nil {
-		corrections, err = planCorrections(ctx, run, append(files, r.file))
+		corrections, err = planCorrections(ctx, run, append(files, submitted...))
 	}
 	if err != nil {
 		return usageErrorf("%w\nnothing was changed", err)
 	}
-	r.sayLines(c.rows)
 	var all []*correction
 	for _, l := range run.Lists {
 		if c := corrections[l.Name()]; c != nil && c.unsent > 0 && !slices.Contains(all, c) {
@@ -123,18 +148,19 @@ func planCorrections(ctx context.Context, run *account.Run, files []*workfile.Fi
 		}
 		for _, e := range file.Lists() {
 			lists := listsOf(run, e.Path())
-			if len(lists) == 0 || len(e.ArgumentDifferences(&lists[0].Record)) == 0 {
+			if len(lists) == 0 {
 				continue
 			}
 			first := lists[0] // Rows that were added later use its template.
-			if e.Kind != first.List.Kind || !placeholder.Ready(e.Kind) {
-				return nil, fmt.Errorf("%s: only the arguments of the kinds smtp, http and exec can be replaced, and the kind cannot change; revert that edit", e.Path())
-			}
-			corrected, err := e.Correct(&first.Template)
+			corrected, err := e.CorrectList(&first.Record)
 			if err != nil {
 				return nil, err
 			}
-			corrections[e.Path()] = &correction{Correction: corrected, run: run, node: first.TemplateNode(), after: e.Path() + "/" + builtin.TemplateName}
+			if corrected != nil {
+				corrections[e.Path()] = &correction{
+					Correction: corrected, run: run, node: first.TemplateNode(), after: e.Path() + "/" + builtin.TemplateName, exclusion: first.Recheck,
+				}
+			}
 		}
 	}
 	var bad badRows
@@ -146,7 +172,7 @@ func planCorrections(ctx context.Context, run *account.Run, files []*workfile.Fi
 		row.Columns = line.List.List.Columns
 		c := corrections[line.List.Name()]
 		c.queue = line.Job.GetQueue()
-		bad.check(c, line.List.Name(), row)
+		bad.check(ctx, c, line.List.Name(), row)
 		return err
 	})
 	return corrections, errors.Join(err, bad.err())
@@ -188,6 +214,10 @@ var beforeCorrections = regexp.MustCompile(`^$|^go (v0\.[0-6]\.|[^v])`)
 // workers gets "".
 func outdatedWorker(ctx context.Context, e *dial.Engine) string {
 	workers, _ := listSessions(ctx, e)
+	return outdatedAmong(workers)
+}
+
+func outdatedAmong(workers []*heddlev1.Session) string {
 	for _, w := range workers {
 		if slices.Contains(w.GetKinds(), placeholder.Kind) && !w.GetClosing() && beforeCorrections.MatchString(w.GetVersion()) {
 			return w.GetWorker()

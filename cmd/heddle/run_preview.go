@@ -64,6 +64,11 @@ func (r *fileRun) printDryRun(ctx context.Context) error {
 	if err := r.readRows(ctx); err != nil {
 		return err
 	}
+	if r.replace {
+		if err := r.correctSeries(ctx); err != nil && !dial.NoAnswer(err) {
+			return err
+		}
+	}
 	samples, err := r.samples()
 	if err != nil {
 		return err

@@ -76,6 +76,9 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 		return first + "remove the entries that are done, and change once"
 	}
 	advice := fmt.Sprintf("%ssave %s > rest.csv, write file: rest.csv and where: {heddle_status: {not: succeeded}} into each, and change once", first, p.commandLine("export", id+"/"+list))
+	if slices.ContainsFunc(run.Lists, func(l *account.List) bool { return l.Recheck != nil && len(l.Recheck.Where) > 0 }) {
+		advice += " (rest.csv is a copy, so from then on, put those who withdraw their consent into except)"
+	}
 	repeats, err := rowsDoneByOtherEntries(ctx, run, list)
 	if err != nil {
 		repeats = []string{"other entries may run again for rows for which they have succeeded"}

@@ -67,38 +67,26 @@ func (p *program) pauseEarlierRows(ctx context.Context, e *dial.Engine, name str
 }
 
 func isSeriesPaused(ctx context.Context, e *dial.Engine, name string) (bool, error) {
-	reserved := resource.OfSeries(name)
-	res, err := e.Limits.Resources(ctx, connect.NewRequest(&heddlev1.LimitServiceResourcesRequest{Prefix: reserved}))
+	res, err := e.Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
 	if err != nil {
 		return false, err
 	}
-	return slices.ContainsFunc(res.Msg.GetResources(), func(r *heddlev1.Resource) bool { return r.GetName() == reserved && r.GetClosedUntil() != nil }), nil
+	return slices.ContainsFunc(res.Msg.GetClosed(), func(c *heddlev1.Closed) bool { return c.GetResource() == resource.OfSeries(name) }), nil
 }
 
 // eachDueJobOfSeries calls do for each job of a kind that a series has added for a row, and that is in one of the states.
 func (p *program) eachDueJobOfSeries(ctx context.Context, e *dial.Engine, name, kind string, states []heddlev1.State, do func(*heddlev1.Job) error) error {
-	line := p.progressLine()
-	defer line.Clear()
-	readPage, found := jobPageReader(ctx, e, &heddlev1.JobFilter{Kind: &kind, States: states}, false), 0
-	for token, more := "", true; more; more = token != "" {
-		jobs, next, err := readPage(500, token)
-		if err != nil {
-			return err
+	return p.eachJobOfKind(ctx, e, kind, states, func(job *heddlev1.Job) error {
+		isOfEntry := job.GetBatch() != 0 && job.GetName() != ""
+		if job.GetOptions().GetHeaders()[series.Header] != name || !isOfEntry || job.GetLeftOut() {
+			return nil
 		}
-		for _, job := range jobs {
-			isOfEntry := job.GetBatch() != 0 && job.GetName() != ""
-			if job.GetOptions().GetHeaders()[series.Header] != name || !isOfEntry || job.GetLeftOut() {
-				continue
-			}
-			found++
-			line.Show(fmt.Sprintf("%s: %s read", name, workfile.Count(found, "due job")))
-			if err := do(job); err != nil {
-				return err
-			}
-		}
-		token = next
-	}
-	return nil
+		return do(job)
+	})
+}
+
+func (p *program) eachJobOfKind(ctx context.Context, e *dial.Engine, kind string, states []heddlev1.State, do func(*heddlev1.Job) error) error {
+	return p.eachJobOf(ctx, e, &heddlev1.JobFilter{Kind: &kind, States: states}, "unsent rows", do)
 }
 
 // correctSeries gives the unsent jobs of the paused series that the file runs the templates that their files have now.
@@ -110,7 +98,11 @@ func (r *fileRun) correctSeries(ctx context.Context) error {
 		}
 		file, name := entry.Run.Ahead, output.ShellWord(entry.Run.Ahead.Name)
 		isPaused, err := isSeriesPaused(ctx, r.e, file.Name)
-		if err != nil && !isDenied(err) {
+		if isDenied(err) {
+			r.sayf("warning: this token cannot correct the emails of %s that are already due; use one without a scope, and with the role operator", file.Name)
+			continue
+		}
+		if err != nil {
 			return err
 		}
 		if !isPaused {
@@ -135,6 +127,7 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 		return nil, usageError{err}
 	}
 	var bad badRows
+	exclusion := file.SeriesExclusion()
 	plan := func(listed *heddlev1.Job) error {
 		run, err := r.loadRun(ctx, r.e, listed.GetWorkflowId())
 		if err != nil {
@@ -158,7 +151,7 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 		if revision, isRevised := run.Revisions[job.GetNode()]; isRevised {
 			template = revision.Template
 		}
-		corrected, err := e.Correct(&template)
+		corrected, err := e.Correct(&template, runArgsOf(reader.Job).Inputs)
 		if err != nil || corrected == nil {
 			return err
 		}
@@ -167,9 +160,9 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 				r.commandLine("retry", output.ShellWord("tag:"+series.Tag(file.Name))) + " during the pause, and repeat this command")
 			return nil
 		}
-		c := &correction{Correction: corrected, run: run, node: job.GetNode(), after: run.PathOf(reader.Job), queue: job.GetQueue()}
+		c := &correction{Correction: corrected, run: run, node: job.GetNode(), after: run.PathOf(reader.Job), queue: job.GetQueue(), exclusion: exclusion}
 		row, _ := workfile.RowOf(job.GetOptions().GetHeaders())
-		bad.check(c, e.Name, row.WithCells(call.Row, file.IDColumn()))
+		bad.check(ctx, c, e.Name, row.WithCells(call.Row, file.IDColumn()))
 		corrections = append(corrections, c)
 		return nil
 	}

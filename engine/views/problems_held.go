@@ -100,20 +100,20 @@ func (v *Views) addClosedProblems(ctx context.Context, streams []db.StreamEndsRo
 		closings = slices.DeleteFunc(closings, func(c model.Closing) bool { return !isUsed[c.Resource] })
 	}
 	for _, c := range closings {
-		title := c.Resource + " is closed"
-		if name, isSeries := strings.CutPrefix(c.Resource, resource.Series); isSeries {
-			title = "the series " + name + " is paused"
-		}
-		found.All = append(found.All, &heddlev1.Problem{
+		p := &heddlev1.Problem{
 			Type:    heddlev1.ProblemType_PROBLEM_TYPE_CLOSED,
 			Subject: c.Resource,
-			Title:   title,
+			Title:   c.Resource + " is closed",
 			Cause:   c.Cause,
 			First:   timestamppb.New(c.Since),
 			Until:   timestamppb.New(c.Until),
 			Ongoing: true,
 			Path:    "/limits?prefix=" + url.QueryEscape(c.Resource),
-		})
+		}
+		if name, isSeries := strings.CutPrefix(c.Resource, resource.Series); isSeries {
+			p.Title, p.Until = "the series "+name+" is paused", nil
+		}
+		found.All = append(found.All, p)
 	}
 	return nil
 }

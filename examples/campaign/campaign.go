@@ -56,7 +56,7 @@ func newCampaign(wait time.Duration, tolerance float64) *heddle.Workflow {
 	reminders.AddFrom(AddReminders.Job(heddle.None{}))
 	wf.Add(Report.Job(heddle.None{})).After(reminders.On(heddle.Always))
 
-	alert := sdkmail.Message{To: []string{team}, Subject: alertSubject, Text: "To see the errors, run: heddle show campaign"}
+	alert := sdkmail.Message{To: []string{team}, Subject: alertSubject, Text: "To see the errors, run: heddle list kind:send --state failed"}
 	wf.Add(Alert.Job(alert)).AfterAny(offers.On(heddle.Failed), reminders.On(heddle.Failed))
 	return wf
 }

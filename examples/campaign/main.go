@@ -176,7 +176,6 @@ func demo(ctx context.Context, out io.Writer, o options, to []recipient) (err er
 	if err := c.PutLimit(ctx, heddle.Limit{Match: provider, Running: connections}); err != nil {
 		return err
 	}
-	start := time.Now()
 	run, err := c.Submit(ctx, newCampaign(o.wait, o.tolerance))
 	if err != nil {
 		return err
@@ -186,7 +185,10 @@ func demo(ctx context.Context, out io.Writer, o options, to []recipient) (err er
 	if err != nil {
 		return err
 	}
-	elapsed := time.Since(start)
+	elapsed, err := timeOfOffers(ctx, run)
+	if err != nil {
+		return err
+	}
 	f, err := readFigures(ctx, c, run, box, customers)
 	if err != nil {
 		return err
@@ -198,6 +200,20 @@ func demo(ctx context.Context, out io.Writer, o options, to []recipient) (err er
 	}
 	stay(ctx, out, o.stay, l.URL+"/workflows/"+run.ID())
 	return nil
+}
+
+// timeOfOffers returns the time from the submission until the last offer had finished.
+func timeOfOffers(ctx context.Context, run *heddle.Run) (time.Duration, error) {
+	s, err := run.Get(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, b := range s.Batches {
+		if b.Path == "offers" {
+			return b.FinishedAt.Sub(s.CreatedAt), nil
+		}
+	}
+	return 0, errors.New("the workflow has no batch of offers")
 }
 
 // stay keeps the engine up for a while, for a look at what has happened.

@@ -30,6 +30,10 @@ const FreedHeader = "heddle-series-freed"
 // ReaderHeader is set in the job of an entry that has an except, or a where with recheck. It has the path of the job that has read the file for it.
 const ReaderHeader = "heddle-series-reader"
 
+// PlainReaderHeader takes the place of ReaderHeader in the other jobs, since the file may get an except while they wait.
+// Such a job runs even if the file cannot be read.
+const PlainReaderHeader = "heddle-series-plain-reader"
+
 // Tag returns the tag that the runs of all rows of a series have.
 func Tag(name string) string { return "series/" + name }
 

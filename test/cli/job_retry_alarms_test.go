@@ -150,6 +150,8 @@ func TestTheAdviceForTheRestNamesWhatItWouldRepeat(t *testing.T) {
 	o.client.Want(id, "coupon", heddlev1.State_STATE_SUCCEEDED)
 	file := o.write("coupons.yaml", strings.Replace(text, "Wrong", "Right", 1))
 	const repeats = "coupon would run again for 2 rows for which it has succeeded"
+	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "heddle pause")
+	o.write("coupons.yaml", strings.NewReplacer("Wrong", "Right", "1d", "2d").Replace(text)) // A new template cannot change the sleep.
 	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "rest.csv", repeats, "that can take two runs")
 	o.want(o.heddle("", "cancel", id), exitDone)
 	o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)

@@ -127,6 +127,17 @@ func TestRecheck(t *testing.T) {
 		})
 	}
 
+	t.Run("a series gets its except while emails are due", func(t *testing.T) {
+		o.t = t
+		o.write("late.csv", people("ann", "bob"))
+		o.startGatedSeries("late", o.write("late.yaml", gatedSeries("late", "", "Offer")), 2)
+		o.write("late-left.csv", people("bob"))
+		o.write("late.yaml", gatedSeries("late", ", except: late-left.csv", "Offer"))
+		o.must("limit open smtp/late")
+		o.settle()
+		o.wantMails("ann")
+	})
+
 	t.Run("added rows and corrected addresses are rechecked", func(t *testing.T) {
 		o.t = t
 		o.write("added.csv", people("ann"))
@@ -150,7 +161,7 @@ func TestRecheck(t *testing.T) {
 	t.Run("an email waits while the files cannot tell, and status says why", func(t *testing.T) {
 		o.t = t
 		o.write("wait.csv", people("ann", "bob"))
-		o.write("wait-left.csv", people("zoe"))
+		o.write("wait-left.csv", "email\n")
 		o.must("limit close smtp/wait")
 		id := o.id(o.write("wait.yaml", gatedList("wait", "{file: wait.csv, id: email, except: wait-left.csv, recheck: true}", "Offer")))
 		o.remove("wait-left.csv")
@@ -266,8 +277,16 @@ func TestCorrectingACampaign(t *testing.T) {
 		o.client.Await(id, "remind/inner.yaml")
 		o.client.Await(id, "remind/mails/rows/ann@example.com")
 		o.wantMails("ann")
+		file, inner := edit("9 off"), filepath.Join(o.dir, "inner.yaml")
+		o.want(o.heddle("", "run", inner, "--replace"), exitRefused, "is not paused") // It must not become a second run.
 		o.must("pause outer")
-		o.must("run "+edit("9 off")+" --replace", "remind/mails: replaced the template of 2 unsent rows", "last: replaced the template of 1 unsent row")
+		o.write("inner.yaml", gatedList("inner", "{file: inner.csv, id: email, except: last.csv, recheck: true}", "9 off"))
+		o.want(o.heddle("", "run", file, "--replace"), exitUsage, "keeps the recheck")
+		for _, discount := range []string{"19", "9"} { // The second edit changes only the default of an input.
+			o.write("inner.yaml", strings.Replace(gatedList("inner", "{file: inner.csv, id: email}", "${input.n} off"), "once: inner", "inputs: {n: "+discount+"}", 1))
+			o.must("run "+inner+" --replace", "remind/mails: replaced the template of 2 unsent rows")
+		}
+		o.must("run "+file+" --replace", "last: replaced the template of 1 unsent row")
 		o.must("cancel outer") // The correction outlasts a cancel and a retry.
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
 		o.must("limit set smtp/inner --rate 100/1s")
@@ -278,6 +297,23 @@ func TestCorrectingACampaign(t *testing.T) {
 		for _, person := range []string{"bob", "cy", "zoe"} {
 			o.wantIn(mails, person, "Subject: 9 off")
 		}
+	})
+
+	t.Run("a failed email of a series", func(t *testing.T) {
+		o.t = t
+		o.write("bounced.csv", people("gone"))
+		o.reads("yes\nnew\n", o.write("bounced.yaml", gatedSeries("bounced", "", "90 off")), exitDone)
+		job := strings.TrimSpace(o.must("list kind:smtp --state failed -q").out)
+		run, _, _ := strings.Cut(job, "/")
+		o.must("pause bounced")
+		file := o.write("bounced.yaml", gatedSeries("bounced", "", "9 off"))
+		o.must("run "+file+" --replace --dry-run", "would replace the template of 1 unsent job")
+		o.must("run "+file+" --replace", "replaced the template of 1 unsent job")
+		o.client.Want(run, "", heddlev1.State_STATE_FAILED)
+		o.must("resume bounced")
+		o.must("retry " + job + " --set email=back@example.com")
+		o.client.Want(run, "", heddlev1.State_STATE_SUCCEEDED)
+		o.wantIn(o.wantMails("back"), "back", "Subject: 9 off")
 	})
 
 	t.Run("a series", func(t *testing.T) {

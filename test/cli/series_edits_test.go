@@ -160,20 +160,19 @@ func TestEditsOfASeries(t *testing.T) {
 
 	t.Run("a retry reads except", func(t *testing.T) {
 		o.t = t
-		o.write("again.csv", "email,n\ngone@example.com,1\n")
+		o.write("again.csv", "email,n\ngone1@example.com,1\ngone2@example.com,2\ngone3@example.com,3\n")
 		o.write("again-left.csv", people("left"))
 		file := o.write("again.yaml", "{name: again, each: {file: again.csv, id: n, except: again-left.csv}, jobs: {mail: {kind: smtp, args: {to: '${row.email}', text: Hello}}}}")
 		o.reads("yes\nnew\n", file, exitDone)
-		job := o.table("again", "heddle_job")[0]
-		o.want(o.heddle("", "retry", "tag:series/again", "--dry-run"), exitDone, "--by workflow")
-		o.want(o.heddle("", "list", "--by", "workflow", "tag:series/again", "--state", "failed,cancelled", "-q"), exitDone, job[:8])
-		o.want(o.heddle("", "retry", job, "--set", "email=left@example.com", "--wait"), exitFailed, "except now lists this row")
-		o.write("again-left.csv", people("gone"))
-		o.want(o.heddle("", "retry", job, "--wait"), exitFailed, "except now lists this row")
-		o.wantMails()
-		o.write("again-left.csv", "email\n")
-		o.want(o.heddle("", "retry", job, "--wait"), exitDone)
-		o.wantMails("left")
+		jobs := o.table("again", "heddle_job")
+		o.want(o.heddle("", "retry", "tag:series/again", "--dry-run"), exitDone, "would retry 3 jobs")
+		o.write("again-left.csv", people("left", "gone2"))
+		for i, address := range []string{"left", "new", "back"} { // Both the new address and the old one count.
+			o.want(o.heddle("", "retry", jobs[i], "--set", "email="+address+"@example.com"), exitDone)
+		}
+		o.settle()
+		o.wantMails("back")
+		o.wantTable(o.table("again", "heddle_status"), "left out", "left out", "succeeded")
 	})
 
 	t.Run("a copy in another folder warns of the open rows", func(t *testing.T) {

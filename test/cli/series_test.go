@@ -332,7 +332,7 @@ func TestASeries(t *testing.T) {
 		o.reads("", file, exitFailed, "1 bad row", "a spreadsheet has rounded")
 		o.wantMails()
 		job := o.table("receipts", "heddle_job")[0]
-		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "goes again as it was", job+" --set")
+		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "retried with the cells and the template that they have", job+" --set")
 		o.want(o.heddle("", "retry", job, "--set", "email=here@example.com", "--wait"), exitDone)
 		o.wantMails("here")
 		o.wantTable(o.table("receipts", "heddle_status", "heddle_error"), `succeeded|retried with other values: {"email":"here@example.com"}`)

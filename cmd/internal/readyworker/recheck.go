@@ -45,9 +45,9 @@ func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placehol
 		return f.waitForFiles(job, err)
 	}
 	verdict, err := f.rechecker(record.Recheck).Check(ctx, row, call.Row)
-	for _, count := range record.List.Except {
-		if count.IDs > 0 && slices.Contains(verdict.BlankExcepts, count.File) {
-			err = blankExceptError(record.List.Entry, count.File, record.List.ID)
+	for _, name := range verdict.BlankExcepts {
+		if !slices.Contains(record.Recheck.BeganBlank, name) {
+			err = blankExceptError(record.List.Entry, name, record.List.ID)
 		}
 	}
 	return f.conclude(job, verdict, err)
@@ -56,7 +56,7 @@ func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placehol
 // recheckSeries applies a series' except to the row of a job, and with recheck its where too. Without recheck, a worker
 // that may not read the files runs the job.
 func (f *filler) recheckSeries(ctx context.Context, job heddle.Info, call placeholder.Call) error {
-	reader := job.Headers[series.ReaderHeader]
+	reader := cmp.Or(job.Headers[series.ReaderHeader], job.Headers[series.PlainReaderHeader])
 	row, hasRow := workfile.RowOf(job.Headers)
 	switch isOfSeries := reader != "" && hasRow; {
 	case call.Recheck && !isOfSeries:
@@ -80,7 +80,7 @@ func (f *filler) recheckSeries(ctx context.Context, job heddle.Info, call placeh
 	switch {
 	case isStrict || err == nil:
 		return f.conclude(job, verdict, err)
-	case errors.As(err, new(outOfReachError)):
+	case errors.As(err, new(outOfReachError)), job.Headers[series.ReaderHeader] == "":
 		return nil
 	case job.Attempt <= 1: // The files were read for this attempt, so one that is half written now must not cost it.
 		return nil

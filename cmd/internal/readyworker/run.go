@@ -90,7 +90,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 		notes = append(notes, line)
 	})
 	// The run keeps the arguments of this job, so an edit of the file that has run would not reach it.
-	check.SkipBadHint = fmt.Sprintf("heddle retry %s --set skip_bad_rows:=true (for later runs, write skip-bad-rows: true beside run)", job.ID())
+	check.SkipBadHint = fmt.Sprintf("skip-bad-rows: true beside run for later runs, and for this one with: heddle retry %s --set skip_bad_rows:=true", job.ID())
 	err = check.ReadAll(ctx, file)
 	if ctx.Err() != nil {
 		return runResult{}, context.Cause(ctx)

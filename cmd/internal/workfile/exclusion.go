@@ -1,6 +1,7 @@
 package workfile
 
 import (
+	"bytes"
 	"cmp"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,8 @@ type Exclusion struct {
 	// Recipients are the columns that the emails go to.
 	Recipients []string `json:"recipients,omitempty"`
 	OfSeries   bool     `json:"of_series,omitempty"`
+	// BeganBlank names the files of except that had only empty lines when the list was read. In any other, that is an accident.
+	BeganBlank []string `json:"began_blank,omitempty"`
 }
 
 func (e *Entry) exclusion() *Exclusion {
@@ -63,6 +66,11 @@ func (e *Entry) Rechecks() bool {
 	return e.Each != nil && e.Each.recheck
 }
 
+// HasRecheck reports whether the file, or one that LookAhead has found it to run, has recheck.
+func (f *File) HasRecheck() bool {
+	return slices.ContainsFunc(f.AllEntries(), func(e *Entry) bool { return e.Rechecks() || e.file.SeriesRechecks() })
+}
+
 // recheckOfList returns the Exclusion for the entry's first record, or nil. Its paths are absolute, since the worker has
 // another working directory.
 func (e *Entry) recheckOfList() (x *Exclusion, err error) {
@@ -76,10 +84,22 @@ func (e *Entry) recheckOfList() (x *Exclusion, err error) {
 		return path
 	}
 	x.File = absolute(x.File)
+	if e.Rows != nil && e.Rows.except != nil {
+		x.BeganBlank = e.Rows.except.blankFiles()
+	}
 	for i, path := range x.Except {
 		x.Except[i] = absolute(path)
 	}
 	return x, err
+}
+
+// rechecksAs reports whether the entry has the recheck, the except and the where of a stored Exclusion, which may be nil.
+func (e *Entry) rechecksAs(stored *Exclusion) bool {
+	if stored == nil || !e.Rechecks() {
+		return (stored != nil) == e.Rechecks()
+	}
+	x := e.exclusion()
+	return slices.Equal(x.Except, stored.Except) && bytes.Equal(placeholder.JSON(x.Where), placeholder.JSON(stored.Where))
 }
 
 // WorkerReads returns a file that a worker of the entry's queue has to read, and a verb for that. The path is empty if

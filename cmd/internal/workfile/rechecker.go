@@ -3,7 +3,9 @@ package workfile
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 )
@@ -80,6 +82,9 @@ func (r *Rechecker) Check(ctx context.Context, stored Row, cells map[string]stri
 	return Verdict{BlankExcepts: r.except.blankFiles()}, nil
 }
 
+// isIOError reports whether an error may pass although the file stays the same.
+func isIOError(err error) bool { return errors.As(err, new(*fs.PathError)) }
+
 // isExcepted may report true together with an error about another file.
 func (r *Rechecker) isExcepted(ctx context.Context, stored Row) (bool, error) {
 	if len(r.exclusion.Except) == 0 {
@@ -89,7 +94,7 @@ func (r *Rechecker) isExcepted(ctx context.Context, stored Row) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if r.exceptSources == nil || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged) {
+		if r.exceptSources == nil || isIOError(r.exceptErr) || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged) {
 			r.readExcept(ctx, row)
 		}
 		if r.except == nil {
@@ -159,7 +164,7 @@ func (r *Rechecker) isNotKept(ctx context.Context, row Row) (bool, error) {
 	if len(r.exclusion.Where) == 0 {
 		return false, nil
 	}
-	if r.whereSource.hasChanged() {
+	if isIOError(r.whereErr) || r.whereSource.hasChanged() {
 		r.whereSource = versionOf(ctx, r.each.File)
 		r.where, r.whereErr = r.readWhere()
 	}
@@ -175,8 +180,11 @@ func (r *Rechecker) isNotKept(ctx context.Context, row Row) (bool, error) {
 	return false, r.whereErr
 }
 
+// maxRowsAllLeaving is the longest list of which it is plausible that where no longer keeps any row.
+const maxRowsAllLeaving = 10
+
 func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
-	verdicts := map[digest]whereVerdict{}
+	verdicts, rows, best := map[digest]whereVerdict{}, 0, notListed
 	for row, err := range readTable(r.each.File, r.each.options) {
 		if err != nil {
 			return nil, err
@@ -192,6 +200,11 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 		for _, key := range r.idKeys(original(row, row.Get(r.each.ID))) {
 			verdicts[key] = max(verdicts[key], verdict)
 		}
+		rows, best = rows+1, max(best, verdict)
+	}
+	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
+		return nil, fmt.Errorf("%s: where keeps none of its %s any more; check how the column %s is spelled now or, to stop all emails, use heddle cancel",
+			r.each.File, Count(rows, "row"), r.exclusion.Where[0].Column)
 	}
 	return verdicts, nil
 }

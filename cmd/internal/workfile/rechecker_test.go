@@ -149,6 +149,32 @@ func TestRecheckParsesOnlyAFileThatHasChanged(t *testing.T) {
 	want(NotKeptWhenDue, false, true)
 }
 
+func TestRecheckAfterUsualAccidents(t *testing.T) {
+	t.Parallel()
+	folder := recheckFolder{t, t.TempDir()}
+	list := "email,consent\n"
+	for i := range maxRowsAllLeaving + 1 {
+		list += fmt.Sprintf("p%d@example.com,yes\n", i)
+	}
+	folder.write("list.csv", list)
+	folder.write("left.csv", "email\n")
+	e, rows, err := folder.read("email")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := NewRechecker(e.exclusion())
+	for _, appended := range []string{"p0@example.com\n", "p0@example.com,\n"} {
+		folder.write("left.csv", "Name,Email\nZed,zed@example.com\n"+appended)
+		if verdict, err := r.Check(t.Context(), rows[0], nil); verdict.Why != ExceptedWhenDue {
+			t.Errorf("with the line %q: %+v, %v", appended, verdict, err)
+		}
+	}
+	folder.write("list.csv", strings.ReplaceAll(list, "yes", "TRUE"))
+	if verdict, err := r.Check(t.Context(), rows[1], nil); err == nil || !strings.Contains(err.Error(), "keeps none of its 11 rows") {
+		t.Errorf("with another spelling of consent: %+v, %v", verdict, err)
+	}
+}
+
 func TestMistakesInRecheck(t *testing.T) {
 	t.Parallel()
 	for entry, want := range map[string]string{

@@ -74,10 +74,31 @@ type Correction struct {
 	rehearsal *rehearsal
 }
 
-// Correct returns the correction that gives a stored template the entry's arguments, or nil if it has those already. It
-// refuses arguments that need something which the stored jobs do not have.
-func (e *Entry) Correct(stored *placeholder.Template) (*Correction, error) {
-	if len(e.ArgumentDifferences(&Record{Template: *stored})) == 0 {
+// CorrectList is Correct for the first record of the entry's list in a run.
+func (e *Entry) CorrectList(first *Record) (*Correction, error) {
+	if e.file.Under != "" && !e.rechecksAs(first.Recheck) { // The outline covers the submitted file.
+		return nil, fmt.Errorf("%s: the run keeps the recheck, the except and the where that it began with; revert that edit, and use heddle leave-out", e.Path())
+	}
+	if e.Kind == first.List.Kind && placeholder.Ready(e.Kind) {
+		return e.Correct(&first.Template, nil)
+	}
+	if e.Kind != first.List.Kind || len(e.ArgumentDifferences(first)) > 0 {
+		return nil, fmt.Errorf("%s: only the arguments of the kinds smtp, http and exec can be replaced, and the kind cannot change; revert that edit", e.Path())
+	}
+	return nil, nil
+}
+
+// Correct returns the correction that gives a stored template the entry's arguments and inputs, or nil if it has those
+// already. given are inputs that keep their values. It refuses arguments that need something which the stored jobs do not have.
+func (e *Entry) Correct(stored *placeholder.Template, given map[string]string) (*Correction, error) {
+	t, ofFile := *stored, e.template()
+	t.Args, t.EscapesCells, t.Inputs = ofFile.Args, ofFile.EscapesCells, ofFile.Inputs
+	for name := range t.Inputs {
+		if value, isGiven := given[name]; isGiven {
+			t.Inputs[name] = value
+		}
+	}
+	if len(e.ArgumentDifferences(&Record{Template: *stored})) == 0 && maps.Equal(t.Inputs, stored.Inputs) {
 		return nil, nil
 	}
 	old, err := placeholder.ParseArgs(e.Kind, stored.Args)
@@ -87,9 +108,6 @@ func (e *Entry) Correct(stored *placeholder.Template) (*Correction, error) {
 	if err := e.checkCanReplace(old); err != nil {
 		return nil, fmt.Errorf("%s: %w", e.Path(), err)
 	}
-	t, ofFile := *stored, e.template()
-	t.Args, t.EscapesCells, t.Inputs = ofFile.Args, ofFile.EscapesCells, ofFile.Inputs
-	maps.Copy(t.Inputs, stored.Inputs)
 	c := &Correction{template: &t, entry: e}
 	c.rehearsal, err = e.rehearse(&t, true)
 	return c, err

@@ -123,9 +123,11 @@ func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *hed
 	if err != nil {
 		return nil, "", err
 	}
-	if f.SeriesExclusion() != nil {
-		job.Options.Headers[series.ReaderHeader] = e.Name + "/" + (&Run{File: f.Path}).jobName()
+	readerHeader := series.ReaderHeader
+	if f.SeriesExclusion() == nil {
+		readerHeader = series.PlainReaderHeader
 	}
+	job.Options.Headers[readerHeader] = e.Name + "/" + (&Run{File: f.Path}).jobName()
 	for _, tag := range row.tags() {
 		if tags := job.GetOptions().GetTags(); len(tags) < bounds.Tags && !slices.Contains(tags, tag) {
 			job.Options.Tags = append(tags, tag)
