@@ -60,11 +60,11 @@ func DelayAfterLoss(lost LostAttempt, rnd float64) (delay time.Duration, replace
 	if losses < isolateFromLosses || lost.AllowedAttempts < minAttemptsForDelay || lost.Ran <= HoldBackTime {
 		return 0, false
 	}
-	longest := firstLossDelay
+	maxDelay := firstLossDelay
 	for range losses - isolateFromLosses {
-		longest = min(4*longest, maxLossDelay)
+		maxDelay = min(4*maxDelay, maxLossDelay)
 	}
-	return time.Duration(rnd * float64(longest)), true
+	return time.Duration(rnd * float64(maxDelay)), true
 }
 
 // startBesideLongJobsAt returns from when an isolated job may start beside long-running jobs. If it
