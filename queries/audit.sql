@@ -34,7 +34,7 @@ SELECT a.at, COALESCE(a.author, '')::text AS author, COALESCE(a.note, '')::text 
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, generate_subscripts(@nodes::int4[], 1) AS ord) r
  CROSS JOIN LATERAL (
-    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL
+    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND a.undone_at IS NOT NULL
      UNION ALL
     SELECT FROM audit c WHERE c.workflow_id = r.id AND c.action = 'change arguments' AND c.node = r.node
      LIMIT 1) x;

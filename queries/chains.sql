@@ -81,7 +81,7 @@ SELECT d.workflow_id FROM keyed d
 
 -- name: FailedNodes :many
 -- Batches and jobs of failed workflows that have failed, the jobs in the order of their ends. Of each workflow, it reads
--- so many jobs from its first node on. If it has more, it also reads as many failures of all workflows before its end.
+-- so many jobs from its first node on. If it has more, it also reads as many failures of all workflows of these days before its end.
 SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@sizes::int4[]) AS size, unnest(@ends::timestamptz[]) AS ended_at) r
  CROSS JOIN LATERAL (
@@ -90,13 +90,16 @@ SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
     UNION ALL
     (SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
        FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = 2
+                AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
              UNION
              SELECT o.node, o.finished_at
                FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
                       WHERE r.size > @max_read::int4 AND i.outcome = 2 AND i.outcome <> 1 AND i.finished_at <= r.ended_at
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
                       ORDER BY i.finished_at DESC LIMIT @max_read::int4) o
               WHERE o.workflow_id = r.id) failed
-      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node LIMIT 1) f
+      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node
+                             AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
       ORDER BY f.flags & 4096 = 0, f.finished_at, f.node LIMIT @max_rows::int4)) n
  ORDER BY n.finished_at, n.node;
 

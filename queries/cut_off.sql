@@ -21,12 +21,13 @@ WITH r AS (
      CROSS JOIN LATERAL (SELECT coalesce(j.flags, 0) AS flags, NULL::text AS error FROM jobs j WHERE j.workflow_id = u.id AND j.node = u.node
                          UNION ALL
                          SELECT coalesce(f.flags, 0), f.error FROM finished_jobs f WHERE f.workflow_id = u.id AND f.node = u.node
+                            AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
                          LIMIT 1) n
 )
 SELECT r.ord::int4 AS ord, a.finished_at::timestamptz AS finished_at
   FROM r CROSS JOIN LATERAL (
        SELECT i.finished_at FROM attempts i
-        WHERE i.workflow_id = r.id AND i.node = r.node
+        WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
           AND (i.how IN (2, 5) OR i.how = 4 AND (r.flags < 0 OR r.flags & 4096 <> 0) OR i.error LIKE 'the worker %was lost'
                OR r.flags & 4096 <> 0 AND i.error LIKE '%attempt timed out%')
         ORDER BY i.turn LIMIT 1000) a

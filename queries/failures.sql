@@ -3,7 +3,8 @@
 -- name: LastFailures :many
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 1) a
+ CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a
  WHERE a.how IN (1, 2, 5);
 
 -- name: FirstFailures :many
@@ -12,7 +13,8 @@ SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
   FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@errors::text[]) AS error) u
  CROSS JOIN LATERAL (
     SELECT min(e.finished_at) AS since
-      FROM (SELECT i.finished_at, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 30) e
+      FROM (SELECT i.finished_at, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+               AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 30) e
      WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(u.error, 200), '0123456789abcdef', '')) f
  WHERE f.since IS NOT NULL;
 
@@ -43,6 +45,7 @@ WITH RECURSIVE up AS (
                SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, 0::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
                UNION ALL
                SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), 2::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
+                  AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
                LIMIT 1) n
      WHERE up.holder > 0
 )
@@ -56,7 +59,8 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
  CROSS JOIN LATERAL (
     SELECT FROM calls c
      WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
-       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 AND f.flags & 33554432 = 0 OFFSET 0)
+       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+                       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.flags & 33554432 = 0 OFFSET 0)
          OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & 33554432 = 0 OFFSET 0))
      ORDER BY c.place DESC LIMIT 1) cause;
 
@@ -75,7 +79,8 @@ SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz 
 -- Those of some runs in which somebody has given up, and no job has failed since.
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
- WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at OFFSET 0);
+ WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at
+                      AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0);
 
 -- name: OpenWorkflowsAmong :many
 SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> 2;
@@ -91,7 +96,8 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]
 WITH RECURSIVE job AS (
     SELECT r.id, r.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-     CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) f
+     CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                            AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
      WHERE f.outcome & 6 <> 0
        AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
 ), around AS (
@@ -102,7 +108,7 @@ WITH RECURSIVE job AS (
         UNION ALL
         SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[o.id]) AND j.node = o.node
         UNION ALL
-        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node
+        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
         LIMIT 1) n
      WHERE o.node > 0
 ), chain AS (

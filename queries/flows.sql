@@ -415,13 +415,15 @@ SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND 
         SELECT coalesce(f.flags, 0), f.batch IS NULL FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node) n
   LEFT JOIN flows x ON x.workflow_id = @id AND x.node = @node;
 
--- name: LivePublishedState :many
+-- name: LivePublishedState :one
 -- Node 0 is the live run of a chain. One snapshot finds and reads it, so Again never looks like an end.
-SELECT t.id::uuid AS run, x.published, coalesce(f.outcome, 0)::int2 AS outcome, f.finished_at
+-- The row counts only if its run is between first and last.
+SELECT t.id::uuid AS run, x.published, coalesce(f.outcome, 0)::int2 AS outcome, f.finished_at,
+       (f.outcome IS NOT NULL OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.id AND j.node = t.node OFFSET 0))::bool AS is_stored
   FROM (SELECT CASE WHEN @node::int4 = 0 THEN heddle_last_run(@id::uuid) ELSE @id::uuid END AS id, greatest(@node::int4, 1) AS node OFFSET 0) t
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[t.id]) AND x.node = t.node
-  LEFT JOIN LATERAL (SELECT i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = t.id AND i.node = t.node LIMIT 1) f ON true
- WHERE f.outcome IS NOT NULL OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.id AND j.node = t.node OFFSET 0);
+  LEFT JOIN LATERAL (SELECT i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = t.id AND i.node = t.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f ON true;
 
 -- name: Surroundings :many
 -- A node, and the batches and flows around it but the root, the innermost first.

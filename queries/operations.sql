@@ -37,7 +37,8 @@ UPDATE operations SET tried_ids = tried_ids || @ids::uuid[], tried_nodes = tried
 -- name: FailedAmong :many
 SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.outcome, i.error FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
  WHERE f.outcome & 6 <> 0 ORDER BY 1, 2;
 
 -- name: FailTrial :exec
@@ -81,8 +82,8 @@ DELETE FROM operations WHERE finished_at < @cutoff;
 -- Which of these ended jobs had ended so before a snapshot.
 SELECT (r.ord)::int4 AS ord
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
- WHERE heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot));
+ CROSS JOIN LATERAL (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+                        AND heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot)) LIMIT 1) ended;
 
 -- name: OpenThen :many
 -- These open jobs, as far as they were there before a snapshot: whether they have
@@ -90,13 +91,16 @@ SELECT (r.ord)::int4 AS ord
 -- has ended since. Of batches nothing but times is known. error is that of
 -- the last attempt before the snapshot, if that one failed.
 SELECT (r.ord)::int4 AS ord, (NOT heddle_seen(NULL, j.xmin, CAST(@seen::text AS pg_snapshot)))::bool AS changed,
-       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by AND NOT heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot)))
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by
+                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND NOT heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot)))
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.released_by AND b.finished_at > @at::timestamptz)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.batch AND b.started_at > @at::timestamptz))::bool AS released,
        (SELECT min(COALESCE(a.started_at, a.finished_at)) FROM attempts a
-         WHERE a.workflow_id = r.id AND a.node = r.node AND NOT heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot)))::timestamptz AS attempted,
+         WHERE a.workflow_id = r.id AND a.node = r.node
+           AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND NOT heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot)))::timestamptz AS attempted,
        COALESCE((SELECT CASE WHEN a.how IN (1, 2, 5) THEN a.error END FROM attempts a
-         WHERE @with_error::bool AND a.workflow_id = r.id AND a.node = r.node AND heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot))
+         WHERE @with_error::bool AND a.workflow_id = r.id AND a.node = r.node
+           AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot))
          ORDER BY a.turn DESC LIMIT 1), '')::text AS error
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node

@@ -33,5 +33,6 @@ SELECT (r.id)::uuid AS id, earliest.opts::bytea AS opts FROM (SELECT unnest(@ids
     SELECT either.opts FROM (
         (SELECT j.node, j.opts FROM jobs j WHERE j.workflow_id = r.id AND j.route + 0 > 0 ORDER BY j.node LIMIT 1)
         UNION ALL
-        (SELECT f.node, f.opts FROM finished_jobs f WHERE f.workflow_id = r.id AND f.route + 0 > 0 ORDER BY f.node LIMIT 1)) either
+        (SELECT f.node, f.opts FROM finished_jobs f WHERE f.workflow_id = r.id AND f.route + 0 > 0
+            AND f.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY f.node LIMIT 1)) either
      ORDER BY either.node LIMIT 1) earliest;

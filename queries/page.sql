@@ -187,6 +187,7 @@ WITH RECURSIVE up AS (
         SELECT COALESCE(j.batch, 0), j.name FROM jobs j WHERE j.workflow_id = up.workflow_id AND j.node = up.parent
         UNION ALL
         SELECT COALESCE(f.batch, 0), f.name FROM finished_jobs f WHERE f.workflow_id = up.workflow_id AND f.node = up.parent
+           AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
         LIMIT 1) n
      WHERE up.parent <> 0
 )

@@ -27,7 +27,8 @@ SELECT x.workflow_id, x.node
 -- The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
 -- it is a flow that has begun (524288). Large bodies are left out.
 SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
-       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child
+                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
@@ -99,7 +100,8 @@ SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.place FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 1000) c
  WHERE c.child IS NULL AND octet_length(c.body) <= 32768
-    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 OFFSET 0)
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+                                             AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0)
     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 OFFSET 0)
  ORDER BY r.ord, c.place DESC;
 
@@ -107,11 +109,13 @@ SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
 -- The nodes that follow some nodes on one of some outcomes. A node without a name has that of its kind.
 SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_blocked::bool AS is_blocked
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node AND i.on_set & @outcomes::int2 <> 0 LIMIT @max_rows) e
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.on_set & @outcomes::int2 <> 0 LIMIT @max_rows) e
  CROSS JOIN LATERAL (
        SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = 0 AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
        UNION ALL
        SELECT coalesce(f.name, (SELECT t.kind FROM routes t WHERE t.id = f.route)), false FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child
+                                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
        UNION ALL
        SELECT coalesce(b.name, ''), b.state = 0 FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
        LIMIT 1) n

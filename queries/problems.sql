@@ -47,7 +47,8 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
 -- Errors of the latest attempts of jobs, if those were turned away.
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 1) a
+ CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a
  WHERE a.how = 8 OR a.how = 3 AND strpos(a.error, @mark::text) > 0;
 
 -- name: LastSuccesses :many
@@ -65,7 +66,7 @@ SELECT r.route::int4 AS route, w.jobs, w.oldest
  WHERE w.jobs > 0;
 
 -- name: ActiveSchedules :many
-SELECT id, name FROM schedules WHERE paused_at IS NULL ORDER BY name LIMIT @max_rows;
+SELECT id, name FROM schedules WHERE paused_at IS NULL AND name > @after::text ORDER BY name LIMIT @max_rows;
 
 -- name: LockProblems :exec
 -- One transaction at a time. A lock on the table would wait for its vacuum.

@@ -17,7 +17,7 @@ SELECT named.run, chain.live_run,
        (d.run IS NOT NULL OR chain.live_run <> r.id
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 OFFSET 0)
         OR EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
-        OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 OFFSET 0)
+        OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0)
         OR EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id OFFSET 0))::bool AS is_stored
   FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@callers::text[]) AS caller) r
   LEFT JOIN LATERAL (SELECT i.run FROM keyed i WHERE i.workflow_id = r.id LIMIT 1) d ON true

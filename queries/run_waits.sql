@@ -67,6 +67,7 @@ SELECT workflow_id, node FROM run_waits
 -- name: ReadTargets :many
 -- How some targets stand, in their order. One statement reads all, so a job that ends or is retried meanwhile is seen once.
 -- anchor is the id under which waits for the target are stored, and live is the run that decides. node is -1 if the path leads nowhere.
+-- A row counts only if live is between first and last.
 -- The flag 512 marks a refusal, which a submission in the inbox replaces, and 128 a result in the table payloads.
 -- 67108864 marks a job that has skipped itself. A run that stands for such a job counts as skipped, although its graph has succeeded.
 SELECT c.anchor, c.live, n.node,
@@ -91,20 +92,25 @@ SELECT c.anchor, c.live, n.node,
   LEFT JOIN LATERAL (SELECT i.state, CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome, i.digest FROM workflows i WHERE i.id = c.live OFFSET 0) w ON true
   LEFT JOIN LATERAL (SELECT j.state, coalesce(j.flags, 0) AS flags FROM jobs j WHERE w.state IS NULL AND j.workflow_id = c.live AND j.node = 1
                      UNION ALL
-                     SELECT 2::int2, coalesce(e.flags, 0) FROM finished_jobs e WHERE w.state IS NULL AND e.workflow_id = c.live AND e.node = 1 AND e.batch IS NULL
+                     SELECT 2::int2, coalesce(e.flags, 0) FROM finished_jobs e WHERE w.state IS NULL AND e.workflow_id = c.live AND e.node = 1
+                        AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.batch IS NULL
                      LIMIT 1) lone ON true
   LEFT JOIN LATERAL (SELECT CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
  CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
                                   WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
-                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & 67108864 = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1)
+                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & 67108864 = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
+                                           AND e.workflow_id BETWEEN @first::uuid AND @last::uuid)
                                   WHEN w.outcome = 2 AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
                                   THEN (SELECT e.node FROM finished_jobs e
                                          WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = 2
+                                           AND e.workflow_id BETWEEN @first::uuid AND @last::uuid
                                            AND (e.batch = 0 OR (SELECT i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = e.batch) = 2)
                                          ORDER BY e.node LIMIT 1)
                              END)::int4 AS node OFFSET 0) job
-  LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node OFFSET 0) f ON true
-  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1 OFFSET 0) p ON true
+  LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node
+                        AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) f ON true
+  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) p ON true
  ORDER BY r.ord;
 
 -- name: IsJobAfterRun :one

@@ -47,7 +47,8 @@ SELECT r.id::uuid AS id, x.state::int2 AS state, x.outcome::int2 AS outcome
     UNION ALL
     SELECT 1, 0 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1 AND j.batch IS NULL
     UNION ALL
-    SELECT 2, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 AND f.batch IS NULL) x;
+    SELECT 2, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1
+       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.batch IS NULL) x;
 
 -- name: LatelyStarted :many
 -- The last runs of schedules: one may go on again without being in schedules.runs,

@@ -44,7 +44,8 @@ UPDATE jobs j
 -- Of those among some jobs that are open flows. ord counts from 1.
 SELECT r.ord::int4 AS ord, s.call, s.undoing, s.waiting_for, s.since, coalesce(s.flags, 0)::int4 AS flags, s.listens,
        coalesce((SELECT left(a.error, 2000) FROM attempts a
-                  WHERE @with_errors::bool AND s.waiting_for IN (4, 8) AND a.workflow_id = r.id AND a.node = coalesce(nullif(s.failing_node, 0), r.node)
+                  WHERE @with_errors::bool AND s.waiting_for IN (4, 8) AND a.workflow_id = r.id
+                    AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND a.node = coalesce(nullif(s.failing_node, 0), r.node)
                     AND (a.how = 1 OR s.waiting_for = 4 AND a.how IN (2, 5))
                   ORDER BY a.turn DESC LIMIT 1), '')::text AS error
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r

@@ -34,7 +34,7 @@ ON CONFLICT (workflow_id, node) DO UPDATE SET error = excluded.error, finished_a
 
 -- name: ForgetRefusals :many
 DELETE FROM finished_jobs f USING (SELECT unnest(@ids::uuid[]) AS id) r
- WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0
+ WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0 AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
 RETURNING f.workflow_id;
 
 -- name: SubmissionLimits :one

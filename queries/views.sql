@@ -22,7 +22,9 @@ UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
-  FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[u.workflow_id]) AND f.node = u.node;
+  FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u
+ CROSS JOIN LATERAL (SELECT i.* FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f;
 
 -- name: JobBodies :many
 SELECT j.args, NULL::bytea AS result FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = @node
@@ -234,7 +236,8 @@ SELECT s.workflow_id, n.outcome, count(*) AS jobs
         WHERE j.workflow_id = s.workflow_id AND j.node > s.parent AND j.node < least(s.node, s.parent + 1000) AND j.state + 0 = 0
        UNION ALL
        SELECT f.outcome, f.route, f.name FROM finished_jobs f
-        WHERE f.workflow_id = s.workflow_id AND f.node > s.parent AND f.node < least(s.node, s.parent + 1000) OFFSET 0) n
+        WHERE f.workflow_id = s.workflow_id AND f.node > s.parent
+          AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.node < least(s.node, s.parent + 1000) OFFSET 0) n
  WHERE s.workflow_id = ANY(@ids::uuid[]) AND s.parent > 0 AND s.name = ANY(@first_stages::text[])
    AND n.route = ANY(@routes::int4[]) AND (n.name = @template::text OR starts_with(n.name, @left_out::text))
  GROUP BY 1, 2;
@@ -340,7 +343,7 @@ SELECT e.parent FROM edges e
 -- Parents that failed and hold their edges open.
 SELECT e.parent FROM edges e
  WHERE e.workflow_id = @workflow_id AND e.child = @node AND e.on_set & 2 = 0
-   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = e.workflow_id AND f.node = e.parent AND f.outcome = 2 AND f.flags & 4 <> 0)
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent AND f.outcome + 0 = 2 AND f.flags & 4 <> 0 OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = 2 AND b.flags & 4 <> 0))
  ORDER BY e.parent LIMIT @max_rows;
 

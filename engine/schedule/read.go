@@ -139,7 +139,7 @@ func (k *Keeper) runStates(ctx context.Context, fires []db.ScheduleFire, others 
 		}
 	}
 	slices.SortFunc(ids, uid.Compare)
-	rows, err := k.queries.StatesOfRuns(ctx, slices.Compact(ids))
+	rows, err := k.queries.StatesOfRuns(ctx, db.StatesOfRunsParams(tables.SpanOf(slices.Compact(ids))))
 	if err != nil {
 		return nil, fmt.Errorf("runs of schedules: %w", err)
 	}

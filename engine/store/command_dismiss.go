@@ -204,7 +204,12 @@ func (d *dismissal) wakeToRereadAnswer(node dag.ID, calls []*heddlev1.Call, plac
 
 // waive lets a flow that is stuck on its undo functions go on with those that it has. One that has skipped a Since goes on without it.
 func (d *dismissal) waive() error {
-	rows, err := db.New(d.tx.conn).FlowTroubles(d.ctx, db.FlowTroublesParams{Ids: []uid.Workflow{d.graph.id}, Nodes: []int32{int32(d.node)}})
+	rows, err := db.New(d.tx.conn).FlowTroubles(d.ctx, db.FlowTroublesParams{
+		Ids:   []uid.Workflow{d.graph.id},
+		Nodes: []int32{int32(d.node)},
+		First: d.graph.id,
+		Last:  d.graph.id,
+	})
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -29,7 +30,9 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		}
 		ids := []uid.Workflow{id}
 		nodes := []int32{int32(cmd.node)}
-		rows, err := db.New(cmd.tx.conn).FlowTroubles(ctx, db.FlowTroublesParams{Ids: ids, Nodes: nodes})
+		params := db.FlowTroublesParams{Ids: ids, Nodes: nodes}
+		params.First, params.Last = tables.BoundsOf(params.Ids)
+		rows, err := db.New(cmd.tx.conn).FlowTroubles(ctx, params)
 		switch {
 		case err != nil:
 			return err

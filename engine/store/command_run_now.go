@@ -97,6 +97,8 @@ func planWhatFollowsSleep(ctx context.Context, tx *pipelinedTx, sleep uid.Job) e
 	}
 	continuations, err := tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{
 		Ids: []uid.Workflow{sleep.Workflow}, Nodes: []int32{sleep.Node}, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead,
+		First: sleep.Workflow,
+		Last:  sleep.Workflow,
 	})
 	if err != nil {
 		return err

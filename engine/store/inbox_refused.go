@@ -77,7 +77,7 @@ func (s *Store) replaceRefusals(ctx context.Context, subs []model.Submission, re
 	if len(takenIDs) == 0 {
 		return
 	}
-	freedIDs, err := s.queries.ForgetRefusals(ctx, takenIDs)
+	freedIDs, err := s.queries.ForgetRefusals(ctx, db.ForgetRefusalsParams(tables.SpanOf(takenIDs)))
 	if err != nil || len(freedIDs) == 0 {
 		return // the results keep saying that the ids are taken
 	}

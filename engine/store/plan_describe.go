@@ -227,7 +227,9 @@ func (d *planDescriber) readCancelledFlows(ctx context.Context) error {
 			plan.StoppingFlows++
 		}
 	}
-	troubles, err := q.FlowTroubles(ctx, db.FlowTroublesParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes})
+	params := db.FlowTroublesParams{Ids: d.cancelledFlows.ids, Nodes: d.cancelledFlows.nodes}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	troubles, err := q.FlowTroubles(ctx, params)
 	for i := range troubles {
 		index := troubles[i].Ord - 1
 		job := uid.Job{Workflow: d.cancelledFlows.ids[index], Node: d.cancelledFlows.nodes[index]}
@@ -262,7 +264,9 @@ func readMarks(ctx context.Context, tx *pipelinedTx, jobs nodeList) (map[uid.Job
 	if len(jobs.ids) == 0 {
 		return nil, nil
 	}
-	rows, err := tx.queries().FlowTroubles(ctx, db.FlowTroublesParams{Ids: jobs.ids, Nodes: jobs.nodes})
+	params := db.FlowTroublesParams{Ids: jobs.ids, Nodes: jobs.nodes}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	rows, err := tx.queries().FlowTroubles(ctx, params)
 	marks := map[uid.Job]heddlev1.Mark{}
 	for _, r := range rows {
 		if !r.MarkIsEarlier {
@@ -279,11 +283,12 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 		return nil
 	}
 	from := db.CallsFromParams{Ids: forget.Ids, Nodes: forget.Nodes, Places: forget.Places}
-	owing, err := d.tx.queries().CountFlowsForgettingUndos(ctx, db.CountFlowsForgettingUndosParams(from))
+	owing, err := d.tx.queries().CountFlowsForgettingUndos(ctx, db.CountFlowsForgettingUndosParams{Ids: from.Ids, Nodes: from.Nodes, Places: from.Places})
 	if err != nil {
 		return err
 	}
 	d.tx.plan.ForgottenUndos += owing
+	from.First, from.Last = tables.BoundsOf(from.Ids)
 	rows, err := d.tx.queries().CallsFrom(ctx, from)
 	d.tx.plan.HasUncountedRepeats = d.tx.plan.HasUncountedRepeats || len(rows) > maxPlanRows
 	for _, r := range rows {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -108,7 +109,9 @@ func addOutdatedContinuations(ctx context.Context, tx *pipelinedTx, findings *mo
 	if len(outdated) == 0 {
 		return nil
 	}
-	continuations, err := tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead})
+	params := db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	continuations, err := tx.queries().ContinuationsOf(ctx, params)
 	for _, c := range continuations {
 		if outdated[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
 			findings.OutOfDate.Add(nameOfContinuation(c))

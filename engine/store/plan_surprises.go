@@ -124,7 +124,9 @@ func addFlowsWithoutRepeats(ctx context.Context, tx *pipelinedTx, flows nodeList
 	if len(flows.ids) == 0 {
 		return nil
 	}
-	rows, err := tx.queries().UnsuccessfulCalls(ctx, db.UnsuccessfulCallsParams{Ids: flows.ids, Nodes: flows.nodes})
+	params := db.UnsuccessfulCallsParams{Ids: flows.ids, Nodes: flows.nodes}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	rows, err := tx.queries().UnsuccessfulCalls(ctx, params)
 	if err != nil {
 		return err
 	}
@@ -263,7 +265,9 @@ func (g *graph) batchesFailedByGiveUp() (batches []dag.ID) {
 }
 
 func (d *planDescriber) readContinuations(ctx context.Context, parents nodeList, on dag.Outcome) ([]db.ContinuationsOfRow, error) {
-	return d.tx.queries().ContinuationsOf(ctx, db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(on), MaxRows: maxFollowersRead})
+	params := db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(on), MaxRows: maxFollowersRead}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	return d.tx.queries().ContinuationsOf(ctx, params)
 }
 
 func nameOfContinuation(c db.ContinuationsOfRow) string {

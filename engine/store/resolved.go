@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -17,7 +18,8 @@ func resolvedAmong(ctx context.Context, tx *pipelinedTx, jobs nodeList) (resolve
 	if len(jobs.ids) == 0 {
 		return nil, nil
 	}
-	queueQuery(tx, db.ResolvedAmongQuery, jobs.ids, jobs.nodes).forEach(func(row db.ResolvedAmongView) {
+	first, last := tables.BoundsOf(jobs.ids)
+	queueQuery(tx, db.ResolvedAmongQuery, jobs.ids, jobs.nodes, first, last).forEach(func(row db.ResolvedAmongView) {
 		resolved = append(resolved, uid.Job{Workflow: row.ID(), Node: row.Node()})
 	})
 	err = tx.send(ctx)
@@ -70,7 +72,9 @@ func (d *planDescriber) readResolved(ctx context.Context) error {
 	if err := d.tx.send(ctx); err != nil || len(jobs.ids) == 0 {
 		return err
 	}
-	resolved, err := d.tx.queries().ResolvedAmong(ctx, db.ResolvedAmongParams{Ids: jobs.ids, Nodes: jobs.nodes})
+	params := db.ResolvedAmongParams{Ids: jobs.ids, Nodes: jobs.nodes}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	resolved, err := d.tx.queries().ResolvedAmong(ctx, params)
 	d.tx.plan.Resolved += int64(len(resolved))
 	return err
 }

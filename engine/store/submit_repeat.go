@@ -77,6 +77,7 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 	bodies := map[uid.Workflow][]byte{}
 	if len(payloadParams.Nodes) > 0 {
 		payloadParams.Slot = tables.SlotArgs
+		payloadParams.First, payloadParams.Last = tables.BoundsOf(payloadParams.WorkflowIds)
 		payloads, err := q.ReadPayloads(ctx, payloadParams)
 		if err != nil {
 			return err

@@ -1,6 +1,8 @@
 package tables
 
 import (
+	"time"
+
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -15,14 +17,40 @@ type Span struct {
 
 // SpanOf returns the span of some ids, which need not be sorted.
 func SpanOf(ids []uid.Workflow) Span {
-	s := Span{Ids: ids}
+	first, last := BoundsOf(ids)
+	return Span{Ids: ids, First: first, Last: last}
+}
+
+// BoundsOf returns the smallest and the largest of some ids, for queries that have more parameters than a Span.
+func BoundsOf(ids []uid.Workflow) (first, last uid.Workflow) {
 	for i, id := range ids {
-		if i == 0 || uid.Compare(id, s.First) < 0 {
-			s.First = id
+		if i == 0 || uid.Compare(id, first) < 0 {
+			first = id
 		}
-		if uid.Compare(id, s.Last) > 0 {
-			s.Last = id
+		if uid.Compare(id, last) > 0 {
+			last = id
 		}
 	}
-	return s
+	return first, last
+}
+
+// DayBoundsOf is BoundsOf, widened to whole days. These bounds select the same partitions.
+func DayBoundsOf(ids []uid.Workflow) (first, last uid.Workflow) {
+	first, last = BoundsOf(ids)
+	endOfDay := uid.First((DayOf(uid.Time(last)) + 1).Time().Add(-time.Millisecond))
+	for i := timeBytes; i < len(endOfDay); i++ {
+		endOfDay[i] = 0xff
+	}
+	if uid.Compare(endOfDay, last) > 0 { // on the last day that an id can have, it is not
+		last = endOfDay
+	}
+	return DayOf(uid.Time(first)).First(), last
+}
+
+// timeBytes is the length of the time with which an id begins.
+const timeBytes = 6
+
+// IsWithin reports whether id is between first and last, including both.
+func IsWithin(id, first, last uid.Workflow) bool {
+	return uid.Compare(first, id) <= 0 && uid.Compare(id, last) <= 0
 }

@@ -68,7 +68,12 @@ func (v *Views) enclosingBatches(ctx context.Context, id uid.Workflow, batch int
 	if batch == 0 {
 		return nodes, nil
 	}
-	batches, err := v.readDB.BatchesAround(ctx, db.BatchesAroundParams{Ids: []uid.Workflow{id}, Nodes: []int32{batch}})
+	batches, err := v.readDB.BatchesAround(ctx, db.BatchesAroundParams{
+		Ids:   []uid.Workflow{id},
+		Nodes: []int32{batch},
+		First: id,
+		Last:  id,
+	})
 	for _, b := range batches {
 		nodes = append(nodes, b.Node)
 	}

@@ -165,6 +165,7 @@ func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, 
 		}
 	}
 	if len(nested.Ids) > 0 {
+		nested.First, nested.Last = tables.BoundsOf(nested.Ids)
 		found, err := v.readDB.BatchesAround(ctx, nested)
 		if err != nil {
 			return nil, err

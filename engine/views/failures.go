@@ -302,6 +302,7 @@ func (v *Views) backdateCauses(ctx context.Context, causes []*cause) error {
 	if len(asked) == 0 {
 		return nil
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := v.readDB.FirstFailures(ctx, params)
 	for _, r := range rows {
 		if c := asked[r.Ord-1]; r.Since.Time.Before(c.began) {

@@ -54,6 +54,7 @@ func readContainers(ctx context.Context, q *db.Queries, jobs map[uid.Job]nestedN
 	if len(params.Ids) == 0 {
 		return nil, nil
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.Containers(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("the flows around jobs: %w", err)
@@ -122,6 +123,7 @@ func (fs *failures) dropHandled(ctx context.Context, q *db.Queries, dropPassedOn
 	if !dropPassedOn || len(flows.Ids) == 0 {
 		return nil
 	}
+	flows.First, flows.Last = tables.BoundsOf(flows.Ids)
 	rows, err := q.FlowsFailedByCalls(ctx, flows)
 	passedOn := make(map[uid.Job]bool, len(rows))
 	for _, r := range rows {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/internal/flows"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -62,6 +63,7 @@ func (v *Views) describeFlowsInside(ctx context.Context, outer uid.Job, listenin
 		params.Ids = append(params.Ids, outer.Workflow)
 		params.Nodes = append(params.Nodes, f.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := v.readDB.BatchesAround(ctx, params)
 	if err != nil {
 		return nil, err

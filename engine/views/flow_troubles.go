@@ -46,6 +46,7 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	if len(found) == 0 {
 		return nil
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := v.readDB.FlowTroubles(ctx, params)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
@@ -103,6 +104,7 @@ func (v *Views) showWorkflowTroubles(ctx context.Context, ids []uid.Workflow, wo
 	if len(found) == 0 {
 		return nil
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := v.readDB.FlowTroubles(ctx, params)
 	if err != nil {
 		return fmt.Errorf("marks of flows: %w", err)
@@ -123,7 +125,12 @@ func (v *Views) explainTroubles(ctx context.Context, row *jobRow) ([]*heddlev1.R
 	if row.Flags&tables.FlagFlow == 0 {
 		return nil, nil
 	}
-	rows, err := v.readDB.FlowTroubles(ctx, db.FlowTroublesParams{Ids: []uid.Workflow{row.WorkflowID}, Nodes: []int32{row.Node}})
+	rows, err := v.readDB.FlowTroubles(ctx, db.FlowTroublesParams{
+		Ids:   []uid.Workflow{row.WorkflowID},
+		Nodes: []int32{row.Node},
+		First: row.WorkflowID,
+		Last:  row.WorkflowID,
+	})
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -178,6 +185,7 @@ func (v *Views) Stopping(ctx context.Context, id uid.Workflow, node dag.ID) (*he
 		params.Ids = append(params.Ids, f.WorkflowID)
 		params.Nodes = append(params.Nodes, f.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := v.mainDB.FlowTroubles(ctx, params)
 	for i := range rows {
 		s := flows.StuckOf(&rows[i])
@@ -200,6 +208,7 @@ func (v *Views) flowsWithin(ctx context.Context, found []db.StoppingFlowsRow, no
 		params.Ids = append(params.Ids, f.WorkflowID)
 		params.Nodes = append(params.Nodes, f.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	around, err := v.mainDB.BatchesAround(ctx, params)
 	parents := make(map[int32]int32, len(around))
 	for _, b := range around {

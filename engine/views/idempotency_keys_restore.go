@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -76,7 +77,7 @@ func (v *Views) readRunOrigins(ctx context.Context, runs []uid.Workflow) (map[ui
 	if err != nil {
 		return nil, err
 	}
-	firstJobs, err := v.readDB.OptionsOfFirstJobs(ctx, runs)
+	firstJobs, err := v.readDB.OptionsOfFirstJobs(ctx, db.OptionsOfFirstJobsParams(tables.SpanOf(runs)))
 	if err != nil {
 		return nil, err
 	}

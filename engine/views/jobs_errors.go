@@ -40,6 +40,7 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 	if len(p.Ords) == 0 {
 		return nil
 	}
+	p.First, p.Last = tables.BoundsOf(p.Ids)
 	found, err := q.LastFailures(ctx, p)
 	for _, f := range found {
 		rows[f.Ord].Error = f.Error
@@ -66,6 +67,7 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 		}
 	}
 	if len(retryable.Ords) > 0 {
+		retryable.First, retryable.Last = tables.BoundsOf(retryable.Ids)
 		found, err := v.readDB.LastErrors(ctx, retryable)
 		if err != nil {
 			return err
@@ -77,6 +79,7 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 	if len(others.Ords) == 0 {
 		return nil
 	}
+	others.First, others.Last = tables.BoundsOf(others.Ids)
 	found, err := v.readDB.LastRefusals(ctx, others)
 	for _, e := range found {
 		jobs[e.Ord].Error = errtext.HeldBack + refusalIn(e.Error)

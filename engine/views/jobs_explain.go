@@ -120,6 +120,8 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 		Ords:  []int32{0},
 		Ids:   []uid.Workflow{row.WorkflowID},
 		Nodes: []int32{row.Node},
+		First: row.WorkflowID,
+		Last:  row.WorkflowID,
 	})
 	if err != nil {
 		return nil, err

@@ -90,6 +90,7 @@ func (v *Views) readArgs(ctx context.Context, p db.ArgsOfJobsParams) ([][]byte, 
 	if len(p.Nodes) == 0 {
 		return nil, nil
 	}
+	p.First, p.Last = tables.BoundsOf(p.WorkflowIds)
 	rows, err := v.readDB.ArgsOfJobs(ctx, p)
 	args := make([][]byte, len(p.Nodes))
 	for _, r := range rows {
@@ -125,7 +126,9 @@ func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) 
 		p.WorkflowIds = append(p.WorkflowIds, id)
 		p.Nodes = append(p.Nodes, j.GetNode())
 	}
-	undone, err := v.readDB.UndoneAmong(ctx, db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes})
+	among := db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes}
+	among.First, among.Last = tables.BoundsOf(among.Ids)
+	undone, err := v.readDB.UndoneAmong(ctx, among)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
@@ -26,6 +27,7 @@ func readCutOffs(ctx context.Context, q *db.Queries, keys []paging.Key) (cutOffs
 		params.Ids = append(params.Ids, k.ID)
 		params.Nodes = append(params.Nodes, k.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.CutOffAttempts(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("attempts that were cut off: %w", err)

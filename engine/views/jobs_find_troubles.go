@@ -42,6 +42,7 @@ func (f *troubleFilter) dropUntroubled(ctx context.Context, q *db.Queries, rows 
 		params.Ids = append(params.Ids, k.ID)
 		params.Nodes = append(params.Nodes, k.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	troubles, err := q.FlowTroubles(ctx, params)
 	matches := make(map[paging.Key]bool, len(troubles))
 	for _, t := range troubles {

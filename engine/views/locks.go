@@ -155,7 +155,12 @@ func (v *Views) explainEndlessClaim(ctx context.Context, row *jobRow, wait *lock
 	if err != nil || wait.keeper.Node == 0 {
 		return reasons, err
 	}
-	troubles, err := v.readDB.FlowTroubles(ctx, db.FlowTroublesParams{Ids: []uid.Workflow{wait.keeper.Workflow}, Nodes: []int32{wait.keeper.Node}})
+	troubles, err := v.readDB.FlowTroubles(ctx, db.FlowTroublesParams{
+		Ids:   []uid.Workflow{wait.keeper.Workflow},
+		Nodes: []int32{wait.keeper.Node},
+		First: wait.keeper.Workflow,
+		Last:  wait.keeper.Workflow,
+	})
 	if len(troubles) > 0 && stuckFromRow(&troubles[0]) != nil {
 		text := fmt.Sprintf("the lock %s is stuck, so it grants no place; the overview has the error", wait.lock)
 		reasons = append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})

@@ -72,6 +72,7 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 	}
 	matched := make([]bool, len(rows))
 	if len(ended.Ords) > 0 {
+		ended.First, ended.Last = tables.BoundsOf(ended.Ids)
 		ords, err := v.mainDB.EndedThen(ctx, ended)
 		if err != nil {
 			return nil, err
@@ -81,6 +82,7 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 		}
 	}
 	if len(open.Ords) > 0 {
+		open.First, open.Last = tables.BoundsOf(open.Ids)
 		pastStates, err := v.mainDB.OpenThen(ctx, open)
 		if err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -91,5 +92,6 @@ func trialOf(row *db.Operation) (tried db.FailedAmongParams, passed bool) {
 	if row.Changed > int64(len(row.TriedIds)) {
 		return tried, true
 	}
-	return db.FailedAmongParams{Ids: row.TriedIds, Nodes: row.TriedNodes}, false
+	first, last := tables.BoundsOf(row.TriedIds)
+	return db.FailedAmongParams{Ids: row.TriedIds, Nodes: row.TriedNodes, First: first, Last: last}, false
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// The search for problems reads the last recentFires times of up to maxSchedulesRead schedules. For the
+// The search for problems reads the last recentFires times of all schedules, schedulesPerRead at a time. For the
 // first maxSchedulesTraced that have a problem, it then reads tracedFires times, to find when that began.
 const (
-	maxSchedulesRead   = 5000
+	schedulesPerRead   = 5000
 	maxSchedulesTraced = 50
 	recentFires        = 4
 	tracedFires        = 100
@@ -25,7 +25,7 @@ const (
 
 // ActiveSchedules returns the names of up to n schedules that are not paused.
 func (v *Views) ActiveSchedules(ctx context.Context, n int32) ([]string, error) {
-	rows, err := v.readDB.ActiveSchedules(ctx, n)
+	rows, err := v.readDB.ActiveSchedules(ctx, db.ActiveSchedulesParams{MaxRows: n})
 	if err != nil {
 		return nil, fmt.Errorf("list schedules: %w", err)
 	}
@@ -38,11 +38,7 @@ func (v *Views) ActiveSchedules(ctx context.Context, n int32) ([]string, error) 
 
 // addScheduleProblems adds a problem for each schedule that fails or keeps skipping, unless it is paused.
 func (v *Views) addScheduleProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	all, err := v.readDB.ActiveSchedules(ctx, maxSchedulesRead)
-	if err != nil {
-		return err
-	}
-	problems, troubled, err := v.problemsOfSchedules(ctx, all, recentFires)
+	problems, troubled, err := v.problemsOfActiveSchedules(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,6 +58,27 @@ func (v *Views) addScheduleProblems(ctx context.Context, search model.ProblemSea
 	traced, _, err := v.problemsOfSchedules(ctx, troubled[:n], tracedFires)
 	found.All = append(append(found.All, traced...), problems[n:]...)
 	return err
+}
+
+// problemsOfActiveSchedules is problemsOfSchedules for the recent times of all schedules that are not paused.
+func (v *Views) problemsOfActiveSchedules(ctx context.Context) (problems []*heddlev1.Problem, troubled []db.ActiveSchedulesRow, err error) {
+	params := db.ActiveSchedulesParams{MaxRows: schedulesPerRead}
+	for {
+		page, err := v.readDB.ActiveSchedules(ctx, params)
+		if err != nil {
+			return nil, nil, err
+		}
+		problemsOfPage, troubledOfPage, err := v.problemsOfSchedules(ctx, page, recentFires)
+		if err != nil {
+			return nil, nil, err
+		}
+		problems = append(problems, problemsOfPage...)
+		troubled = append(troubled, troubledOfPage...)
+		if len(page) < schedulesPerRead {
+			return problems, troubled, nil
+		}
+		params.After = page[len(page)-1].Name
+	}
 }
 
 // problemsOfSchedules returns the problems that the last times of schedules show. troubled[i] is the schedule of problems[i].
@@ -85,7 +102,7 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 			runs = append(runs, *f.Run)
 		}
 	}
-	ends, err := v.readDB.StatesOfRuns(ctx, runs)
+	ends, err := v.readDB.StatesOfRuns(ctx, db.StatesOfRunsParams(tables.SpanOf(runs)))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -97,7 +114,7 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 			failed = append(failed, r.ID)
 		}
 	}
-	givenUp, err := v.readDB.GivenUpRuns(ctx, failed)
+	givenUp, err := v.readDB.GivenUpRuns(ctx, db.GivenUpRunsParams(tables.SpanOf(failed)))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -29,6 +30,7 @@ func (f *jobFilter) filterByResolved(ctx context.Context, q *db.Queries, rows []
 	for i := range rows {
 		jobs.Ids, jobs.Nodes = append(jobs.Ids, rows[i].WorkflowID), append(jobs.Nodes, rows[i].Node)
 	}
+	jobs.First, jobs.Last = tables.BoundsOf(jobs.Ids)
 	found, err := q.ResolvedAmong(ctx, jobs)
 	isResolved := make(map[uid.Job]bool, len(found))
 	for _, job := range found {

@@ -162,6 +162,7 @@ func readJobRows(ctx context.Context, q *db.Queries, keys []paging.Key) (map[pag
 		p.WorkflowIds = append(p.WorkflowIds, k.ID)
 		p.Nodes = append(p.Nodes, k.Node)
 	}
+	p.First, p.Last = tables.BoundsOf(p.WorkflowIds)
 	rows, err := q.ViewJobs(ctx, p)
 	if err != nil {
 		return nil, err

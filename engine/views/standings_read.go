@@ -22,6 +22,7 @@ func readStandings(ctx context.Context, q *db.Queries, keys []paging.Key, withEr
 		params.Ids = append(params.Ids, k.ID)
 		params.Nodes = append(params.Nodes, k.Node)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.StandingsOf(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("where flows stand: %w", err)

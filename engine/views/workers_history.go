@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -30,6 +31,7 @@ func (v *Views) WorkedIn(ctx context.Context, jobs []uid.Job, workers map[string
 		p.Workers = append(p.Workers, name)
 		p.Since = append(p.Since, pgtype.Timestamptz{Time: since, Valid: true})
 	}
+	p.First, p.Last = tables.BoundsOf(p.Ids)
 	ids, err := v.readDB.WorkedIn(ctx, p)
 	if err != nil {
 		return nil, fmt.Errorf("find the jobs of workers: %w", err)

@@ -36,6 +36,8 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 	if len(failed) == 0 {
 		return nil
 	}
+	// The bounds are whole days. Narrower ones would let the search among the failures of all workflows read past its limit.
+	params.First, params.Last = tables.DayBoundsOf(params.Ids)
 	rows, err := v.readDB.FailedNodes(ctx, params)
 	if err != nil {
 		return fmt.Errorf("causes of failures: %w", err)

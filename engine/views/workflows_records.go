@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -28,6 +29,7 @@ func (v *Views) uncountRecords(ctx context.Context, rows []db.Workflow, shown []
 		params.Ids = append(params.Ids, rows[i].ID)
 		countsOf[rows[i].ID] = shown[i].GetJobs()
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	records, err := v.readDB.RecordCounts(ctx, params)
 	for _, r := range records {
 		counts := countsOf[r.WorkflowID]

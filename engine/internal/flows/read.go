@@ -249,14 +249,20 @@ func (r *Reader) Published(ctx context.Context, job uid.Job) ([]byte, error) {
 
 // LivePublished returns the state of a flow together with its end. With node 0, it reads the live run of the chain.
 func (r *Reader) LivePublished(ctx context.Context, job uid.Job) (model.PublishedState, error) {
-	rows, err := r.db.LivePublishedState(ctx, db.LivePublishedStateParams{ID: job.Workflow, Node: job.Node})
+	params := db.LivePublishedStateParams{ID: job.Workflow, Node: job.Node}
+	params.First, params.Last = tables.DayBoundsOf([]uid.Workflow{job.Workflow})
+	row, err := r.db.LivePublishedState(ctx, params)
+	// Only the statement finds the live run. If that is outside the bounds, its end was not read.
+	for err == nil && !tables.IsWithin(row.Run, params.First, params.Last) {
+		params.First, params.Last = tables.DayBoundsOf([]uid.Workflow{row.Run})
+		row, err = r.db.LivePublishedState(ctx, params)
+	}
 	switch {
 	case err != nil:
 		return model.PublishedState{}, fmt.Errorf("published state of %s: %w", job, err)
-	case len(rows) == 0:
+	case !row.IsStored:
 		return model.PublishedState{}, fmt.Errorf("%w: workflow %s", model.ErrNotFound, job.Workflow)
 	}
-	row := &rows[0]
 	return model.PublishedState{Run: row.Run, Value: row.Published, Outcome: dag.Outcome(row.Outcome), EndedAt: row.FinishedAt.Time}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
@@ -25,6 +26,7 @@ func Decide(ctx context.Context, q *db.Queries, claims []model.Claim) ([]model.R
 		params.Ids = append(params.Ids, claim.Run)
 		params.Callers = append(params.Callers, claim.By.Caller)
 	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.ReadOwnership(ctx, params)
 	if err != nil {
 		return nil, fmt.Errorf("read the owners of %d runs: %w", len(claims), err)

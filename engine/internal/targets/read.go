@@ -160,7 +160,7 @@ func readStates(ctx context.Context, q *db.Queries, addresses []address, withRes
 		params.Nodes = append(params.Nodes, a.node)
 		params.Paths = append(params.Paths, a.path)
 	}
-	rows, err := q.ReadTargets(ctx, params)
+	rows, err := readTargets(ctx, q, params)
 	if err != nil {
 		return nil, fmt.Errorf("read %d runs that others wait for: %w", len(distinct), err)
 	}
@@ -168,6 +168,35 @@ func readStates(ctx context.Context, q *db.Queries, addresses []address, withRes
 		*states[a] = State{ReadTargetsRow: rows[i], Phase: phaseOf(a, &rows[i])}
 	}
 	return states, nil
+}
+
+// readTargets runs ReadTargets with bounds that include the live runs. Only the statement finds these runs, so it is
+// repeated with wider bounds if one of them was outside.
+func readTargets(ctx context.Context, q *db.Queries, params db.ReadTargetsParams) ([]db.ReadTargetsRow, error) {
+	// The first guess is the day of each target's id or, if the target has only a key, today.
+	var runs []uid.Workflow
+	for _, id := range params.Ids {
+		if id == (uid.Workflow{}) {
+			id = uid.First(time.Now())
+		}
+		runs = append(runs, id)
+	}
+	for {
+		params.First, params.Last = tables.DayBoundsOf(runs)
+		rows, err := q.ReadTargets(ctx, params)
+		if err != nil {
+			return nil, err
+		}
+		known := len(runs)
+		for i := range rows {
+			if live := rows[i].Live; live != (uid.Workflow{}) && !tables.IsWithin(live, params.First, params.Last) {
+				runs = append(runs, live)
+			}
+		}
+		if len(runs) == known {
+			return rows, nil
+		}
+	}
 }
 
 func phaseOf(a address, row *db.ReadTargetsRow) Phase {

@@ -78,13 +78,16 @@ func (q *Queries) KeepEnds(ctx context.Context, arg KeepEndsParams) error {
 const lastErrors = `-- name: LastErrors :many
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 1) a
+ CROSS JOIN LATERAL (SELECT i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+                        AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
 `
 
 type LastErrorsParams struct {
 	Ords  []int32
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type LastErrorsRow struct {
@@ -94,7 +97,13 @@ type LastErrorsRow struct {
 
 // Errors of the latest attempts of jobs.
 func (q *Queries) LastErrors(ctx context.Context, arg LastErrorsParams) ([]LastErrorsRow, error) {
-	rows, err := q.db.Query(ctx, lastErrors, arg.Ords, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, lastErrors,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

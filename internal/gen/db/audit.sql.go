@@ -239,7 +239,7 @@ const undoneAmong = `-- name: UndoneAmong :many
 SELECT (r.ord - 1)::int4 AS ord
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, generate_subscripts($2::int4[], 1) AS ord) r
  CROSS JOIN LATERAL (
-    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.undone_at IS NOT NULL
+    SELECT FROM attempts a WHERE a.workflow_id = r.id AND a.node = r.node AND a.workflow_id BETWEEN $3::uuid AND $4::uuid AND a.undone_at IS NOT NULL
      UNION ALL
     SELECT FROM audit c WHERE c.workflow_id = r.id AND c.action = 'change arguments' AND c.node = r.node
      LIMIT 1) x
@@ -248,12 +248,19 @@ SELECT (r.ord - 1)::int4 AS ord
 type UndoneAmongParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 // Which of these jobs have an end that somebody has undone. A job that ended before it had started has no attempt
 // that shows this, so a change of its arguments counts too: without it, a corrected address would go unnoticed.
 func (q *Queries) UndoneAmong(ctx context.Context, arg UndoneAmongParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, undoneAmong, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, undoneAmong,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

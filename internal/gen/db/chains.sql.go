@@ -217,13 +217,16 @@ SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
     UNION ALL
     (SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
        FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= $5::int4 AND i.outcome + 0 = 2
+                AND i.workflow_id BETWEEN $6::uuid AND $7::uuid
              UNION
              SELECT o.node, o.finished_at
                FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
                       WHERE r.size > $5::int4 AND i.outcome = 2 AND i.outcome <> 1 AND i.finished_at <= r.ended_at
+                        AND i.workflow_id BETWEEN $6::uuid AND $7::uuid
                       ORDER BY i.finished_at DESC LIMIT $5::int4) o
               WHERE o.workflow_id = r.id) failed
-      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node LIMIT 1) f
+      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node
+                             AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) f
       ORDER BY f.flags & 4096 = 0, f.finished_at, f.node LIMIT $4::int4)) n
  ORDER BY n.finished_at, n.node
 `
@@ -234,6 +237,8 @@ type FailedNodesParams struct {
 	Ends    []pgtype.Timestamptz
 	MaxRows int32
 	MaxRead int32
+	First   uid.Workflow
+	Last    uid.Workflow
 }
 
 type FailedNodesRow struct {
@@ -246,7 +251,7 @@ type FailedNodesRow struct {
 }
 
 // Batches and jobs of failed workflows that have failed, the jobs in the order of their ends. Of each workflow, it reads
-// so many jobs from its first node on. If it has more, it also reads as many failures of all workflows before its end.
+// so many jobs from its first node on. If it has more, it also reads as many failures of all workflows of these days before its end.
 func (q *Queries) FailedNodes(ctx context.Context, arg FailedNodesParams) ([]FailedNodesRow, error) {
 	rows, err := q.db.Query(ctx, failedNodes,
 		arg.Ids,
@@ -254,6 +259,8 @@ func (q *Queries) FailedNodes(ctx context.Context, arg FailedNodesParams) ([]Fai
 		arg.Ends,
 		arg.MaxRows,
 		arg.MaxRead,
+		arg.First,
+		arg.Last,
 	)
 	if err != nil {
 		return nil, err

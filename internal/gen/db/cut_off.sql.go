@@ -54,12 +54,13 @@ WITH r AS (
      CROSS JOIN LATERAL (SELECT coalesce(j.flags, 0) AS flags, NULL::text AS error FROM jobs j WHERE j.workflow_id = u.id AND j.node = u.node
                          UNION ALL
                          SELECT coalesce(f.flags, 0), f.error FROM finished_jobs f WHERE f.workflow_id = u.id AND f.node = u.node
+                            AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
                          LIMIT 1) n
 )
 SELECT r.ord::int4 AS ord, a.finished_at::timestamptz AS finished_at
   FROM r CROSS JOIN LATERAL (
        SELECT i.finished_at FROM attempts i
-        WHERE i.workflow_id = r.id AND i.node = r.node
+        WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid
           AND (i.how IN (2, 5) OR i.how = 4 AND (r.flags < 0 OR r.flags & 4096 <> 0) OR i.error LIKE 'the worker %was lost'
                OR r.flags & 4096 <> 0 AND i.error LIKE '%attempt timed out%')
         ORDER BY i.turn LIMIT 1000) a
@@ -74,6 +75,8 @@ SELECT r.ord::int4, NULL::timestamptz FROM r
 type CutOffAttemptsParams struct {
 	Nodes []int32
 	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type CutOffAttemptsRow struct {
@@ -85,7 +88,12 @@ type CutOffAttemptsRow struct {
 // a stop has interrupted and a step that has timed out. Release 4255b40 set no flag for a lost attempt that has ended a job.
 // The last two parts are for attempts that have no row, so nobody knows when they ended. x1001 is CallNotes.cut_off.
 func (q *Queries) CutOffAttempts(ctx context.Context, arg CutOffAttemptsParams) ([]CutOffAttemptsRow, error) {
-	rows, err := q.db.Query(ctx, cutOffAttempts, arg.Nodes, arg.Ids)
+	rows, err := q.db.Query(ctx, cutOffAttempts,
+		arg.Nodes,
+		arg.Ids,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

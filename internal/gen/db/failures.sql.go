@@ -24,6 +24,7 @@ WITH RECURSIVE up AS (
                SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, 0::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
                UNION ALL
                SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), 2::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
+                  AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
                LIMIT 1) n
      WHERE up.holder > 0
 )
@@ -34,6 +35,8 @@ SELECT (up.id)::uuid AS id, (up.node)::int4 AS node, (up.holder)::int4 AS holder
 type ContainersParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type ContainersRow struct {
@@ -47,7 +50,12 @@ type ContainersRow struct {
 
 // Batches and flows, with those around them but the root. The state of a job that has ended is 2.
 func (q *Queries) Containers(ctx context.Context, arg ContainersParams) ([]ContainersRow, error) {
-	rows, err := q.db.Query(ctx, containers, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, containers,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +86,8 @@ SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
   FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error) u
  CROSS JOIN LATERAL (
     SELECT min(e.finished_at) AS since
-      FROM (SELECT i.finished_at, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 30) e
+      FROM (SELECT i.finished_at, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+               AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 30) e
      WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(u.error, 200), '0123456789abcdef', '')) f
  WHERE f.since IS NOT NULL
 `
@@ -87,6 +96,8 @@ type FirstFailuresParams struct {
 	Ids    []uid.Workflow
 	Nodes  []int32
 	Errors []string
+	First  uid.Workflow
+	Last   uid.Workflow
 }
 
 type FirstFailuresRow struct {
@@ -96,7 +107,13 @@ type FirstFailuresRow struct {
 
 // When jobs that have failed for good first failed with these errors, numbers aside, among their last 30 attempts. ord counts from 1.
 func (q *Queries) FirstFailures(ctx context.Context, arg FirstFailuresParams) ([]FirstFailuresRow, error) {
-	rows, err := q.db.Query(ctx, firstFailures, arg.Ids, arg.Nodes, arg.Errors)
+	rows, err := q.db.Query(ctx, firstFailures,
+		arg.Ids,
+		arg.Nodes,
+		arg.Errors,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +138,8 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
  CROSS JOIN LATERAL (
     SELECT FROM calls c
      WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
-       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 AND f.flags & 33554432 = 0 OFFSET 0)
+       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+                       AND f.workflow_id BETWEEN $3::uuid AND $4::uuid AND f.flags & 33554432 = 0 OFFSET 0)
          OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & 33554432 = 0 OFFSET 0))
      ORDER BY c.place DESC LIMIT 1) cause
 `
@@ -129,6 +147,8 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
 type FlowsFailedByCallsParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type FlowsFailedByCallsRow struct {
@@ -138,7 +158,12 @@ type FlowsFailedByCallsRow struct {
 
 // Those of some flows that have a call which has failed, and which they have not used (33554432) to go on.
 func (q *Queries) FlowsFailedByCalls(ctx context.Context, arg FlowsFailedByCallsParams) ([]FlowsFailedByCallsRow, error) {
-	rows, err := q.db.Query(ctx, flowsFailedByCalls, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, flowsFailedByCalls,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -194,12 +219,19 @@ func (q *Queries) GivenUpNodes(ctx context.Context, ids []uid.Workflow) ([]Given
 const givenUpRuns = `-- name: GivenUpRuns :many
 SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
- WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at OFFSET 0)
+ WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at
+                      AND f.workflow_id BETWEEN $2::uuid AND $3::uuid OFFSET 0)
 `
 
+type GivenUpRunsParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
 // Those of some runs in which somebody has given up, and no job has failed since.
-func (q *Queries) GivenUpRuns(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, givenUpRuns, ids)
+func (q *Queries) GivenUpRuns(ctx context.Context, arg GivenUpRunsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, givenUpRuns, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +254,8 @@ const lastFailures = `-- name: LastFailures :many
 
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 1) a
+ CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+                        AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
  WHERE a.how IN (1, 2, 5)
 `
 
@@ -230,6 +263,8 @@ type LastFailuresParams struct {
 	Ords  []int32
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type LastFailuresRow struct {
@@ -239,7 +274,13 @@ type LastFailuresRow struct {
 
 // Open jobs whose last attempt failed. how: 1 failed, 2 lost, 5 timeout.
 func (q *Queries) LastFailures(ctx context.Context, arg LastFailuresParams) ([]LastFailuresRow, error) {
-	rows, err := q.db.Query(ctx, lastFailures, arg.Ords, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, lastFailures,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -363,7 +404,8 @@ const resolvedAmong = `-- name: ResolvedAmong :many
 WITH RECURSIVE job AS (
     SELECT r.id, r.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-     CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) f
+     CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                            AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
      WHERE f.outcome & 6 <> 0
        AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
 ), around AS (
@@ -374,7 +416,7 @@ WITH RECURSIVE job AS (
         UNION ALL
         SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[o.id]) AND j.node = o.node
         UNION ALL
-        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node
+        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
         LIMIT 1) n
      WHERE o.node > 0
 ), chain AS (
@@ -394,6 +436,8 @@ SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = 
 type ResolvedAmongParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type ResolvedAmongRow struct {
@@ -405,7 +449,12 @@ type ResolvedAmongRow struct {
 // a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 // other than the root, and nobody has retried it since; but a failure after that cancel, as of an undo function, is not resolved.
 func (q *Queries) ResolvedAmong(ctx context.Context, arg ResolvedAmongParams) ([]ResolvedAmongRow, error) {
-	rows, err := q.db.Query(ctx, resolvedAmong, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, resolvedAmong,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -66,16 +66,19 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
        coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
        coalesce((SELECT left(a.error, 2000) FROM attempts a WHERE j.stuck_at IS NOT NULL AND a.workflow_id = r.id AND a.node = r.node AND a.how = 1
+                    AND a.workflow_id BETWEEN $1::uuid AND $2::uuid
                   ORDER BY a.turn DESC LIMIT 1), '')::text AS error,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
-  FROM (SELECT generate_subscripts($1::int4[], 1) AS ord, unnest($2::uuid[]) AS id, unnest($1::int4[]) AS node) r
+  FROM (SELECT generate_subscripts($3::int4[], 1) AS ord, unnest($4::uuid[]) AS id, unnest($3::int4[]) AS node) r
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL
 `
 
 type FlowTroublesParams struct {
+	First uid.Workflow
+	Last  uid.Workflow
 	Nodes []int32
 	Ids   []uid.Workflow
 }
@@ -100,7 +103,12 @@ type FlowTroublesRow struct {
 // Those of some flows that are stuck or have a mark. ord counts from 1. error: that of the last failed round.
 // undoing: the notes of the call that begins the undoing.
 func (q *Queries) FlowTroubles(ctx context.Context, arg FlowTroublesParams) ([]FlowTroublesRow, error) {
-	rows, err := q.db.Query(ctx, flowTroubles, arg.Nodes, arg.Ids)
+	rows, err := q.db.Query(ctx, flowTroubles,
+		arg.First,
+		arg.Last,
+		arg.Nodes,
+		arg.Ids,
+	)
 	if err != nil {
 		return nil, err
 	}

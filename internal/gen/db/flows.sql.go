@@ -624,17 +624,20 @@ func (q *Queries) LastRun(ctx context.Context, id uid.Workflow) (uid.Workflow, e
 	return column_1, err
 }
 
-const livePublishedState = `-- name: LivePublishedState :many
-SELECT t.id::uuid AS run, x.published, coalesce(f.outcome, 0)::int2 AS outcome, f.finished_at
+const livePublishedState = `-- name: LivePublishedState :one
+SELECT t.id::uuid AS run, x.published, coalesce(f.outcome, 0)::int2 AS outcome, f.finished_at,
+       (f.outcome IS NOT NULL OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.id AND j.node = t.node OFFSET 0))::bool AS is_stored
   FROM (SELECT CASE WHEN $1::int4 = 0 THEN heddle_last_run($2::uuid) ELSE $2::uuid END AS id, greatest($1::int4, 1) AS node OFFSET 0) t
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[t.id]) AND x.node = t.node
-  LEFT JOIN LATERAL (SELECT i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = t.id AND i.node = t.node LIMIT 1) f ON true
- WHERE f.outcome IS NOT NULL OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.id AND j.node = t.node OFFSET 0)
+  LEFT JOIN LATERAL (SELECT i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = t.id AND i.node = t.node
+                        AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f ON true
 `
 
 type LivePublishedStateParams struct {
-	Node int32
-	ID   uid.Workflow
+	Node  int32
+	ID    uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type LivePublishedStateRow struct {
@@ -642,32 +645,27 @@ type LivePublishedStateRow struct {
 	Published  []byte
 	Outcome    int16
 	FinishedAt pgtype.Timestamptz
+	IsStored   bool
 }
 
 // Node 0 is the live run of a chain. One snapshot finds and reads it, so Again never looks like an end.
-func (q *Queries) LivePublishedState(ctx context.Context, arg LivePublishedStateParams) ([]LivePublishedStateRow, error) {
-	rows, err := q.db.Query(ctx, livePublishedState, arg.Node, arg.ID)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []LivePublishedStateRow
-	for rows.Next() {
-		var i LivePublishedStateRow
-		if err := rows.Scan(
-			&i.Run,
-			&i.Published,
-			&i.Outcome,
-			&i.FinishedAt,
-		); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
+// The row counts only if its run is between first and last.
+func (q *Queries) LivePublishedState(ctx context.Context, arg LivePublishedStateParams) (LivePublishedStateRow, error) {
+	row := q.db.QueryRow(ctx, livePublishedState,
+		arg.Node,
+		arg.ID,
+		arg.First,
+		arg.Last,
+	)
+	var i LivePublishedStateRow
+	err := row.Scan(
+		&i.Run,
+		&i.Published,
+		&i.Outcome,
+		&i.FinishedAt,
+		&i.IsStored,
+	)
+	return i, err
 }
 
 const mapMembers = `-- name: MapMembers :many

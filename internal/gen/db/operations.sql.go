@@ -229,14 +229,16 @@ func (q *Queries) DueTurns(ctx context.Context, arg DueTurnsParams) ([]DueTurnsR
 const endedThen = `-- name: EndedThen :many
 SELECT (r.ord)::int4 AS ord
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
- WHERE heddle_seen(f.entered, f.xmin, CAST($4::text AS pg_snapshot))
+ CROSS JOIN LATERAL (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN $4::uuid AND $5::uuid
+                        AND heddle_seen(f.entered, f.xmin, CAST($6::text AS pg_snapshot)) LIMIT 1) ended
 `
 
 type EndedThenParams struct {
 	Ords  []int32
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 	Seen  string
 }
 
@@ -246,6 +248,8 @@ func (q *Queries) EndedThen(ctx context.Context, arg EndedThenParams) ([]int32, 
 		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
+		arg.First,
+		arg.Last,
 		arg.Seen,
 	)
 	if err != nil {
@@ -317,13 +321,16 @@ func (q *Queries) FailTrial(ctx context.Context, arg FailTrialParams) error {
 const failedAmong = `-- name: FailedAmong :many
 SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS error
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.outcome, i.error FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                        AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
  WHERE f.outcome & 6 <> 0 ORDER BY 1, 2
 `
 
 type FailedAmongParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type FailedAmongRow struct {
@@ -333,7 +340,12 @@ type FailedAmongRow struct {
 }
 
 func (q *Queries) FailedAmong(ctx context.Context, arg FailedAmongParams) ([]FailedAmongRow, error) {
-	rows, err := q.db.Query(ctx, failedAmong, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, failedAmong,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -580,21 +592,26 @@ func (q *Queries) OldestOperations(ctx context.Context, maxRows int32) ([]Operat
 
 const openThen = `-- name: OpenThen :many
 SELECT (r.ord)::int4 AS ord, (NOT heddle_seen(NULL, j.xmin, CAST($1::text AS pg_snapshot)))::bool AS changed,
-       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by AND NOT heddle_seen(f.entered, f.xmin, CAST($1::text AS pg_snapshot)))
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.released_by AND b.finished_at > $2::timestamptz)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.batch AND b.started_at > $2::timestamptz))::bool AS released,
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by
+                   AND f.workflow_id BETWEEN $2::uuid AND $3::uuid AND NOT heddle_seen(f.entered, f.xmin, CAST($1::text AS pg_snapshot)))
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.released_by AND b.finished_at > $4::timestamptz)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.batch AND b.started_at > $4::timestamptz))::bool AS released,
        (SELECT min(COALESCE(a.started_at, a.finished_at)) FROM attempts a
-         WHERE a.workflow_id = r.id AND a.node = r.node AND NOT heddle_seen(NULL, a.xmin, CAST($1::text AS pg_snapshot)))::timestamptz AS attempted,
+         WHERE a.workflow_id = r.id AND a.node = r.node
+           AND a.workflow_id BETWEEN $2::uuid AND $3::uuid AND NOT heddle_seen(NULL, a.xmin, CAST($1::text AS pg_snapshot)))::timestamptz AS attempted,
        COALESCE((SELECT CASE WHEN a.how IN (1, 2, 5) THEN a.error END FROM attempts a
-         WHERE $3::bool AND a.workflow_id = r.id AND a.node = r.node AND heddle_seen(NULL, a.xmin, CAST($1::text AS pg_snapshot))
+         WHERE $5::bool AND a.workflow_id = r.id AND a.node = r.node
+           AND a.workflow_id BETWEEN $2::uuid AND $3::uuid AND heddle_seen(NULL, a.xmin, CAST($1::text AS pg_snapshot))
          ORDER BY a.turn DESC LIMIT 1), '')::text AS error
-  FROM (SELECT unnest($4::int4[]) AS ord, unnest($5::uuid[]) AS id, unnest($6::int4[]) AS node) r
+  FROM (SELECT unnest($6::int4[]) AS ord, unnest($7::uuid[]) AS id, unnest($8::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
  WHERE heddle_seen(j.entered, j.xmin, CAST($1::text AS pg_snapshot))
 `
 
 type OpenThenParams struct {
 	Seen      string
+	First     uid.Workflow
+	Last      uid.Workflow
 	At        pgtype.Timestamptz
 	WithError bool
 	Ords      []int32
@@ -617,6 +634,8 @@ type OpenThenRow struct {
 func (q *Queries) OpenThen(ctx context.Context, arg OpenThenParams) ([]OpenThenRow, error) {
 	rows, err := q.db.Query(ctx, openThen,
 		arg.Seen,
+		arg.First,
+		arg.Last,
 		arg.At,
 		arg.WithError,
 		arg.Ords,

@@ -87,9 +87,16 @@ SELECT (r.id)::uuid AS id, earliest.opts::bytea AS opts FROM (SELECT unnest($1::
     SELECT either.opts FROM (
         (SELECT j.node, j.opts FROM jobs j WHERE j.workflow_id = r.id AND j.route + 0 > 0 ORDER BY j.node LIMIT 1)
         UNION ALL
-        (SELECT f.node, f.opts FROM finished_jobs f WHERE f.workflow_id = r.id AND f.route + 0 > 0 ORDER BY f.node LIMIT 1)) either
+        (SELECT f.node, f.opts FROM finished_jobs f WHERE f.workflow_id = r.id AND f.route + 0 > 0
+            AND f.workflow_id BETWEEN $2::uuid AND $3::uuid ORDER BY f.node LIMIT 1)) either
      ORDER BY either.node LIMIT 1) earliest
 `
+
+type OptionsOfFirstJobsParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
 
 type OptionsOfFirstJobsRow struct {
 	ID   uid.Workflow
@@ -97,8 +104,8 @@ type OptionsOfFirstJobsRow struct {
 }
 
 // For each run that exists, the options of its first job that is not a wait.
-func (q *Queries) OptionsOfFirstJobs(ctx context.Context, ids []uid.Workflow) ([]OptionsOfFirstJobsRow, error) {
-	rows, err := q.db.Query(ctx, optionsOfFirstJobs, ids)
+func (q *Queries) OptionsOfFirstJobs(ctx context.Context, arg OptionsOfFirstJobsParams) ([]OptionsOfFirstJobsRow, error) {
+	rows, err := q.db.Query(ctx, optionsOfFirstJobs, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}

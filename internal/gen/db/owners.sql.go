@@ -17,12 +17,12 @@ SELECT DISTINCT (r.id)::uuid AS id
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS first_node, unnest($3::int4[]) AS last_node) r
  CROSS JOIN LATERAL (
        SELECT 1 FROM finished_jobs f
-        WHERE f.workflow_id = r.id AND f.node BETWEEN r.first_node AND r.last_node
-          AND f.finished_at >= ($4::timestamptz[])[array_position($5::text[], f.worker)]
+        WHERE f.workflow_id = r.id AND f.workflow_id BETWEEN $4::uuid AND $5::uuid AND f.node BETWEEN r.first_node AND r.last_node
+          AND f.finished_at >= ($6::timestamptz[])[array_position($7::text[], f.worker)]
         UNION ALL
        SELECT 1 FROM attempts a
-        WHERE a.workflow_id = r.id AND a.node BETWEEN r.first_node AND r.last_node
-          AND a.finished_at >= ($4::timestamptz[])[array_position($5::text[], a.worker)]
+        WHERE a.workflow_id = r.id AND a.workflow_id BETWEEN $4::uuid AND $5::uuid AND a.node BETWEEN r.first_node AND r.last_node
+          AND a.finished_at >= ($6::timestamptz[])[array_position($7::text[], a.worker)]
         LIMIT 1) found
 `
 
@@ -30,6 +30,8 @@ type WorkedInParams struct {
 	Ids     []uid.Workflow
 	Firsts  []int32
 	Lasts   []int32
+	First   uid.Workflow
+	Last    uid.Workflow
 	Since   []pgtype.Timestamptz
 	Workers []string
 }
@@ -41,6 +43,8 @@ func (q *Queries) WorkedIn(ctx context.Context, arg WorkedInParams) ([]uid.Workf
 		arg.Ids,
 		arg.Firsts,
 		arg.Lasts,
+		arg.First,
+		arg.Last,
 		arg.Since,
 		arg.Workers,
 	)

@@ -365,6 +365,7 @@ WITH RECURSIVE up AS (
         SELECT COALESCE(j.batch, 0), j.name FROM jobs j WHERE j.workflow_id = up.workflow_id AND j.node = up.parent
         UNION ALL
         SELECT COALESCE(f.batch, 0), f.name FROM finished_jobs f WHERE f.workflow_id = up.workflow_id AND f.node = up.parent
+           AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
         LIMIT 1) n
      WHERE up.parent <> 0
 )
@@ -376,6 +377,8 @@ SELECT up.workflow_id::uuid AS workflow_id, up.node::int4 AS node, up.parent::in
 type BatchesAroundParams struct {
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type BatchesAroundRow struct {
@@ -388,7 +391,12 @@ type BatchesAroundRow struct {
 
 // Names of batches or flows, and of all around them but the root. single: as in BatchAncestry.
 func (q *Queries) BatchesAround(ctx context.Context, arg BatchesAroundParams) ([]BatchesAroundRow, error) {
-	rows, err := q.db.Query(ctx, batchesAround, arg.Ids, arg.Nodes)
+	rows, err := q.db.Query(ctx, batchesAround,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,10 @@ SELECT u.ord::int4 AS ord, substring(j.args FOR $1::int4)::bytea AS args
   FROM (SELECT unnest($2::uuid[]) AS workflow_id, unnest($3::int4[]) AS node, generate_series(1, cardinality($3::int4[])) AS ord) u
  CROSS JOIN LATERAL (
     SELECT o.args FROM jobs o WHERE o.workflow_id = ANY(ARRAY[u.workflow_id]) AND o.node = u.node AND o.args IS NOT NULL
-    UNION ALL SELECT f.args FROM finished_jobs f WHERE f.workflow_id = u.workflow_id AND f.node = u.node AND f.args IS NOT NULL
+    UNION ALL SELECT f.args FROM finished_jobs f WHERE f.workflow_id = u.workflow_id AND f.node = u.node
+                 AND f.workflow_id BETWEEN $4::uuid AND $5::uuid AND f.args IS NOT NULL
     UNION ALL SELECT p.body FROM payloads p WHERE p.workflow_id = u.workflow_id AND p.node = u.node AND p.slot = 0
+                 AND p.workflow_id BETWEEN $4::uuid AND $5::uuid
     LIMIT 1) j
 `
 
@@ -25,6 +27,8 @@ type ArgsOfJobsParams struct {
 	Most        int32
 	WorkflowIds []uid.Workflow
 	Nodes       []int32
+	First       uid.Workflow
+	Last        uid.Workflow
 }
 
 type ArgsOfJobsRow struct {
@@ -34,7 +38,13 @@ type ArgsOfJobsRow struct {
 
 // The first bytes of the arguments of jobs, wherever they are. ord counts the jobs from 1.
 func (q *Queries) ArgsOfJobs(ctx context.Context, arg ArgsOfJobsParams) ([]ArgsOfJobsRow, error) {
-	rows, err := q.db.Query(ctx, argsOfJobs, arg.Most, arg.WorkflowIds, arg.Nodes)
+	rows, err := q.db.Query(ctx, argsOfJobs,
+		arg.Most,
+		arg.WorkflowIds,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -78,13 +88,16 @@ func (q *Queries) InsertPayloads(ctx context.Context, arg InsertPayloadsParams) 
 const readPayloads = `-- name: ReadPayloads :many
 SELECT p.workflow_id, p.node, p.body
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u
-  JOIN payloads p ON p.workflow_id = u.workflow_id AND p.node = u.node AND p.slot = $3::int2
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.body FROM payloads i WHERE i.workflow_id = u.workflow_id AND i.node = u.node AND i.slot = $3::int2
+                        AND i.workflow_id BETWEEN $4::uuid AND $5::uuid LIMIT 1) p
 `
 
 type ReadPayloadsParams struct {
 	WorkflowIds []uid.Workflow
 	Nodes       []int32
 	Slot        int16
+	First       uid.Workflow
+	Last        uid.Workflow
 }
 
 type ReadPayloadsRow struct {
@@ -94,7 +107,13 @@ type ReadPayloadsRow struct {
 }
 
 func (q *Queries) ReadPayloads(ctx context.Context, arg ReadPayloadsParams) ([]ReadPayloadsRow, error) {
-	rows, err := q.db.Query(ctx, readPayloads, arg.WorkflowIds, arg.Nodes, arg.Slot)
+	rows, err := q.db.Query(ctx, readPayloads,
+		arg.WorkflowIds,
+		arg.Nodes,
+		arg.Slot,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

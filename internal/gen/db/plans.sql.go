@@ -13,13 +13,16 @@ import (
 
 const callsFrom = `-- name: CallsFrom :many
 SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
-       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child
+                   AND f.workflow_id BETWEEN $1::uuid AND $2::uuid AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place) r
+  FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::int4[]) AS place) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c
 `
 
 type CallsFromParams struct {
+	First  uid.Workflow
+	Last   uid.Workflow
 	Ids    []uid.Workflow
 	Nodes  []int32
 	Places []int32
@@ -34,7 +37,13 @@ type CallsFromRow struct {
 // The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
 // it is a flow that has begun (524288). Large bodies are left out.
 func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFromRow, error) {
-	rows, err := q.db.Query(ctx, callsFrom, arg.Ids, arg.Nodes, arg.Places)
+	rows, err := q.db.Query(ctx, callsFrom,
+		arg.First,
+		arg.Last,
+		arg.Ids,
+		arg.Nodes,
+		arg.Places,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -56,11 +65,13 @@ func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFr
 const continuationsOf = `-- name: ContinuationsOf :many
 SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_blocked::bool AS is_blocked
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node AND i.on_set & $3::int2 <> 0 LIMIT $4) e
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node
+                        AND i.workflow_id BETWEEN $3::uuid AND $4::uuid AND i.on_set & $5::int2 <> 0 LIMIT $6) e
  CROSS JOIN LATERAL (
        SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = 0 AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
        UNION ALL
        SELECT coalesce(f.name, (SELECT t.kind FROM routes t WHERE t.id = f.route)), false FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child
+                                   AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
        UNION ALL
        SELECT coalesce(b.name, ''), b.state = 0 FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
        LIMIT 1) n
@@ -70,6 +81,8 @@ SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_block
 type ContinuationsOfParams struct {
 	Ids      []uid.Workflow
 	Nodes    []int32
+	First    uid.Workflow
+	Last     uid.Workflow
 	Outcomes int16
 	MaxRows  int32
 }
@@ -86,6 +99,8 @@ func (q *Queries) ContinuationsOf(ctx context.Context, arg ContinuationsOfParams
 	rows, err := q.db.Query(ctx, continuationsOf,
 		arg.Ids,
 		arg.Nodes,
+		arg.First,
+		arg.Last,
 		arg.Outcomes,
 		arg.MaxRows,
 	)
@@ -439,7 +454,8 @@ SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
   FROM (SELECT generate_subscripts($1::int4[], 1) AS ord, unnest($2::uuid[]) AS id, unnest($1::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.place FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 1000) c
  WHERE c.child IS NULL AND octet_length(c.body) <= 32768
-    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2 OFFSET 0)
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+                                             AND f.workflow_id BETWEEN $3::uuid AND $4::uuid OFFSET 0)
     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 OFFSET 0)
  ORDER BY r.ord, c.place DESC
 `
@@ -447,6 +463,8 @@ SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
 type UnsuccessfulCallsParams struct {
 	Nodes []int32
 	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type UnsuccessfulCallsRow struct {
@@ -458,7 +476,12 @@ type UnsuccessfulCallsRow struct {
 // The calls among the last 1,000 of some flows that may have ended without success, the latest first. ord counts from 1.
 // Of a call without a node only the body can tell. A large body has an answer, so that call has succeeded.
 func (q *Queries) UnsuccessfulCalls(ctx context.Context, arg UnsuccessfulCallsParams) ([]UnsuccessfulCallsRow, error) {
-	rows, err := q.db.Query(ctx, unsuccessfulCalls, arg.Nodes, arg.Ids)
+	rows, err := q.db.Query(ctx, unsuccessfulCalls,
+		arg.Nodes,
+		arg.Ids,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -13,16 +13,21 @@ import (
 )
 
 const activeSchedules = `-- name: ActiveSchedules :many
-SELECT id, name FROM schedules WHERE paused_at IS NULL ORDER BY name LIMIT $1
+SELECT id, name FROM schedules WHERE paused_at IS NULL AND name > $1::text ORDER BY name LIMIT $2
 `
+
+type ActiveSchedulesParams struct {
+	After   string
+	MaxRows int32
+}
 
 type ActiveSchedulesRow struct {
 	ID   int64
 	Name string
 }
 
-func (q *Queries) ActiveSchedules(ctx context.Context, maxRows int32) ([]ActiveSchedulesRow, error) {
-	rows, err := q.db.Query(ctx, activeSchedules, maxRows)
+func (q *Queries) ActiveSchedules(ctx context.Context, arg ActiveSchedulesParams) ([]ActiveSchedulesRow, error) {
+	rows, err := q.db.Query(ctx, activeSchedules, arg.After, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -241,14 +246,17 @@ func (q *Queries) KeepProblems(ctx context.Context, arg KeepProblemsParams) erro
 const lastRefusals = `-- name: LastRefusals :many
 SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND strpos(a.error, $4::text) > 0
+ CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+                        AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
+ WHERE a.how = 8 OR a.how = 3 AND strpos(a.error, $6::text) > 0
 `
 
 type LastRefusalsParams struct {
 	Ords  []int32
 	Ids   []uid.Workflow
 	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 	Mark  string
 }
 
@@ -263,6 +271,8 @@ func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]L
 		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
+		arg.First,
+		arg.Last,
 		arg.Mark,
 	)
 	if err != nil {

@@ -104,9 +104,9 @@ SELECT named.run, chain.live_run,
        (d.run IS NOT NULL OR chain.live_run <> r.id
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 OFFSET 0)
         OR EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
-        OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 OFFSET 0)
+        OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 AND f.workflow_id BETWEEN $1::uuid AND $2::uuid OFFSET 0)
         OR EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id OFFSET 0))::bool AS is_stored
-  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::text[]) AS caller) r
+  FROM (SELECT generate_subscripts($3::uuid[], 1) AS ord, unnest($3::uuid[]) AS id, unnest($4::text[]) AS caller) r
   LEFT JOIN LATERAL (SELECT i.run FROM keyed i WHERE i.workflow_id = r.id LIMIT 1) d ON true
  CROSS JOIN LATERAL (SELECT coalesce(d.run, r.id)::uuid AS run OFFSET 0) named
  CROSS JOIN LATERAL (SELECT heddle_last_run(named.run)::uuid AS live_run OFFSET 0) chain
@@ -114,6 +114,8 @@ SELECT named.run, chain.live_run,
 `
 
 type ReadOwnershipParams struct {
+	First   uid.Workflow
+	Last    uid.Workflow
 	Ids     []uid.Workflow
 	Callers []string
 }
@@ -129,7 +131,12 @@ type ReadOwnershipRow struct {
 // For each id, in order: the run that does the work of that submission, the live run of its chain, whether the caller
 // owns one of the two, and whether anything is stored under the id.
 func (q *Queries) ReadOwnership(ctx context.Context, arg ReadOwnershipParams) ([]ReadOwnershipRow, error) {
-	rows, err := q.db.Query(ctx, readOwnership, arg.Ids, arg.Callers)
+	rows, err := q.db.Query(ctx, readOwnership,
+		arg.First,
+		arg.Last,
+		arg.Ids,
+		arg.Callers,
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -1398,8 +1398,15 @@ SELECT r.id::uuid AS id, x.state::int2 AS state, x.outcome::int2 AS outcome
     UNION ALL
     SELECT 1, 0 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1 AND j.batch IS NULL
     UNION ALL
-    SELECT 2, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1 AND f.batch IS NULL) x
+    SELECT 2, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = 1
+       AND f.workflow_id BETWEEN $2::uuid AND $3::uuid AND f.batch IS NULL) x
 `
+
+type StatesOfRunsParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
 
 type StatesOfRunsRow struct {
 	ID      uid.Workflow
@@ -1408,8 +1415,8 @@ type StatesOfRunsRow struct {
 }
 
 // Of these runs, those that are still known: state and outcome as in workflows.
-func (q *Queries) StatesOfRuns(ctx context.Context, ids []uid.Workflow) ([]StatesOfRunsRow, error) {
-	rows, err := q.db.Query(ctx, statesOfRuns, ids)
+func (q *Queries) StatesOfRuns(ctx context.Context, arg StatesOfRunsParams) ([]StatesOfRunsRow, error) {
+	rows, err := q.db.Query(ctx, statesOfRuns, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}

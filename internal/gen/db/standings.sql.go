@@ -599,15 +599,18 @@ func (q *Queries) StandingKeysBetween(ctx context.Context, arg StandingKeysBetwe
 const standingsOf = `-- name: StandingsOf :many
 SELECT r.ord::int4 AS ord, s.call, s.undoing, s.waiting_for, s.since, coalesce(s.flags, 0)::int4 AS flags, s.listens,
        coalesce((SELECT left(a.error, 2000) FROM attempts a
-                  WHERE $1::bool AND s.waiting_for IN (4, 8) AND a.workflow_id = r.id AND a.node = coalesce(nullif(s.failing_node, 0), r.node)
+                  WHERE $1::bool AND s.waiting_for IN (4, 8) AND a.workflow_id = r.id
+                    AND a.workflow_id BETWEEN $2::uuid AND $3::uuid AND a.node = coalesce(nullif(s.failing_node, 0), r.node)
                     AND (a.how = 1 OR s.waiting_for = 4 AND a.how IN (2, 5))
                   ORDER BY a.turn DESC LIMIT 1), '')::text AS error
-  FROM (SELECT generate_subscripts($2::int4[], 1) AS ord, unnest($3::uuid[]) AS id, unnest($2::int4[]) AS node) r
+  FROM (SELECT generate_subscripts($4::int4[], 1) AS ord, unnest($5::uuid[]) AS id, unnest($4::int4[]) AS node) r
   JOIN standings s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node
 `
 
 type StandingsOfParams struct {
 	WithErrors bool
+	First      uid.Workflow
+	Last       uid.Workflow
 	Nodes      []int32
 	Ids        []uid.Workflow
 }
@@ -625,7 +628,13 @@ type StandingsOfRow struct {
 
 // Of those among some jobs that are open flows. ord counts from 1.
 func (q *Queries) StandingsOf(ctx context.Context, arg StandingsOfParams) ([]StandingsOfRow, error) {
-	rows, err := q.db.Query(ctx, standingsOf, arg.WithErrors, arg.Nodes, arg.Ids)
+	rows, err := q.db.Query(ctx, standingsOf,
+		arg.WithErrors,
+		arg.First,
+		arg.Last,
+		arg.Nodes,
+		arg.Ids,
+	)
 	if err != nil {
 		return nil, err
 	}

@@ -51,12 +51,18 @@ func (q *Queries) FirstSubmission(ctx context.Context, first int64) ([]int64, er
 
 const forgetRefusals = `-- name: ForgetRefusals :many
 DELETE FROM finished_jobs f USING (SELECT unnest($1::uuid[]) AS id) r
- WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0
+ WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0 AND f.workflow_id BETWEEN $2::uuid AND $3::uuid
 RETURNING f.workflow_id
 `
 
-func (q *Queries) ForgetRefusals(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, forgetRefusals, ids)
+type ForgetRefusalsParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+func (q *Queries) ForgetRefusals(ctx context.Context, arg ForgetRefusalsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, forgetRefusals, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}

@@ -811,7 +811,7 @@ func (q *Queries) HasInnerBatches(ctx context.Context, arg HasInnerBatchesParams
 const heldParents = `-- name: HeldParents :many
 SELECT e.parent FROM edges e
  WHERE e.workflow_id = $1 AND e.child = $2 AND e.on_set & 2 = 0
-   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = e.workflow_id AND f.node = e.parent AND f.outcome = 2 AND f.flags & 4 <> 0)
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = e.parent AND f.outcome + 0 = 2 AND f.flags & 4 <> 0 OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = 2 AND b.flags & 4 <> 0))
  ORDER BY e.parent LIMIT $3
 `
@@ -2036,13 +2036,16 @@ SELECT s.workflow_id, n.outcome, count(*) AS jobs
         WHERE j.workflow_id = s.workflow_id AND j.node > s.parent AND j.node < least(s.node, s.parent + 1000) AND j.state + 0 = 0
        UNION ALL
        SELECT f.outcome, f.route, f.name FROM finished_jobs f
-        WHERE f.workflow_id = s.workflow_id AND f.node > s.parent AND f.node < least(s.node, s.parent + 1000) OFFSET 0) n
- WHERE s.workflow_id = ANY($1::uuid[]) AND s.parent > 0 AND s.name = ANY($2::text[])
-   AND n.route = ANY($3::int4[]) AND (n.name = $4::text OR starts_with(n.name, $5::text))
+        WHERE f.workflow_id = s.workflow_id AND f.node > s.parent
+          AND f.workflow_id BETWEEN $1::uuid AND $2::uuid AND f.node < least(s.node, s.parent + 1000) OFFSET 0) n
+ WHERE s.workflow_id = ANY($3::uuid[]) AND s.parent > 0 AND s.name = ANY($4::text[])
+   AND n.route = ANY($5::int4[]) AND (n.name = $6::text OR starts_with(n.name, $7::text))
  GROUP BY 1, 2
 `
 
 type RecordCountsParams struct {
+	First       uid.Workflow
+	Last        uid.Workflow
 	Ids         []uid.Workflow
 	FirstStages []string
 	Routes      []int32
@@ -2060,6 +2063,8 @@ type RecordCountsRow struct {
 // of a list and its first stage.
 func (q *Queries) RecordCounts(ctx context.Context, arg RecordCountsParams) ([]RecordCountsRow, error) {
 	rows, err := q.db.Query(ctx, recordCounts,
+		arg.First,
+		arg.Last,
 		arg.Ids,
 		arg.FirstStages,
 		arg.Routes,
@@ -2413,12 +2418,16 @@ UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
-  FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[u.workflow_id]) AND f.node = u.node
+  FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.started_at, i.finished_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.join_k, i.life, i.outcome, i.priority, i.attempt, i.max_attempts, i.key, i.name, i.worker, i.args, i.opts, i.result, i.error, i.entered, i.error_codes FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
+                        AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
 `
 
 type ViewJobsParams struct {
 	WorkflowIds []uid.Workflow
 	Nodes       []int32
+	First       uid.Workflow
+	Last        uid.Workflow
 }
 
 type ViewJobsRow struct {
@@ -2445,7 +2454,12 @@ type ViewJobsRow struct {
 
 // The same for several.
 func (q *Queries) ViewJobs(ctx context.Context, arg ViewJobsParams) ([]ViewJobsRow, error) {
-	rows, err := q.db.Query(ctx, viewJobs, arg.WorkflowIds, arg.Nodes)
+	rows, err := q.db.Query(ctx, viewJobs,
+		arg.WorkflowIds,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
