@@ -14,6 +14,22 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
           AND (i.run_at, i.workflow_id, i.node) > (l.run_at, l.id, l.node)
         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES) j;
 
+-- Sweeps: as LoadReady from the start of each stream, but of the rows that are due after until, only the first.
+-- name: SweepReady :many
+SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
+       j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
+  FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@routes::int4[]) AS route, unnest(@keys::text[]) AS key,
+               unnest(@priorities::int2[]) AS priority, unnest(@untils::timestamptz[]) AS until, unnest(@lims::int4[]) AS lim) l
+ CROSS JOIN LATERAL (
+       (SELECT * FROM jobs i
+         WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at <= l.until
+         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES)
+       UNION ALL
+       (SELECT * FROM (SELECT * FROM jobs i
+                        WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at > l.until
+                        ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST 1 ROWS WITH TIES) later
+         ORDER BY later.node LIMIT 1)) j;
+
 -- The takeover's walk, on to the next stream.
 -- name: WalkStreams :many
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,

@@ -16,6 +16,10 @@ const (
 	maxConcurrentLoads = 2
 	// walkPause is how long sweeps do not try to walk the index of ready jobs after it has proved too long.
 	walkPause = 30 * time.Second
+	// A walk does not end at the horizon. If it has read more than maxDistantRowsInWalk rows beyond it, the pause is
+	// distantWalkPause, because such rows usually stay for long.
+	maxDistantRowsInWalk = 256
+	distantWalkPause     = 10 * time.Minute
 	// slowSweep is how long a sweep may take before hints no longer search from the start of a stream.
 	slowSweep = 50 * time.Millisecond
 	// maxClockAge is the age at which the estimate of the database's clock needs a new reading.
@@ -38,7 +42,9 @@ type readState struct {
 	// nextSweep is when the sweeps may start. They are gathered until then, so that an idle engine
 	// does all of them in one statement, less than once a second.
 	nextSweep time.Time
-	// noWalkUntil is set when the index of ready jobs was too long for one statement.
+	// Before scansAloneUntil, urgent scans go without the sweeps, so that they do not wait for a long sweep at each step.
+	scansAloneUntil time.Time
+	// noWalkUntil is set when the index of ready jobs was too long for one statement, or had many distant rows.
 	noWalkUntil   time.Time
 	readingRoutes bool
 
@@ -77,11 +83,31 @@ func (l *loop) startReads() (wake time.Time) {
 		return time.Time{} // the end of the sweep, or the next poll, wakes the loop
 	}
 	urgent := r.scan != nil && r.scan.Soon
-	if l.now.Before(r.nextSweep) && !urgent {
+	switch {
+	case urgent && l.now.Before(r.scansAloneUntil):
+		l.startScan()
+	case urgent || !l.now.Before(r.nextSweep):
+		l.startSweep()
+	default:
 		return r.nextSweep
 	}
-	l.startSweep()
 	return time.Time{}
+}
+
+// startScan searches for streams in another goroutine, and leaves the sweeps for later.
+func (l *loop) startScan() {
+	r := &l.reads
+	scan := *r.scan
+	r.scan = nil
+	r.sweeping = true
+	l.reign.spawn(func() {
+		lanes, err := l.node.store.Lanes(l.reign.ctx, scan.After, scan.First, scan.Limit)
+		l.reign.post(func(l *loop) {
+			r.sweeping = false
+			l.recordReadResult(err)
+			l.dispatcher.Scanned(scan, lanes, err == nil)
+		})
+	})
 }
 
 // startLoad reads the next rows of several streams in another goroutine, and posts them to the dispatcher.
@@ -154,16 +180,19 @@ func (l *loop) startSweep() {
 	// A walk that finds no rows does not bring the database's time, but a read of a stream does.
 	needsClock := clockIsStale && len(sweeps) > 0
 	walk := l.now.After(r.noWalkUntil) && !needsClock
+	horizon := l.dispatcher.Horizon()
 	l.reign.spawn(func() {
-		s := l.readForSweep(walk, sweeps, scan)
+		s := l.readForSweep(walk, horizon, sweeps, scan)
 		l.reign.post(func(l *loop) {
 			r.sweeping = false
-			l.dispatcher.SetSweepsAreSlow(l.now.Sub(asked) > slowSweep)
+			took := l.now.Sub(asked)
+			l.dispatcher.SetSweepsAreSlow(took > slowSweep)
+			r.scansAloneUntil = l.now.Add(took)
 			if l.recordReadResult(s.err) {
 				l.clock.sampleFromRead(asked, s.loaded)
 			}
-			if s.overflow {
-				r.noWalkUntil = l.now.Add(walkPause)
+			if s.walkPause > 0 {
+				r.noWalkUntil = l.now.Add(s.walkPause)
 			}
 			if len(sweeps) > 0 {
 				l.dispatcher.Loaded(mark, sweeps, loadedOrNil(sweeps, s.loaded, s.err))
@@ -179,15 +208,15 @@ func (l *loop) startSweep() {
 
 // sweepResult is what readForSweep has found.
 type sweepResult struct {
-	loaded   []dispatch.Loaded       // one for each sweep
-	lanes    []dispatch.LanePriority // streams that have rows
-	overflow bool                    // the index was too long for one walk
-	err      error
+	loaded    []dispatch.Loaded       // one for each sweep
+	lanes     []dispatch.LanePriority // streams that have rows
+	walkPause time.Duration           // how long not to walk again; 0 if the walk was cheap, or was not tried
+	err       error
 }
 
 // readForSweep does the reads of a sweep, outside the loop. If walk is set, it first tries to read the whole
 // index in one statement. Otherwise, or if the index is too long, it reads the streams by name.
-func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Scan) (s sweepResult) {
+func (l *loop) readForSweep(walk bool, horizon int64, sweeps []dispatch.Load, scan *dispatch.Scan) (s sweepResult) {
 	ctx, store := l.reign.ctx, l.node.store
 	if walk {
 		const fromStart = true
@@ -195,16 +224,21 @@ func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Sc
 		if err != nil {
 			return sweepResult{err: err}
 		}
+		switch {
+		case countRowsBeyond(horizon, loaded) > maxDistantRowsInWalk:
+			s.walkPause = distantWalkPause
+		case more:
+			s.walkPause = walkPause
+		}
 		if !more {
 			s.loaded, s.lanes = sweepResultsFromWalk(loaded, sweeps)
 			return s
 		}
-		s.overflow = true
 	}
 	for batch := range slices.Chunk(sweeps, maxStreamsPerLoad) {
 		loaded, err := store.Load(ctx, batch)
 		if err != nil {
-			return sweepResult{err: err, overflow: s.overflow}
+			return sweepResult{err: err, walkPause: s.walkPause}
 		}
 		s.loaded = append(s.loaded, loaded...)
 	}
@@ -212,6 +246,18 @@ func (l *loop) readForSweep(walk bool, sweeps []dispatch.Load, scan *dispatch.Sc
 		s.lanes, s.err = store.Lanes(ctx, scan.After, scan.First, scan.Limit)
 	}
 	return s
+}
+
+// countRowsBeyond returns how many rows were due more than horizon microseconds after they were read.
+func countRowsBeyond(horizon int64, loaded []dispatch.Loaded) (n int) {
+	for _, stream := range loaded {
+		for i := range stream.Rows {
+			if stream.Rows[i].RunAt > stream.Now+horizon {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // sweepResultsFromWalk cuts, from a walk over the whole index, the rows that each sweep has asked for. It also

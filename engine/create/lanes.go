@@ -4,9 +4,6 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// maxLanes is how many streams Lanes holds at most. The scheduler finds the others by itself.
-const maxLanes = 10_000
-
 // LaneOf returns the stream of a ready job: its lane and priority.
 func LaneOf(row *dispatch.Row) dispatch.LanePriority {
 	return dispatch.LanePriority{Lane: row.Lane, Priority: row.Priority}
@@ -16,12 +13,12 @@ func LaneOf(row *dispatch.Row) dispatch.LanePriority {
 // empty set, so the many transactions that need none allocate nothing.
 type Lanes map[dispatch.LanePriority]struct{}
 
-// Add adds the stream of a job, unless the set is full.
+// Add adds the stream of a job, unless the set is full. The dispatcher answers a full set with a scan for all streams.
 func (l *Lanes) Add(row *dispatch.Row) {
 	if *l == nil {
 		*l = Lanes{}
 	}
-	if len(*l) < maxLanes {
+	if len(*l) < dispatch.MaxHintStreams {
 		(*l)[LaneOf(row)] = struct{}{}
 	}
 }

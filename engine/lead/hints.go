@@ -11,12 +11,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-const (
-	// hintTimeout bounds the sending of one hint. After that time, the leader has found the jobs by itself.
-	hintTimeout = 2 * time.Second
-	// maxHintLanes is how many streams one hint names at most. The leader finds the jobs of further ones by itself.
-	maxHintLanes = 10_000
-)
+// hintTimeout bounds the sending of one hint. After that time, the leader has found the jobs by itself.
+const hintTimeout = 2 * time.Second
 
 // hintSender tells the leader about the jobs that this engine has committed as a follower. A hint only saves time:
 // without it, the leader finds the jobs within two seconds (I10).
@@ -47,8 +43,8 @@ func (h *hintSender) add(hint api.Hint) {
 		h.pending.lanes = make(map[dispatch.LanePriority]struct{})
 	}
 	for _, lane := range hint.Lanes {
-		if len(h.pending.lanes) >= maxHintLanes {
-			break
+		if len(h.pending.lanes) >= dispatch.MaxHintStreams {
+			break // the leader answers a full hint with a scan for all streams
 		}
 		h.pending.lanes[lane] = struct{}{}
 	}

@@ -90,13 +90,13 @@ func TestHintsAreGathered(t *testing.T) {
 		// A leader that hangs does not pile up memory here, and when another one
 		// leads that one is told at once, also of what the first was asked to hear.
 		p.set(api.LeaderLocation{API: "http://mute"})
-		h.add(api.Hint{Lanes: laneOf(3 * maxHintLanes)})
+		h.add(api.Hint{Lanes: laneOf(3 * dispatch.MaxHintStreams)})
 		synctest.Wait()
-		for i := range int32(2 * maxHintLanes) {
+		for i := range int32(2 * dispatch.MaxHintStreams) {
 			h.add(api.Hint{Lanes: laneOf(i)})
 		}
-		if n := len(h.takePending().Lanes); n != maxHintLanes {
-			t.Fatalf("%d lanes are kept for the next hint, want %d", n, maxHintLanes)
+		if n := len(h.takePending().Lanes); n != dispatch.MaxHintStreams {
+			t.Fatalf("%d lanes are kept for the next hint, want %d", n, dispatch.MaxHintStreams)
 		}
 		p.set(api.LeaderLocation{API: "http://b"})
 		synctest.Wait()

@@ -244,3 +244,32 @@ func TestWindowsWithinABatch(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadEndsBehindItsHorizon(t *testing.T) {
+	s := lanesStore(t, []string{"a"}, 5)
+	exec(t, s, `UPDATE jobs j SET run_at = now() + interval '1 hour' * (SELECT count(*) FROM jobs i WHERE i.workflow_id > j.workflow_id)`)
+	walked, _, err := s.Walk(t.Context(), dispatch.LanePriority{}, true, 9, 9)
+	if err != nil {
+		t.Fatal(err)
+	}
+	lane, all := walked[0].Lane, walked[0].Rows
+	for _, c := range []struct {
+		until       int64
+		limit, want int
+		end         bool
+	}{
+		{all[0].RunAt - 1, 9, 1, false},
+		{all[1].RunAt, 9, 3, false},
+		{all[3].RunAt, 2, 2, false},
+		{all[4].RunAt, 9, 5, true},
+	} {
+		loaded, err := s.Load(t.Context(), []dispatch.Load{{Lane: lane, Limit: 9}, {Lane: lane, Limit: c.limit, Until: c.until}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		isSameJob := func(a, b dispatch.Row) bool { return a.Job == b.Job }
+		if got := loaded[1]; !slices.EqualFunc(got.Rows, all[:c.want], isSameJob) || got.End != c.end || len(loaded[0].Rows) != len(all) {
+			t.Errorf("%+v: %d rows, end %v; %d rows without a horizon", c, len(got.Rows), got.End, len(loaded[0].Rows))
+		}
+	}
+}

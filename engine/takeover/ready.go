@@ -33,22 +33,11 @@ func (r *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Lo
 	if len(loads) == 0 {
 		return nil, nil
 	}
-	params := db.LoadReadyParams{}
-	for i, l := range loads {
-		params.Ords = append(params.Ords, int32(i))
-		params.Routes = append(params.Routes, l.Lane.Route)
-		params.Keys = append(params.Keys, l.Lane.Key)
-		params.Priorities = append(params.Priorities, l.Lane.Priority)
-		params.RunAts = append(params.RunAts, cursorTime(l.After.RunAt))
-		params.Ids = append(params.Ids, l.After.Job.Workflow)
-		params.Nodes = append(params.Nodes, l.After.Job.Node)
-		params.Lims = append(params.Lims, int32(min(l.Limit, math.MaxInt32)))
-	}
 	loaded := make([]dispatch.Loaded, len(loads))
 	var now int64
 	batch := &pgx.Batch{}
 	r.clock.Ask(batch, func(t time.Time) { now = t.UnixMicro() })
-	db.LoadReadyQuery.Queue(batch, params.Ords, params.Routes, params.Keys, params.Priorities, params.RunAts, params.Ids, params.Nodes, params.Lims).ForEach(func(row db.ReadyView) {
+	queueLoads(batch, loads, func(row db.ReadyView) {
 		i := row.Ord()
 		l := &loaded[i]
 		if len(l.Rows) == preallocateAfterRows {
@@ -61,11 +50,45 @@ func (r *Reader) Load(ctx context.Context, loads []dispatch.Load) ([]dispatch.Lo
 	}
 	for i := range loaded {
 		loaded[i].Lane = loads[i].Lane
-		loaded[i].Rows = sortAndLimit(loaded[i].Rows, loads[i].Limit)
-		loaded[i].End = len(loaded[i].Rows) < loads[i].Limit
+		rows := sortAndLimit(loaded[i].Rows, loads[i].Limit)
+		endsAtHorizon := loads[i].Until != 0 && len(rows) > 0 && rows[len(rows)-1].RunAt > loads[i].Until
+		loaded[i].Rows = rows
+		loaded[i].End = len(rows) < loads[i].Limit && !endsAtHorizon
 		loaded[i].Now = now
 	}
 	return loaded, nil
+}
+
+// queueLoads adds the statements for some loads to a batch. The Ord of each row is the index of its load.
+func queueLoads(batch *pgx.Batch, loads []dispatch.Load, addRow func(db.ReadyView)) {
+	var next db.LoadReadyParams
+	var sweeps db.SweepReadyParams
+	for i, l := range loads {
+		limit := int32(min(l.Limit, math.MaxInt32))
+		if l.Until != 0 {
+			sweeps.Ords = append(sweeps.Ords, int32(i))
+			sweeps.Routes = append(sweeps.Routes, l.Lane.Route)
+			sweeps.Keys = append(sweeps.Keys, l.Lane.Key)
+			sweeps.Priorities = append(sweeps.Priorities, l.Lane.Priority)
+			sweeps.Untils = append(sweeps.Untils, cursorTime(l.Until))
+			sweeps.Lims = append(sweeps.Lims, limit)
+			continue
+		}
+		next.Ords = append(next.Ords, int32(i))
+		next.Routes = append(next.Routes, l.Lane.Route)
+		next.Keys = append(next.Keys, l.Lane.Key)
+		next.Priorities = append(next.Priorities, l.Lane.Priority)
+		next.RunAts = append(next.RunAts, cursorTime(l.After.RunAt))
+		next.Ids = append(next.Ids, l.After.Job.Workflow)
+		next.Nodes = append(next.Nodes, l.After.Job.Node)
+		next.Lims = append(next.Lims, limit)
+	}
+	if len(next.Ords) > 0 {
+		db.LoadReadyQuery.Queue(batch, next.Ords, next.Routes, next.Keys, next.Priorities, next.RunAts, next.Ids, next.Nodes, next.Lims).ForEach(addRow)
+	}
+	if len(sweeps.Ords) > 0 {
+		db.SweepReadyQuery.Queue(batch, sweeps.Ords, sweeps.Routes, sweeps.Keys, sweeps.Priorities, sweeps.Untils, sweeps.Lims).ForEach(addRow)
+	}
 }
 
 // sortAndLimit sorts the rows of a stream, because the index has them only nearly in order. It drops the rows beyond

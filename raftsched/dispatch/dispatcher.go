@@ -66,7 +66,7 @@ type Dispatcher struct {
 	streamCursor int // goes round streamList in search of streams to trim or evict
 	dueStreams   int // how many streams have a due row
 	streamTimers streamTimers
-	// hasUnknownStreams says that the database may have rows of streams that were left out for MaxStreams.
+	// hasUnknownStreams says that the database may have rows of streams that were left out for MaxStreams or MaxHintStreams.
 	hasUnknownStreams bool
 	sweepsAreSlow     bool
 
@@ -89,6 +89,7 @@ type Dispatcher struct {
 	// What to read.
 	loadQueue       fifo[*stream] // the streams that need a load now
 	sweepQueue      fifo[*stream] // the streams that wait for their next sweep
+	distantQueue    fifo[*stream] // the distant streams whose sweep is due; scanState.distantSweepsLeft paces them
 	scan            scanState
 	routesWanted    bool
 	unroutedStreams map[LanePriority]struct{} // to be created when SetRoutes brings their routes

@@ -4,7 +4,7 @@ package dispatch
 //
 //   - A refill reads the rows of a stream behind its cursor.
 //   - A search reads a stream from a position in front of its cursor, for rows that it has missed.
-//   - A sweep is a search that every stream gets periodically, while somebody polls for it.
+//   - A sweep is a search that every stream gets periodically, while somebody polls for it. It ends at the horizon.
 //   - A scan lists the streams that have rows.
 
 const (
@@ -21,14 +21,20 @@ const (
 
 	streamsPerScan        = 1_000
 	urgentScanEveryMicros = 20_000 // replaces Config.ScanEvery while scans are urgent
+
+	// distantSweepsPerScan bounds the sweeps of distant streams, so that any number of them costs as much as the scans.
+	distantSweepsPerScan = streamsPerScan
 )
+
+// MaxHintStreams is how many streams a sender collects for one hint. A hint with so many may lack others.
+const MaxHintStreams = 10_000
 
 // Scan asks for at most Limit streams that have rows, in order, from behind After.
 type Scan struct {
 	After LanePriority
 	First bool // begin at the first stream, and ignore After
 	Limit int
-	// Soon says that the scan should not wait: a worker is free, and streams were left out for MaxStreams.
+	// Soon says that the scan should not wait: a worker is free, and streams were left out for MaxStreams or MaxHintStreams.
 	Soon bool
 }
 
@@ -46,7 +52,11 @@ type scanState struct {
 	after          LanePriority // where the next scan begins
 	inFlight       bool
 	due            int64
-	leftStreamsOut bool // a stream with rows was refused or evicted during this pass
+	leftStreamsOut bool // a stream with rows was refused, evicted or missing from a hint during this pass
+	// distantSweepsLeft is how many distant streams may be swept before the next scan. Urgent scans
+	// renew it only at distantSweepsDue.
+	distantSweepsLeft int
+	distantSweepsDue  int64
 }
 
 // Wants returns what to read now. It asks for each read only once, so the owner must call Loaded
@@ -61,14 +71,27 @@ func (d *Dispatcher) Wants(now int64) Wants {
 		return w
 	}
 	w.Loads = d.beginLoads()
-	if d.fault != faultNoSweeps {
-		w.Sweeps = d.beginSweeps()
-	}
 	if !d.scan.inFlight && isDue(now, d.scan.due, d.config.ScanEvery) {
-		d.scan.inFlight = true
-		w.Scan = &Scan{After: d.scan.after, First: d.scan.after == (LanePriority{}), Limit: streamsPerScan, Soon: d.isScanUrgent()}
+		w.Scan = d.beginScan()
+	}
+	if d.fault != faultNoSweeps {
+		w.Sweeps = d.beginDistantSweeps(d.beginSweeps())
 	}
 	return w
+}
+
+// beginScan returns the next scan of the current pass, or the first of a new one.
+func (d *Dispatcher) beginScan() *Scan {
+	scan := &Scan{After: d.scan.after, First: d.scan.after == (LanePriority{}), Limit: streamsPerScan, Soon: d.isScanUrgent()}
+	d.scan.inFlight = true
+	if scan.First {
+		d.scan.leftStreamsOut = false
+	}
+	if !scan.Soon || isDue(d.now, d.scan.distantSweepsDue, d.config.ScanEvery) {
+		d.scan.distantSweepsLeft = max(d.scan.distantSweepsLeft, distantSweepsPerScan)
+		d.scan.distantSweepsDue = d.now + d.config.ScanEvery
+	}
+	return scan
 }
 
 // isDue reports whether something that recurs with this period is due. A due time more than two
@@ -137,6 +160,13 @@ func (d *Dispatcher) beginSweeps() []Load {
 		if s.dropped || !s.route.isServed() {
 			continue // resumeReads queues it again when somebody polls for it
 		}
+		if s.isDistant() {
+			if !s.inDistantQueue {
+				s.inDistantQueue = true
+				d.distantQueue.push(s)
+			}
+			continue
+		}
 		if s.atEnd && !d.limitsAllowStart(s.lane, s.id.Priority, s) {
 			// What the sweep might find could not start either.
 			s.sweepDue = d.now + d.config.SweepEvery
@@ -149,6 +179,27 @@ func (d *Dispatcher) beginSweeps() []Load {
 	}
 	return sweeps
 }
+
+// beginDistantSweeps adds to a batch the sweeps of the distant streams that have waited longest. Each reads about one row.
+func (d *Dispatcher) beginDistantSweeps(sweeps []Load) []Load {
+	for d.hasDistantSweeps() && len(sweeps) < maxLoadsPerBatch {
+		s := d.distantQueue.pop()
+		s.inDistantQueue = false
+		if s.dropped || !s.route.isServed() || s.inSweepQueue || s.sweep.inFlight {
+			continue
+		}
+		d.scan.distantSweepsLeft--
+		sweeps = append(sweeps, d.beginSweep(s))
+	}
+	return sweeps
+}
+
+func (d *Dispatcher) hasDistantSweeps() bool {
+	return d.distantQueue.len() > 0 && d.scan.distantSweepsLeft > 0
+}
+
+// Horizon returns how far ahead rows are read, in microseconds.
+func (d *Dispatcher) Horizon() int64 { return d.config.Horizon }
 
 // beginSweep returns the load of a sweep. It begins at the start of the stream, or goes on with a search that is wanted.
 func (d *Dispatcher) beginSweep(s *stream) Load {
@@ -163,7 +214,11 @@ func (d *Dispatcher) beginSweep(s *stream) Load {
 		s.searchWanted = false
 	}
 	s.searchPages = 0
-	return Load{Lane: s.id, After: s.sweep.after, Limit: min(d.windowLimit(), firstPageRows), Sweep: true}
+	sweep := Load{Lane: s.id, After: s.sweep.after, Limit: min(d.windowLimit(), firstPageRows), Sweep: true}
+	if sweep.After == (Cursor{}) && d.now != 0 {
+		sweep.Until = d.now + d.config.Horizon
+	}
+	return sweep
 }
 
 func (d *Dispatcher) queueLoadIfNeeded(s *stream) {
@@ -207,7 +262,15 @@ func (d *Dispatcher) searchNow(s *stream, pos Cursor) {
 
 // Hint says that these streams may have new rows, such as from another engine. A hint only causes
 // a read, and never carries rows, so it does no harm if it comes late (C4).
+//
+// If the hint is full, any other stream may have new rows too. The dispatcher then scans for unknown
+// streams without pausing, and sweeps all distant ones.
 func (d *Dispatcher) Hint(streams []LanePriority) {
+	if len(streams) >= MaxHintStreams {
+		d.noteStreamLeftOut()
+		d.scan.due = d.now
+		d.scan.distantSweepsLeft = len(d.streamList)
+	}
 	for _, id := range streams {
 		d.hintStream(id)
 		if s := d.findStream(id); s != nil {
@@ -247,9 +310,6 @@ func (d *Dispatcher) Scanned(scan Scan, streams []LanePriority, ok bool) {
 	}
 	if !ok {
 		return
-	}
-	if scan.First {
-		d.scan.leftStreamsOut = false
 	}
 	for _, id := range streams {
 		if d.findStream(id) == nil {
@@ -293,7 +353,7 @@ func (d *Dispatcher) NextWake(now int64) (wake int64, ok bool) {
 		wake = min(wake, now+reviewEveryMicros) // to cancel reservations that nobody uses
 	}
 	if d.activeClasses > 0 {
-		if d.loadQueue.len() > 0 || d.routesWanted {
+		if d.loadQueue.len() > 0 || d.routesWanted || d.hasDistantSweeps() {
 			return now, true
 		}
 		if d.sweepQueue.len() > 0 {

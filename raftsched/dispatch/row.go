@@ -75,6 +75,9 @@ type Load struct {
 	Lane  LanePriority
 	After Cursor
 	Limit int
+	// Until, if it is not 0, is the horizon of a load from the start of the stream. Of the rows that are due
+	// later, only the first is needed.
+	Until int64
 	// Sweep says that this is a periodic search. The store can ignore it.
 	Sweep bool
 }

@@ -17,7 +17,7 @@ type stream struct {
 	window  window
 	cursor  Cursor
 	atEnd   bool // the database has no rows behind the cursor
-	dropped bool // the dispatcher has forgotten it, but loadQueue or sweepQueue may still have it
+	dropped bool // the dispatcher has forgotten it, but the queues of reads may still have it
 
 	hasDueRow  bool
 	leaf       treeNode
@@ -39,9 +39,10 @@ type stream struct {
 	// keptUntil is for how long after a hint the empty stream stays known while sweeps are slow. A new one is read from its start.
 	keptUntil int64
 
-	sweepDue     int64
-	inSweepQueue bool
-	inLoadQueue  bool
+	sweepDue       int64
+	inSweepQueue   bool
+	inDistantQueue bool
+	inLoadQueue    bool
 
 	listIndex  int // in Dispatcher.streamList
 	routeIndex int // in route.streams
@@ -73,6 +74,11 @@ func (s *stream) noteRowLeftInDatabase(pos Cursor) {
 
 // isEmpty reports whether the stream has no waiting rows, as far as is known.
 func (s *stream) isEmpty() bool { return s.atEnd && s.window.len() == 0 }
+
+// isDistant reports whether all waiting rows of the stream are beyond the horizon, as far as is known.
+func (s *stream) isDistant() bool {
+	return s.resumeReadAt != 0 && s.window.len() == 0 && !s.searchWanted
+}
 
 // hasNoReads reports whether no read of the stream is in flight, and no search is wanted.
 func (s *stream) hasNoReads() bool { return !s.load.inFlight && !s.sweep.inFlight && !s.searchWanted }
@@ -244,6 +250,10 @@ func (d *Dispatcher) refreshStream(s *stream) {
 		}
 	}
 	s.updateLeaf()
+	if s.inDistantQueue && !s.inSweepQueue && !s.isDistant() {
+		s.sweepDue = d.now + d.config.SweepEvery
+		d.queueSweep(s)
+	}
 	wakeAt := int64(noTimer)
 	if hasRows && !due {
 		wakeAt = s.window.front().pos.RunAt

@@ -99,8 +99,12 @@ func (w *world) load(loads []Load) []Loaded {
 			}
 		}
 		sort.Slice(a.Rows, func(i, j int) bool { return a.Rows[i].cursor().Compare(a.Rows[j].cursor()) < 0 })
-		if len(a.Rows) >= l.Limit {
-			a.Rows = a.Rows[:l.Limit]
+		limit := l.Limit
+		if i := slices.IndexFunc(a.Rows, func(r Row) bool { return l.Until != 0 && r.RunAt > l.Until }); i >= 0 {
+			limit = min(limit, i+1)
+		}
+		if len(a.Rows) >= limit {
+			a.Rows = a.Rows[:limit]
 		} else {
 			a.End = true
 		}

@@ -13,7 +13,7 @@ type view struct {
 // views lists the queries that are read through views. After you add one, run make generate.
 var views = []view{
 	{name: "Ready", queries: []string{
-		"LoadReady", "WalkStreams", "WalkRows", "LeasedRows", "RequeueJobs", "ReleaseJobs", "ReviveJobs", "RunJobsNow", "SetFlows", "StartNextRuns",
+		"LoadReady", "SweepReady", "WalkStreams", "WalkRows", "LeasedRows", "RequeueJobs", "ReleaseJobs", "ReviveJobs", "RunJobsNow", "SetFlows", "StartNextRuns",
 	}},
 	{name: "Node", queries: []string{"NodesByNumber", "BatchesUp", "MembersOf", "CallNodes", "QueuedMembers"}},
 	{name: "EdgesOfEnds", beginsWith: "Node"},

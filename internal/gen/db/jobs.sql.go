@@ -471,6 +471,99 @@ func (q *Queries) PausedWorkflows(ctx context.Context) ([]uid.Workflow, error) {
 	return items, nil
 }
 
+const sweepReady = `-- name: SweepReady :many
+SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
+       j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
+  FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
+               unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS until, unnest($6::int4[]) AS lim) l
+ CROSS JOIN LATERAL (
+       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+         WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at <= l.until
+         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES)
+       UNION ALL
+       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+                        WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at > l.until
+                        ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST 1 ROWS WITH TIES) later
+         ORDER BY later.node LIMIT 1)) j
+`
+
+type SweepReadyParams struct {
+	Ords       []int32
+	Routes     []int32
+	Keys       []string
+	Priorities []int16
+	Untils     []pgtype.Timestamptz
+	Lims       []int32
+}
+
+type SweepReadyRow struct {
+	Ord         int32
+	WorkflowID  uid.Workflow
+	Node        int32
+	Route       int32
+	Key         string
+	Priority    int16
+	RunAt       pgtype.Timestamptz
+	ExpiresAt   pgtype.Timestamptz
+	DeadlineAt  pgtype.Timestamptz
+	Turn        int32
+	Attempt     int16
+	Losses      int16
+	MaxAttempts int16
+	Batch       *int32
+	Flags       *int32
+	Name        *string
+	Args        []byte
+	Opts        []byte
+}
+
+// Sweeps: as LoadReady from the start of each stream, but of the rows that are due after until, only the first.
+func (q *Queries) SweepReady(ctx context.Context, arg SweepReadyParams) ([]SweepReadyRow, error) {
+	rows, err := q.db.Query(ctx, sweepReady,
+		arg.Ords,
+		arg.Routes,
+		arg.Keys,
+		arg.Priorities,
+		arg.Untils,
+		arg.Lims,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []SweepReadyRow
+	for rows.Next() {
+		var i SweepReadyRow
+		if err := rows.Scan(
+			&i.Ord,
+			&i.WorkflowID,
+			&i.Node,
+			&i.Route,
+			&i.Key,
+			&i.Priority,
+			&i.RunAt,
+			&i.ExpiresAt,
+			&i.DeadlineAt,
+			&i.Turn,
+			&i.Attempt,
+			&i.Losses,
+			&i.MaxAttempts,
+			&i.Batch,
+			&i.Flags,
+			&i.Name,
+			&i.Args,
+			&i.Opts,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const walkRows = `-- name: WalkRows :many
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts

@@ -8,6 +8,7 @@ import "github.com/heddle-io/heddle/internal/uid"
 type ReadyView struct{ raw rawRow }
 
 const LoadReadyQuery Query[ReadyView] = loadReady
+const SweepReadyQuery Query[ReadyView] = sweepReady
 const WalkStreamsQuery Query[ReadyView] = walkStreams
 const WalkRowsQuery Query[ReadyView] = walkRows
 const LeasedRowsQuery Query[ReadyView] = leasedRows
