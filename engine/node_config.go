@@ -44,6 +44,7 @@ func (e *Engine) nodeConfig() raftsched.Config {
 	c.Untimed = tables.FlagFlow // the timeout of a flow applies to each of its steps, not to a round
 	c.CancelTold = func(flags int32) bool { return flags&tables.FlagCancelled != 0 }
 	c.DeadProcess = e.isDeadProcess
+	c.LastUnready = e.pg.LastUnready
 	c.Lead = func(ctx context.Context, epoch uint64) {
 		e.firstReignOnce.Do(func() { close(e.firstReign) })
 		e.leader.Lead(ctx, epoch)

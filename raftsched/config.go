@@ -95,6 +95,10 @@ type Config struct {
 	// worker inside an engine that has died. A new leader closes its sessions at once. If nil, all sessions get
 	// their TTL.
 	DeadProcess func(process string) bool
+	// LastUnready returns when this node last failed a readiness check, or the zero time. A load balancer then keeps the
+	// heartbeats away, so no session is lost until two TTLs after that time, unless it has been silent for 15 minutes
+	// while other workers get jobs. It must not block. If nil, the node is always ready.
+	LastUnready func() time.Time
 	// Lead does the engine's own work while this node leads and dispatches. It must return soon after ctx has
 	// ended, because the reign cannot end before that.
 	Lead func(ctx context.Context, epoch uint64)

@@ -37,6 +37,7 @@ type loop struct {
 	reads   readState
 
 	nextSessionCheck time.Time // see checkSessionExpiry
+	lastDelivery     time.Time // when a worker last got jobs
 	nextOverdueCheck time.Time // see endOverdueAttempts
 }
 

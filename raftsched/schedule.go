@@ -312,6 +312,7 @@ func (l *loop) deliverGrants(session, poll uint64, grants []Grant) {
 	delete(s.polls, poll)
 	if w != nil && !w.callerLeft && poll > s.pollsClosed {
 		w.response <- pollResponse{grants: grants, epoch: l.reign.epoch.Load()}
+		l.lastDelivery = l.now
 		return
 	}
 	if w != nil {

@@ -23,6 +23,7 @@ type session struct {
 	expiresAt      time.Time // the session is lost if no heartbeat arrives by then
 	lastHeartbeat  time.Time // zero if none has arrived in this reign
 	knownSince     time.Time // when this leader learned of the session
+	othersServedAt time.Time // see mayBeShutOut
 	nextEndRequest time.Time // of a lost session: when the sink is asked again to end its attempts
 
 	polls       map[uint64]*waitingPoll // by number
@@ -154,6 +155,9 @@ func (l *loop) checkSessionExpiry() time.Time {
 	}
 	l.nextSessionCheck = l.now.Add(l.cfg.SessionTTL)
 	for _, s := range l.sessions {
+		if !s.closing && !l.now.Before(s.expiresAt) && l.mayBeShutOut(s) {
+			s.expiresAt = l.now.Add(s.ttl / 3)
+		}
 		switch {
 		case s.graceful: // finishGracefulClose removes it
 		case s.closing && !l.now.Before(s.nextEndRequest):

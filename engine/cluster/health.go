@@ -131,6 +131,7 @@ func (c *Cluster) stalled(s raftsched.Status) string {
 	if !s.Dispatching || c.health.trouble() == "" && !s.Hindered {
 		return ""
 	}
+	c.pg.NoteUnready()
 	return c.Trouble(s)
 }
 
@@ -140,6 +141,7 @@ func (c *Cluster) Stalled(ctx context.Context) string {
 		if !s.Hindered {
 			return ""
 		}
+		c.pg.NoteUnready()
 		return c.Trouble(s)
 	}
 	why, err := c.health.leader.Recent(ctx)

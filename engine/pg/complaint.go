@@ -125,6 +125,20 @@ func (s *Server) Trouble() string {
 
 // Ping answers nil when the database can be reached, takes writes and accepts the login.
 func (s *Server) Ping(ctx context.Context) error {
+	err := s.ping(ctx)
+	if err != nil {
+		s.NoteUnready()
+	}
+	return err
+}
+
+// NoteUnready records that a readiness check has failed because of Postgres. Ping calls it for its own errors.
+func (s *Server) NoteUnready() { s.unreadyAt.Store(new(time.Now())) }
+
+// LastUnready returns when NoteUnready was last called, or the zero time.
+func (s *Server) LastUnready() time.Time { return *cmp.Or(s.unreadyAt.Load(), &time.Time{}) }
+
+func (s *Server) ping(ctx context.Context) error {
 	if err := s.complaint.refusal(); err != nil {
 		return err
 	}

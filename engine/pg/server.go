@@ -72,6 +72,8 @@ type Server struct {
 	sql       *server.Queries // over Flush
 	onConnect atomic.Pointer[func(context.Context, *pgx.Conn) error]
 	complaint complaint
+	// unreadyAt is nil until NoteUnready is called.
+	unreadyAt atomic.Pointer[time.Time]
 
 	watching context.Context // ends after all that may wait for the server
 	endWatch context.CancelFunc
