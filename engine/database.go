@@ -26,6 +26,7 @@ var ErrForeign = takeover.ErrForeign
 // is returned at once.
 func (e *Engine) openDatabase(ctx context.Context) error {
 	backoff := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
+	var loggedCode string
 	for {
 		err := e.tryOpenDatabase(ctx)
 		switch {
@@ -39,7 +40,9 @@ func (e *Engine) openDatabase(ctx context.Context) error {
 		case !store.WorthWaitingAtStart(err):
 			return err
 		}
-		if backoff.Tries() == 0 {
+		// A server that has started may go on to refuse the connection for another reason.
+		if code := pg.Code(err); backoff.Tries() == 0 || code != "" && code != loggedCode {
+			loggedCode = code
 			e.log.Warn("postgres cannot be reached, waiting for it", "error", store.WithAdvice(err))
 		}
 		backoff.Sleep(ctx.Done())

@@ -199,6 +199,8 @@ func sqlStateError(state string) *connect.Error {
 		outage.retry = 10 * time.Second
 	case state == tooManyConnections:
 		outage.text = "postgres has no free connection"
+	case state == sqlstate.ConnectionRejected:
+		outage.text = "postgres has refused a new connection"
 	}
 	return withRetryAfter(connect.NewError(outage.code, errors.New(outage.text)), outage.retry)
 }

@@ -91,6 +91,7 @@ func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[stri
 	config.OnNotification = nil // the driver keeps them for WaitForNotification
 
 	plain := config.Config.Copy()
+	noteGood := s.watchLookups(&config.Config)
 	var at endpoint
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		at = endpoint{network, address}
@@ -114,7 +115,11 @@ func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[stri
 				return err
 			}
 		}
-		return settle(ctx, conn, want)
+		if err := settle(ctx, conn, want); err != nil {
+			return err
+		}
+		noteGood(at)
+		return nil
 	}
 }
 
@@ -123,8 +128,12 @@ const statementCache = 512
 
 // keeps reports whether a connection is of use after an error. The driver closes
 // it otherwise.
-func keeps(_ *pgconn.PgConn, err *pgconn.PgError) bool {
+func keeps(conn *pgconn.PgConn, err *pgconn.PgError) bool {
 	recode(err)
+	isLoggingIn := conn != nil && conn.TxStatus() == 0 // the server has not yet said that it is ready
+	if isLoggingIn && sqlstate.SaysNothing(err.Code) {
+		err.Code = sqlstate.ConnectionRejected
+	}
 	return !Ends(err) && !sqlstate.Of(err.Code).Renew
 }
 

@@ -67,20 +67,25 @@ var poolerCodes = []struct{ words, code string }{
 	{"SASL authentication failed", "28P01"},
 	{"authentication failed", "28000"},
 	{"no such user", "28000"},
+	{"Tenant or user not found", "28000"},
 	{"login rejected", "28000"},
 	{"SSL required", "28000"},
 	{"no such database", "3D000"},
 	{"no more connections allowed", "53300"},
 	{"client connections exceeded", "53300"},
+	{"max clients reached", "53300"},
 }
 
 // recode gives the error of a pooler the code that Postgres would give it. PgBouncer ends
-// connections with one code, for a wrong password as for a server that is restarting.
+// connections with one code, for a wrong password as for a server that is restarting. Supavisor uses XX000.
 func recode(err *pgconn.PgError) {
-	if err.Code != sqlstate.ProtocolViolation || err.Routine != "" { // Postgres names the place in its source
+	const internalError = "XX000"
+	if err.Code != sqlstate.ProtocolViolation && err.Code != internalError || err.Routine != "" { // Postgres names the place in its source
 		return
 	}
-	err.Code = "08006"
+	if err.Code == sqlstate.ProtocolViolation {
+		err.Code = "08006"
+	}
 	for _, p := range poolerCodes {
 		if strings.Contains(err.Message, p.words) {
 			err.Code = p.code

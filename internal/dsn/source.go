@@ -26,6 +26,7 @@ type Source struct {
 	last    atomic.Pointer[pgxpool.Config] // as the address was last read
 	own     sync.Map                       // the addresses of proxies at which each connection has its own session
 
+	lastHost  atomic.Pointer[hostPort] // nil until a connection has passed the checks
 	timelines timelines
 }
 
@@ -62,6 +63,7 @@ func (s *Source) Next(ctx context.Context) (*pgx.ConnConfig, error) {
 			return nil, fmt.Errorf("%w: %w", refusal(sqlstate.HookFailed, "BeforeConnect failed"), err)
 		}
 	}
+	s.tryLastHostFirst(&config.Config)
 	config.OnPgError = keeps
 	return config, nil
 }

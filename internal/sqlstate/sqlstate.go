@@ -3,6 +3,8 @@
 // somebody can do about them. It is one table, by SQLSTATE, and knows no driver.
 package sqlstate
 
+import "strings"
+
 // Kind of an error, by what helps against it.
 type Kind uint8
 
@@ -47,6 +49,9 @@ func (m Meaning) Passes() bool { return m.Kind != Lasting && m.Kind != Data && m
 const (
 	ReadOnlyTransaction = "25006"
 	ProtocolViolation   = "08P01"
+	// ConnectionRejected also stands for the error of a login whose code SaysNothing. A failed login has written nothing,
+	// so it is safe to try again.
+	ConnectionRejected = "08004"
 	// HookFailed is the engine's own: the program could not say how to connect.
 	HookFailed = "08H01"
 )
@@ -55,6 +60,7 @@ const (
 // Lasting.
 var meanings = map[string]Meaning{
 	"08":    {Kind: Away},
+	"08004": {Kind: Away, Cure: "if Postgres or its pooler has no free connection, lower --max-conns on all nodes; otherwise, look into its log"},
 	"08H01": {Kind: Away, Cure: "the engine's log has the error that Config.BeforeConnect returned"},
 	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's own in transaction mode; use its session mode, or connect to Postgres directly"},
 
@@ -100,6 +106,13 @@ var meanings = map[string]Meaning{
 
 	"XX001": {Kind: Data, Cure: "the data of Postgres are damaged; look into the log of Postgres"},
 	"XX002": {Kind: Data, Cure: "an index of Postgres is damaged; rebuild it with REINDEX"},
+}
+
+// SaysNothing reports whether a code gives no reason to think that credentials, rights or settings are wrong. Poolers and
+// hosted services refuse connections with such codes, above all with XX000.
+func SaysNothing(code string) bool {
+	isAboutSettings := strings.HasPrefix(code, "42") || strings.HasPrefix(code, "28") || strings.HasPrefix(code, "0A") || strings.HasPrefix(code, "F0")
+	return Of(code) == Meaning{} && !isAboutSettings
 }
 
 // Of returns the meaning of a SQLSTATE.
