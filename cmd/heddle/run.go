@@ -134,8 +134,8 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 		read = workfile.ReadForTrial
 	}
 	r.file, err = r.parseWorkflowFile(read, path, text, inputs)
-	mistakes := err
-	if mistakes != nil && r.replace { // The later file of a chain has no key, and needs none to be corrected.
+	lacksKey := err != nil && r.replace
+	if lacksKey { // The later file of a chain has no key, and needs none to be corrected.
 		r.file, err = r.parseWorkflowFile(workfile.ReadForTrial, path, text, inputs)
 	}
 	if err != nil {
@@ -155,13 +155,14 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	r.file.Page = r.adminPageURL()
 	r.file.KeepOrigin(inputs)
 	if r.replace {
-		if found, err := r.correctWithoutKey(ctx); found || err != nil {
+		found, err := r.correctWithoutKey(ctx)
+		if found || err != nil && !(r.isDryRun && dial.NoAnswer(err)) {
 			return err
 		}
 	}
 	switch {
-	case mistakes != nil:
-		return mistakes
+	case lacksKey:
+		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct; a run that has yet to read the file will find your edits; nothing was submitted", path)
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {
 			return err

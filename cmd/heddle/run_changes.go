@@ -324,6 +324,7 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 	case err != nil:
 		return append(lines, fmt.Sprintf("cannot compare the files with the run: %v", err)), true, ctx.Err()
 	case r.replace && canCorrect(run, c):
+		r.staysPaused = true
 		if obstacle := r.correctRun(ctx, run, c); obstacle != nil {
 			return []string{"--replace would be refused: " + obstacle.Error()}, true, ctx.Err()
 		}

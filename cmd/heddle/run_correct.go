@@ -95,6 +95,9 @@ func (r *fileRun) correctRun(ctx context.Context, run *account.Run, c *fileDiff)
 		return fmt.Errorf("the run has begun its work (%s), so --replace can only replace the templates of its lists; nothing was changed, because the file has other edits:\n  %s\nrevert those or, to use the whole file for the rest, %s",
 			c.begunJob, strings.Join(c.otherEdits, "\n  "), r.newRunAdvice(ctx, run, r.listToExport()))
 	}
+	if c.outline.Partial {
+		r.sayf("the run does not say what else its file had, so it takes only the args of the lists")
+	}
 	r.sayLines(c.rows)
 	return r.correctLists(ctx, run, r.file)
 }

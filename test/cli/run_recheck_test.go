@@ -286,6 +286,8 @@ func TestCorrectingACampaign(t *testing.T) {
 			o.write("inner.yaml", strings.Replace(gatedList("inner", "{file: inner.csv, id: email}", "${input.n} off"), "once: inner", "inputs: {n: "+discount+"}", 1))
 			o.must("run "+inner+" --replace", "remind/mails: replaced the template of 2 unsent rows")
 		}
+		unread := o.write("unread.yaml", letter("Later", "last.csv"))
+		o.want(o.heddle("", "run", unread, "--replace"), exitRefused, "nothing to correct")
 		o.must("run "+file+" --replace", "last: replaced the template of 1 unsent row")
 		o.must("cancel outer") // The correction outlasts a cancel and a retry.
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)

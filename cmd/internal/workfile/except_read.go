@@ -165,20 +165,22 @@ func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (f
 		if found != "" && !mayBeRenamed {
 			return "", fmt.Errorf("%s has no column %q", r.path, column)
 		}
-		var addresses []string
+		var filled []string
 		for _, other := range row.All() {
-			addresses = append(addresses, addressesIn(other)...)
-		}
-		for _, address := range addresses {
-			r.mentioned[digestOf(Identity(address))] = row.Number
+			if other != "" {
+				filled = append(filled, other)
+			}
+			for _, address := range addressesIn(other) {
+				r.mentioned[digestOf(Identity(address))] = row.Number
+			}
 		}
 		cell := row.Get(column)
 		if cell != "" {
 			r.add(cell, row.Number, false)
 			continue
 		}
-		if len(addresses) == 1 && columnAt(r.addressColumns, column) >= 0 { // Somebody has appended a line with only the address.
-			r.add(addresses[0], row.Number, false)
+		if len(filled) == 1 && IsAddress(Identity(filled[0])) { // Somebody has appended a line with only the address.
+			r.add(filled[0], row.Number, false)
 		}
 		for _, other := range r.addressColumns { // somebody without an id may have left too
 			if address := row.Get(other); address != "" && r.column == "" {

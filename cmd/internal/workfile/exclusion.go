@@ -98,8 +98,8 @@ func (e *Entry) rechecksAs(stored *Exclusion) bool {
 	if stored == nil || !e.Rechecks() {
 		return (stored != nil) == e.Rechecks()
 	}
-	x := e.exclusion()
-	return slices.Equal(x.Except, stored.Except) && bytes.Equal(placeholder.JSON(x.Where), placeholder.JSON(stored.Where))
+	x, err := e.recheckOfList()
+	return err == nil && slices.Equal(x.Except, stored.Except) && bytes.Equal(placeholder.JSON(x.Where), placeholder.JSON(stored.Where))
 }
 
 // WorkerReads returns a file that a worker of the entry's queue has to read, and a verb for that. The path is empty if

@@ -203,8 +203,8 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 		rows, best = rows+1, max(best, verdict)
 	}
 	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
-		return nil, fmt.Errorf("%s: where keeps none of its %s any more; check how the column %s is spelled now or, to stop all emails, use heddle cancel",
-			r.each.File, Count(rows, "row"), r.exclusion.Where[0].Column)
+		return nil, fmt.Errorf("%s: where keeps none of its %s any more; check how those cells are spelled now; "+
+			"if that is right, use heddle run --drop-rows or heddle cancel", r.each.File, Count(rows, "row"))
 	}
 	return verdicts, nil
 }

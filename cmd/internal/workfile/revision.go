@@ -76,7 +76,7 @@ type Correction struct {
 
 // CorrectList is Correct for the first record of the entry's list in a run.
 func (e *Entry) CorrectList(first *Record) (*Correction, error) {
-	if e.file.Under != "" && !e.rechecksAs(first.Recheck) { // The outline covers the submitted file.
+	if hasOutline := e.file.Under == "" && e.file.Once != ""; !hasOutline && !e.rechecksAs(first.Recheck) {
 		return nil, fmt.Errorf("%s: the run keeps the recheck, the except and the where that it began with; revert that edit, and use heddle leave-out", e.Path())
 	}
 	if e.Kind == first.List.Kind && placeholder.Ready(e.Kind) {
