@@ -18,8 +18,9 @@ func (r *readiness) configure(c *Config) {
 
 // failFor fails a probe every five seconds, and calls meanwhile after each.
 func (r *readiness) failFor(d time.Duration, meanwhile func()) {
-	for end := time.Now().Add(d); time.Now().Before(end); {
-		time.Sleep(5 * time.Second)
+	const interval = 5 * time.Second
+	for range d / interval {
+		time.Sleep(interval)
 		r.lastFailed.Store(time.Now().UnixNano())
 		meanwhile()
 	}
