@@ -111,6 +111,7 @@ SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priori
   FROM jobs j
  WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
    AND (j.deadline_at <= now() OR j.flags & 8192 <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
+   AND NOT EXISTS (SELECT FROM held_limits h WHERE h.workflow_id = j.workflow_id AND h.node = j.node OFFSET 0)
  ORDER BY j.expires_at LIMIT @lim;
 
 -- name: NextExpiry :many

@@ -173,6 +173,7 @@ var contents = map[string]string{
 	"left_out":            "people who are left out of runs, and whom an earlier release would mail",
 	"run_owners":          "records of which submitter owns which run",
 	"read_tokens":         "read tokens",
+	"held_limits":         "time limits that are held since a start with --paused",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
 	"problems": "", "submissions.written_by": "", "submissions.number": "", "closings.since": "", "stats_minutely.times": "",

@@ -45,6 +45,9 @@ func (b *bearings) init(c *Cluster) {
 func (b *bearings) take(ctx context.Context, reign model.Reign) error {
 	b.noting.Lock()
 	defer b.noting.Unlock()
+	if err := b.pause(ctx, false); err != nil { // it needs the time that the last leader has stored
+		return err
+	}
 	found, err := b.c.store.TakeBearings(ctx, reign, b.noted())
 	if err != nil {
 		return err
@@ -53,7 +56,7 @@ func (b *bearings) take(ctx context.Context, reign model.Reign) error {
 	b.found = found
 	b.store(found.Now)
 	b.mu.Unlock()
-	return b.pause(ctx, false)
+	return nil
 }
 
 func (b *bearings) noted() takeover.ClockTracker {

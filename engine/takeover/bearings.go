@@ -185,8 +185,8 @@ func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last ClockTrac
 	return seen.Time, nil
 }
 
-// PauseAll pauses all queues and schedules. With depose, the next write of a running leader fails, so that it takes
-// over again and reads the pauses.
+// PauseAll pauses all queues and schedules, and holds the time limits of open flows and waits. Call it before
+// TakeBearings. With depose, the next write of a running leader fails, so that it takes over again and reads the pauses.
 func (r *Reader) PauseAll(ctx context.Context, author string, depose bool) error {
 	paused, err := r.queries.PauseAll(ctx, db.PauseAllParams{
 		Author: author,

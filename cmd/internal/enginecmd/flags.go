@@ -73,7 +73,7 @@ func engineFlags(fs *flag.FlagSet, c *engine.Config, log *logFlags) {
 	fs.IntVar(&c.Flushers, "flushers", c.Flushers, "how many transactions may record finished attempts at the same time; more than 1 helps if Postgres is far away or has many cores")
 	fs.IntVar(&c.MaxBody, "max-body", c.MaxBody, "largest size in `bytes` of a job's arguments or result")
 	fs.IntVar(&c.MaxNodes, "max-nodes", c.MaxNodes, "largest number of nodes in a graph")
-	fs.BoolVar(&c.Paused, "paused", false, "pause all queues and schedules before any job starts, such as on a copy of a database; they stay paused until you resume them")
+	fs.BoolVar(&c.Paused, "paused", false, "pause all queues and schedules before any job starts, such as on a copy of a database; they stay paused until you resume them, and the time limits of open flows and waits are held until you resume the first queue")
 	accessFlags(fs, c)
 	oidcFlags(fs, c)
 	fs.StringVar(&log.level, "log-level", "info", "lowest level to log: debug, info, warn or error")

@@ -82,6 +82,12 @@ WITH q AS (
 ), s AS (
     UPDATE schedules SET paused_at = now(), paused_by = $1::text, pause_note = $2::text, due_at = NULL, decided_to = greatest(decided_to, now())
      WHERE paused_at IS NULL RETURNING id
+), h AS (
+    INSERT INTO held_limits (workflow_id, node, since, deadline_at)
+    SELECT j.workflow_id, j.node, (SELECT least(b.seen_at, now()) FROM bearings b WHERE b.one), j.deadline_at FROM jobs j
+     WHERE j.flags & 4096 <> 0 AND (j.state = 1 OR j.expires_at IS NOT NULL) OR j.route IN (-1, -3, -4) AND j.expires_at IS NOT NULL
+     ORDER BY j.workflow_id, j.node
+    ON CONFLICT DO NOTHING
 ), f AS (
     UPDATE fence SET epoch = epoch + 1 WHERE $3::bool AND cluster_id IS NOT NULL AND (EXISTS (SELECT FROM q) OR EXISTS (SELECT FROM s))
 )
@@ -100,6 +106,8 @@ type PauseAllRow struct {
 }
 
 // Pauses all queues and schedules. A leader learns of it when it takes over, so if one may be there, it is fenced out.
+// It also holds the time limits of open flows, and of waits for signals, approvals and other runs (routes -1, -3 and -4).
+// A limit that is already held keeps its row. Run it before SetBearings, which overwrites the time of the backup.
 func (q *Queries) PauseAll(ctx context.Context, arg PauseAllParams) (PauseAllRow, error) {
 	row := q.db.QueryRow(ctx, pauseAll, arg.Author, arg.Note, arg.Depose)
 	var i PauseAllRow

@@ -298,6 +298,13 @@ type HeddlePayload struct {
 	ResultBytes []byte
 }
 
+type HeldLimit struct {
+	WorkflowID uid.Workflow
+	Since      pgtype.Timestamptz
+	DeadlineAt pgtype.Timestamptz
+	Node       int32
+}
+
 type Job struct {
 	WorkflowID   uid.Workflow
 	RunAt        pgtype.Timestamptz

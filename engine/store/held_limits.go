@@ -1,0 +1,125 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// heldLimitsPerTx is how many held jobs one transaction releases. It reads the calls of the flows among them.
+const heldLimitsPerTx = 200
+
+// ReleaseHeldLimits releases some of the time limits that a start with --paused holds: those of the next jobs after the
+// given one. It moves the deadlines of flows by the length of the hold, and makes overdue waits due now. It returns the
+// last job that it has released, or the zero value if none is left.
+//
+// Call it until none is left before queue is resumed. It releases nothing if that queue is not paused.
+func (s *Store) ReleaseHeldLimits(ctx context.Context, reign model.Reign, queue string, after uid.Job) (last uid.Job, err error) {
+	if err := tables.CheckText("queue", queue, tables.MaxNameBytes); err != nil {
+		return uid.Job{}, err
+	}
+	fail := func(err error) (uid.Job, error) {
+		return uid.Job{}, fmt.Errorf("release the held time limits: %w", err)
+	}
+	tx, err := s.begin(ctx, &reign)
+	if err != nil {
+		return fail(err)
+	}
+	defer tx.close()
+	if err := tx.send(ctx); err != nil {
+		return fail(err)
+	}
+	q := db.New(tx.conn)
+	held, err := q.HeldLimits(ctx, db.HeldLimitsParams{Queue: queue, AfterID: after.Workflow, AfterNode: after.Node, MaxRows: heldLimitsPerTx})
+	if err != nil {
+		return fail(err)
+	}
+	if len(held) == 0 {
+		return uid.Job{}, nil
+	}
+	var jobs db.ReleaseHeldLimitsParams
+	for _, row := range held {
+		jobs.Ids = append(jobs.Ids, row.WorkflowID)
+		jobs.Nodes = append(jobs.Nodes, row.Node)
+		last = uid.Job{Workflow: row.WorkflowID, Node: row.Node}
+	}
+	// The locks also drop the calls that a hop has read ahead for the next round.
+	s.newGraphSet().queueLocks(tx, jobs.Ids)
+	tx.queue(db.LockLoneJobsSQL, jobs.Ids)
+	if err := tx.send(ctx); err != nil {
+		return fail(err)
+	}
+	calls, err := q.ReleaseHeldLimits(ctx, jobs)
+	if err != nil {
+		return fail(err)
+	}
+	changed, err := makeOverdueWaitsDue(calls)
+	if err != nil {
+		return fail(err)
+	}
+	if err := q.SetCallBodies(ctx, changed); err != nil {
+		return fail(err)
+	}
+	if err := tx.commit(ctx); err != nil {
+		return fail(err)
+	}
+	return last, nil
+}
+
+// makeOverdueWaitsDue returns the waits that ran out during the hold, with now as their time. A round ends a wait by its
+// earliest event, so whatever has come until now wins. Workers read an open call again in every round, and so see the change.
+func makeOverdueWaitsDue(calls []db.ReleaseHeldLimitsRow) (changed db.SetCallBodiesParams, err error) {
+	var waits []heldWait
+	isListening := map[uid.Job]bool{}
+	for _, row := range calls {
+		call := &heddlev1.Call{}
+		// A flow with a damaged call cannot run anyway, and must not keep the queue paused.
+		if proto.Unmarshal(row.Body, call) != nil || call.GetOutcome() != 0 {
+			continue
+		}
+		flow := uid.Job{Workflow: row.WorkflowID, Node: row.Node}
+		isListening[flow] = isListening[flow] || awaitsEvent(call)
+		if call.GetDueUs() > row.Since.Time.UnixMicro() && call.GetDueUs() < row.Now.Time.UnixMicro() {
+			waits = append(waits, heldWait{flow: flow, place: row.Place, call: call})
+		}
+	}
+	// A sleep keeps its time, unless its flow also waits for an event. In TypeScript, it may then limit that wait in a race.
+	waits = slices.DeleteFunc(waits, func(w heldWait) bool { return !isListening[w.flow] })
+	// The waits stay a microsecond apart, so that they end in their old order.
+	slices.SortStableFunc(waits, func(a, b heldWait) int { return cmp.Compare(a.call.GetDueUs(), b.call.GetDueUs()) })
+	for i, w := range waits {
+		w.call.DueUs = calls[0].Now.Time.UnixMicro() + int64(i)
+		body, err := proto.Marshal(w.call)
+		if err != nil {
+			return changed, err
+		}
+		changed.Ids = append(changed.Ids, w.flow.Workflow)
+		changed.Nodes = append(changed.Nodes, w.flow.Node)
+		changed.Places = append(changed.Places, w.place)
+		changed.Bodies = append(changed.Bodies, body)
+	}
+	return changed, nil
+}
+
+// heldWait is an open call whose time ran out during the hold.
+type heldWait struct {
+	flow  uid.Job
+	place int32
+	call  *heddlev1.Call
+}
+
+// awaitsEvent reports whether a call waits for a message or another call, and not only for a time.
+func awaitsEvent(call *heddlev1.Call) bool {
+	isEvent := func(key string) bool { return !strings.HasPrefix(key, "time:") }
+	return call.GetType() == heddlev1.CallType_CALL_TYPE_RECEIVE || slices.ContainsFunc(call.GetEvents(), isEvent)
+}
