@@ -87,6 +87,8 @@ type refusal struct {
 	othersTaken bool
 	// refusedElsewhere is when another worker got the same reply for this job; zero if none did.
 	refusedElsewhere time.Time
+	// waitingSince is when the refusal began to wait for the engine, which stores it. It is zero if it has not waited.
+	waitingSince time.Time
 }
 
 // ruling is what follows from a refusal.
@@ -161,12 +163,14 @@ func (e *evidence) weigh(r refusal) ruling {
 		before = &refusalRecord{at: r.refusedElsewhere}
 	}
 	disproved := !before.at.IsZero() && e.acceptedBegan.After(before.at)
-	if !disproved && len(reply.witnesses) < witnessesNeeded {
+	// Refusals that wait for the engine arrive here in a row, even if the server has accepted mails between them.
+	overtaken := !r.waitingSince.IsZero() && e.acceptedAt.After(r.waitingSince)
+	if !disproved && !overtaken && len(reply.witnesses) < witnessesNeeded {
 		reply.witnesses[r.witness()] = true
 	}
 	proved := len(reply.witnesses) == witnessesNeeded
 	reply.general = reply.general || proved
-	if before.at.IsZero() && !r.othersTaken {
+	if before.at.IsZero() && !r.othersTaken && !overtaken {
 		reply.noteNewJob(e.beganByOrigin[r.origin])
 	}
 	// A quota or a throttle lets some mails through, so those do not speak against it.

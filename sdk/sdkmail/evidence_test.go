@@ -168,3 +168,21 @@ func quota(step, reply string, mails int, period time.Duration) func(mailtest.Tu
 		return ""
 	}
 }
+
+func TestRefusalsThatAnAcceptedMailHasOvertakenProveNothing(t *testing.T) {
+	for name, overtaken := range map[string]bool{"overtaken": true, "in a row": false} {
+		e := newEvidence()
+		e.accepted(applicant{job: "good"}, time.Now(), addressPair{})
+		since := e.acceptedAt.Add(time.Millisecond)
+		if overtaken {
+			since = e.acceptedAt.Add(-time.Millisecond)
+		}
+		var last ruling
+		for _, job := range []string{"a", "b", "c"} {
+			last = e.weigh(refusal{job: job, recipient: job, reply: "554 spam", waitingSince: since})
+		}
+		if last.holdAll == overtaken || e.isGeneral("554 spam") == overtaken {
+			t.Errorf("%s: %+v", name, last)
+		}
+	}
+}

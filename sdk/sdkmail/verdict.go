@@ -49,6 +49,7 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 		return m.charge(ctx, d, err)
 	}
 	if !r.temporary && !r.accountSuspected && !d.trial {
+		r.waitingSince = time.Now()
 		r.refusedElsewhere = firstRefused(ctx, r.reply)
 	}
 	f := m.evidence.weigh(r)
