@@ -30,7 +30,11 @@ const (
 
 // problemSearch returns what the search for problems needs to know from this engine's memory.
 func (e *Engine) problemSearch() model.ProblemSearch {
+	knowsWorkers := e.node.Status().Dispatching
 	serves := func(queue, kind string) (polled, handled bool) {
+		if !knowsWorkers {
+			return true, true
+		}
 		served := e.scheduler().Serving(queue, kind)
 		return served.Queue, served.Kind
 	}

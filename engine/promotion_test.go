@@ -5,10 +5,13 @@ package engine
 import (
 	"context"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -98,6 +101,50 @@ func TestPromotedStandby(t *testing.T) {
 			if n := len(begun); n > 0 {
 				t.Errorf("the job that was running has started %d times more", n)
 			}
+			for _, e := range all {
+				if err := e.store.Commits.Check(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := hasProblem(t, all[0], heddlev1.ProblemType_PROBLEM_TYPE_LOST_COMMITS); got != lacks {
+				t.Errorf("lost commits are a problem: %v, want %v", got, lacks)
+			}
 		})
 	}
+}
+
+func hasProblem(t *testing.T, e *Engine, problemType heddlev1.ProblemType) bool {
+	t.Helper()
+	found, err := e.views.Problems(t.Context(), e.problemSearch())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(found.All, func(p *heddlev1.Problem) bool { return p.GetType() == problemType })
+}
+
+// While commits wait for a standby, the engine says so, and does not claim that a queue has no worker.
+func TestAbsentSynchronousStandby(t *testing.T) {
+	t.Parallel()
+	primary := pgtest.Server(t, false, replicated)
+	e := replicas(t, primary.DSN(), 1)[0]
+	if _, err := inside(t, e).Submit(t.Context(), heddle.NewKind[int, int]("unserved").Job(1)); err != nil {
+		t.Fatal(err)
+	}
+	await.Until(t, "the queue has no worker", func() bool { return hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER) })
+
+	requireStandby := func(names string) {
+		pgtest.Exec(t, primary.DSN(), "ALTER SYSTEM SET synchronous_standby_names = '"+names+"'")
+		pgtest.Exec(t, primary.DSN(), "SELECT pg_reload_conf()")
+	}
+	trouble := func() string {
+		e.cluster.Examine(t.Context())
+		return e.cluster.Here().GetTrouble()
+	}
+	requireStandby("absent")
+	await.Until(t, "the engine names the standby", func() bool { return !e.isDispatching() && strings.Contains(trouble(), "synchronous standby") })
+	if hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER) {
+		t.Error("an engine that hands out no jobs reports a queue without a worker")
+	}
+	requireStandby("")
+	await.Until(t, "the engine works again", func() bool { return e.isDispatching() && trouble() == "" })
 }

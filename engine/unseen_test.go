@@ -4,6 +4,7 @@ package engine
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,6 +26,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/sdkcodec"
 	"github.com/heddle-io/heddle/sdk/sdklock"
 )
 
@@ -50,9 +52,11 @@ var waitsOfWork = map[string]string{
 	"jobs.run_at": passes, "jobs.expires_at": passes, "jobs.deadline_at": passes, "finished_jobs.run_at": passes,
 	"run_waits.due_at": passes, "schedules.due_at": passes, "timely_runs.start_by": passes, "closings.until": passes,
 	"outbox.delayed": "mailbox", "keyed.held_until": passes, "unique_keys.expires_at": passes, "read_tokens.expires_at": intended,
+	"held_limits.deadline_at": intended,
 
 	"a token": "token", "a certificate": passes + " if something renews it; see TestCertificateNearItsEndIsAProblem",
 	"a login": intended, "a session": passes, "a failed call that nobody reads": "unread failure",
+	"a key that no worker has": "missing key",
 }
 
 // unseenScene has an engine, and a client with a token that expires in an hour.
@@ -60,6 +64,7 @@ type unseenScene struct {
 	t      *testing.T
 	e      *Engine
 	client *heddle.Client
+	token  string // of the client
 	name   string // of its queue and its kinds
 	job    heddle.Kind[string, heddle.None]
 	flow   heddle.FlowKind[string, heddle.None]
@@ -295,6 +300,22 @@ var unseenScenes = map[string]func(s *unseenScene){
 		s.ok(unread.Delete(s.t.Context()))
 		s.showsNothing(s.name)
 	},
+	"missing key": func(s *unseenScene) {
+		s.serve(1, nil)
+		keys, err := sdkcodec.NewEncryption([]byte("use new\nkey new " + base64.StdEncoding.EncodeToString(make([]byte, 32))))
+		s.ok(err)
+		sealing, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.e.URL()}, Token: s.token, Codecs: []heddle.Codec{keys}})
+		s.ok(err)
+		defer sealing.Close()
+		run, err := sealing.Submit(s.t.Context(), s.job.Job("secret"))
+		s.ok(err)
+		await.Until(s.t, "a snooze that is older than a deploy's", func() bool {
+			aged, err := s.e.pg.Main.Exec(s.t.Context(), `UPDATE attempts SET finished_at = finished_at - interval '1 min' WHERE workflow_id = $1`, run.ID())
+			s.ok(err)
+			return aged.RowsAffected() > 0
+		})
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, s.name+" is held back: codec: a payload is encrypted")
+	},
 	"token": func(s *unseenScene) {
 		s.finish(heddle.NewWorkflow("empty"))
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_EXPIRY, "The token in-use expires soon")
@@ -362,7 +383,7 @@ func TestNothingWaitsUnseen(t *testing.T) {
 	defer client.Close()
 	for name, play := range unseenScenes {
 		t.Run(name, func(t *testing.T) {
-			s := &unseenScene{t: t, e: e, client: client, name: "of-" + strings.ReplaceAll(name, " ", "-")}
+			s := &unseenScene{t: t, e: e, client: client, token: secret, name: "of-" + strings.ReplaceAll(name, " ", "-")}
 			s.job = heddle.NewKind[string, heddle.None](s.name, heddle.JobOptions{Queue: s.name})
 			s.flow = heddle.NewFlowKind[string, heddle.None](s.name, heddle.JobOptions{Queue: s.name})
 			play(s)

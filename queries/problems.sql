@@ -22,13 +22,13 @@ WITH RECURSIVE streams AS (
 SELECT s.route, s.key, s.priority, s.run_at AS last FROM streams s WHERE s.route > 0 LIMIT @most_streams;
 
 -- name: TurnedAwayFrom :many
--- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with @mark in
+-- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of @marks in
 -- its error: how many, the latest such attempt, and since when the job with the most of them is turned away.
 -- part counts from 1. The latest comes last.
 SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
        (SELECT min(i.finished_at) FROM attempts i
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
-           AND (i.how = 8 OR i.how = 3 AND strpos(i.error, @mark::text) > 0))::timestamptz AS since
+           AND (i.how = 8 OR i.how = 3 AND i.error LIKE ANY (@marks::text[])))::timestamptz AS since
   FROM (SELECT generate_subscripts(@routes::int4[], 1) AS part, unnest(@routes::int4[]) AS route, unnest(@keys::text[]) AS key,
                unnest(@priorities::int2[]) AS priority, unnest(@froms::timestamptz[]) AS low) s
  CROSS JOIN LATERAL (
@@ -39,7 +39,7 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
              ORDER BY n.run_at LIMIT @max_rows::int4) j
      CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.how = 8 OR a.how = 3 AND strpos(a.error, @mark::text) > 0)
+     WHERE j.turn > j.attempt AND (a.how = 8 OR a.how = 3 AND a.error LIKE ANY (@marks::text[]))
      ORDER BY a.turn - a.attempt DESC, a.finished_at LIMIT 1) l
  ORDER BY l.finished_at;
 
@@ -49,7 +49,7 @@ SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND strpos(a.error, @mark::text) > 0;
+ WHERE a.how = 8 OR a.how = 3 AND a.error LIKE ANY (@marks::text[]);
 
 -- name: LastSuccesses :many
 -- The last minute in which a job of each of these kinds succeeded, if there is one since.

@@ -155,6 +155,9 @@ var errNotStored = errors.New("not stored by a quorum")
 func (n *Node) diagnoseStall(indexAtStart uint64) error {
 	stall := n.cfg.CommitStall
 	if n.health.storing.Load() {
+		if n.cfg.Dir == "" {
+			return fmt.Errorf("no commit for %v: postgres has not stored the log", stall)
+		}
 		return fmt.Errorf("no commit for %v: the disk of %s does not answer", stall, n.cfg.Dir)
 	}
 	commit, last := n.raft.CommitIndex(), n.raft.LastIndex()

@@ -53,6 +53,10 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	if page, _ := mailWorkers(ctx, e); page != "" {
 		mails = "caught, not sent: " + page
 	}
+	workers := decimal(t.GetWorkers())
+	if !s.GetHealth().GetDispatching() {
+		workers = "unknown, because no leader is handing out jobs"
+	}
 	waiting := &heddlev1.Count{N: t.GetScheduled().GetN() + t.GetBlocked().GetN(), More: t.GetScheduled().GetMore() || t.GetBlocked().GetMore()}
 	if err := p.out.Fields([][2]string{
 		{"engine", fmt.Sprintf("%s%s, version %s", p.enginePrefix(), strings.Join(p.engine.Addrs, ", "), s.GetHealth().GetVersion())},
@@ -61,7 +65,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"you", me.Msg.GetName() + ", " + strings.ToLower(strings.TrimPrefix(me.Msg.GetRole().String(), "ROLE_"))},
 		{"scope", me.Msg.GetScope()},
 		{"read-only", yesOrEmpty(me.Msg.GetReadOnly())},
-		{"workers", decimal(t.GetWorkers())},
+		{"workers", workers},
 		{"mails", mails},
 		{"queues", countUnlessZero(t.GetPausedQueues(), "paused")},
 		{"jobs", totalsText("running available retryable waiting", t.GetRunning(), t.GetAvailable(), t.GetRetryable(), waiting)},

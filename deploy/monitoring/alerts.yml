@@ -32,7 +32,12 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: A provider, such as the mail server, has been turning jobs away for 15 minutes. The overview has its answer.
+          summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+      - alert: HeddleCommitsLost
+        expr: max by (job) (heddle_problems{type="lost_commits"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A failover of Postgres has lost acknowledged commits. Follow the checklist of a restore.
       - alert: HeddleScheduleSkips
         expr: sum by (job, schedule) (increase(heddle_schedule_skipped_total[1h])) > 1.5
         labels: {severity: warning}

@@ -64,7 +64,19 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: warning}
             exp_annotations:
-              summary: A provider, such as the mail server, has been turning jobs away for 15 minutes. The overview has its answer.
+              summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+  - name: a failover loses commits
+    interval: 1m
+    input_series:
+      - {series: 'heddle_problems{job="heddle", type="lost_commits"}', values: 0x4 1x5}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: HeddleCommitsLost}
+      - eval_time: 6m
+        alertname: HeddleCommitsLost
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: critical}
+            exp_annotations:
+              summary: A failover of Postgres has lost acknowledged commits. Follow the checklist of a restore.
   - name: one schedule skips once, another keeps skipping
     interval: 1m
     input_series:

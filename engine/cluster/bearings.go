@@ -77,13 +77,22 @@ func (b *bearings) observe(micros int64) {
 // run stores the clock now and then while this node leads, until ctx ends. A clock that has gone back ends the reign:
 // the next takeover mends the jobs, and reads them again.
 func (b *bearings) run(ctx context.Context) {
+	b.checkCommits(ctx)
 	for pace.Wait(ctx, b.doubt, takeover.NoteEvery) {
+		b.checkCommits(ctx)
 		reign, leading := b.c.Reign()
 		if leading && errors.Is(b.note(ctx, reign), takeover.ErrFenced) && pace.Wait(ctx, nil, settleTime) {
 			b.c.node.Fenced(reign.Epoch)
 		}
 		pace.Wait(ctx, nil, time.Second) // slow reads look like a clock that is behind
 	}
+}
+
+// checkCommits looks for commits that a failover has lost. Every engine does that, since each knows only its own.
+func (b *bearings) checkCommits(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, examineTime)
+	defer cancel()
+	_ = b.c.store.Commits.Check(ctx) // the next check repeats it, and health reports an outage
 }
 
 func (b *bearings) note(ctx context.Context, reign model.Reign) error {

@@ -41,6 +41,7 @@ type health struct {
 
 type finding struct {
 	trouble string
+	waits   string // see pg.Server.Waits; it is only asked for while no jobs are handed out
 	at      time.Time
 }
 
@@ -49,13 +50,25 @@ func (h *health) init(c *Cluster) {
 	h.finding.Store(&finding{})
 	h.database.Every, h.database.Go = examineEvery, h.start
 	h.database.Read = func(ctx context.Context) (struct{}, error) {
-		ctx, cancel := context.WithTimeout(ctx, examineTime)
-		defer cancel()
-		err := c.pg.Ping(ctx)
-		h.finding.Store(&finding{trouble: unusable(err), at: time.Now()})
+		h.finding.Store(c.examineDatabase(ctx))
 		return struct{}{}, nil
 	}
 	h.leader.Every, h.leader.Go, h.leader.Read = examineEvery, h.start, c.askLeader
+}
+
+func (c *Cluster) examineDatabase(ctx context.Context) *finding {
+	ctx, cancel := context.WithTimeout(ctx, examineTime)
+	defer cancel()
+	var found finding
+	var reads sync.WaitGroup
+	s := c.node.Status()
+	if s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != "" {
+		reads.Go(func() { found.waits = c.pg.Waits(ctx) })
+	}
+	found.trouble = unusable(c.pg.Ping(ctx))
+	reads.Wait()
+	found.at = time.Now()
+	return &found
 }
 
 func (h *health) start(read func(context.Context)) {
@@ -75,13 +88,16 @@ func (h *health) close() {
 	h.reads.Wait()
 }
 
-// trouble is what the last examination found wrong with Postgres.
-func (h *health) trouble() string {
+// recent returns the last finding, or an empty one if that is too old.
+func (h *health) recent() finding {
 	if f := h.finding.Load(); time.Since(f.at) < findingKept {
-		return f.trouble
+		return *f
 	}
-	return ""
+	return finding{}
 }
+
+// trouble is what the last examination found wrong with Postgres.
+func (h *health) trouble() string { return h.recent().trouble }
 
 // unusable says what is wrong with a Postgres that answered a ping with err.
 func unusable(err error) string {
@@ -123,7 +139,7 @@ func (c *Cluster) Trouble(s raftsched.Status) string {
 	if err := c.stray.err(); err != nil {
 		return err.Error()
 	}
-	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.trouble(), s.Trouble, c.bearings.trouble(s.Dispatching), c.cfg.Stuck())
+	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.recent().waits, c.health.trouble(), s.Trouble, c.bearings.trouble(s.Dispatching), c.cfg.Stuck())
 }
 
 // stalled says why no job can start although this node leads and dispatches.

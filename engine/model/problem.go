@@ -8,6 +8,13 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+// LostCommits is how the table bearings says that a failover has lost commits. Released engines show it as they show any
+// other reason why the database counts as copied or restored. The problem lasts for LostCommitsNotice.
+const (
+	LostCommits       = "its new primary lacks commits that the former one had acknowledged"
+	LostCommitsNotice = 24 * time.Hour
+)
+
 // ProblemSearch says how to look for problems.
 type ProblemSearch struct {
 	// Serves reports whether a connected worker polls a queue, and whether one of those handles a kind.

@@ -45,10 +45,11 @@ func (s *Store) writeNew(ctx context.Context, group []*create.Plan) error {
 	}
 	queueRefusalOfTakenIDs(pipe, graphs, lone)
 	s.clock.Take(&pipe.Batch)
+	committed := s.Commits.Sample(&pipe.Batch)
 	if err := tx.SendBatch(ctx, &pipe.Batch).Close(); err != nil {
 		return err
 	}
-	if err := tx.Commit(ctx); err != nil {
+	if err := committed(tx.Commit(ctx)); err != nil {
 		return err
 	}
 	for _, p := range group {
@@ -130,7 +131,8 @@ func (s *Store) writeInOneRoundTrip(ctx context.Context, graphs, lone []*create.
 func (s *Store) commitPipe(ctx context.Context, conn *pgx.Conn, pipe *create.Pipe) error {
 	s.clock.Take(&pipe.Batch)     // the database's clock is read on the way, if that is due
 	pg.TakeWarning(conn.PgConn()) // drops an earlier warning, which would make this commit look doubtful
-	return pg.CommitOutcome(conn.PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close())
+	committed := s.Commits.Sample(&pipe.Batch)
+	return committed(pg.CommitOutcome(conn.PgConn(), conn.SendBatch(ctx, &pipe.Batch).Close()))
 }
 
 // writeIdempotently writes those submissions of a group that are not stored yet, and compares the others with what is.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -57,6 +58,9 @@ type pipelinedTx struct {
 	stopKeepAlive func()
 
 	// plan is set in a dry run, which describes its work there and writes nothing. It gives up at planDeadline.
+	// commits is nil if the transaction cannot be committed.
+	commits *takeover.CommitWatch
+
 	// See plan.go.
 	plan         *model.Plan
 	planDeadline time.Time
@@ -80,7 +84,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 	if err != nil {
 		return nil, err
 	}
-	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, hops: &s.hops}
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, hops: &s.hops, commits: s.Commits}
 	tx.batch.Queue(beginSQL)
 	if reign != nil {
 		tx.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
@@ -202,6 +206,7 @@ func (tx *pipelinedTx) commit(ctx context.Context) error {
 	if err := tx.runCommitChecks(ctx); err != nil {
 		return err
 	}
+	committed := tx.commits.Sample(tx.batch)
 	var tag pgconn.CommandTag
 	tx.batch.Queue(commitSQL).Exec(func(t pgconn.CommandTag) error {
 		tag = t
@@ -214,7 +219,7 @@ func (tx *pipelinedTx) commit(ctx context.Context) error {
 	if err == nil && tag.String() != commitSQL { // Postgres answers ROLLBACK if the transaction has failed before
 		return fmt.Errorf("commit answered %q", tag)
 	}
-	return pg.CommitOutcome(conn, err)
+	return committed(pg.CommitOutcome(conn, err))
 }
 
 func (tx *pipelinedTx) runBeforeCommit(ctx context.Context) error {

@@ -20,6 +20,8 @@ type Reader struct {
 	FirstLockWait time.Duration
 	// Abilities is this engine's level: see package ability. Only tests change it.
 	Abilities uint64
+	// Commits notices commits that a failover has lost.
+	Commits *CommitWatch
 
 	pool    *pgxpool.Pool
 	queries *db.Queries // uses pool
@@ -33,6 +35,7 @@ func NewReader(server *pg.Server, log *slog.Logger) *Reader {
 	return &Reader{
 		FirstLockWait: firstLockWait,
 		Abilities:     ability.Now,
+		Commits:       &CommitWatch{queries: db.New(server.Flush), log: log, latest: map[walHistory]commitSample{}},
 		pool:          server.Flush,
 		queries:       db.New(server.Flush),
 		clock:         server.Clock,

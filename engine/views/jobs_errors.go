@@ -52,7 +52,7 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 // jobs that are held back, it shows the provider's refusal. rows[i] is the row of jobs[i].
 func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	retryable := db.LastErrorsParams{}
-	others := db.LastRefusalsParams{Mark: errtext.Hold}
+	others := db.LastRefusalsParams{Marks: heldBackMarks}
 	for i, j := range jobs {
 		r := &rows[i]
 		switch j.GetState() {

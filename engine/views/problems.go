@@ -32,11 +32,12 @@ const (
 // urgency orders the ongoing problems, the highest first: money that may be owed, and then work that stands still until
 // a person acts. The other types have 0.
 var urgency = map[heddlev1.ProblemType]int{
-	heddlev1.ProblemType_PROBLEM_TYPE_MARKED:    2,
-	heddlev1.ProblemType_PROBLEM_TYPE_STUCK:     1,
-	heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE:    1,
-	heddlev1.ProblemType_PROBLEM_TYPE_STALLED:   1,
-	heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER: 1,
+	heddlev1.ProblemType_PROBLEM_TYPE_LOST_COMMITS: 2,
+	heddlev1.ProblemType_PROBLEM_TYPE_MARKED:       2,
+	heddlev1.ProblemType_PROBLEM_TYPE_STUCK:        1,
+	heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE:       1,
+	heddlev1.ProblemType_PROBLEM_TYPE_STALLED:      1,
+	heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER:    1,
 }
 
 // Problems returns the problems for the overview. The ongoing ones come first, by their urgency and then the newest.
@@ -58,6 +59,7 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 		v.addCircleProblems,
 		v.addUnreadFailureProblems,
 		v.addExpiryProblems,
+		v.addLostCommitsProblem,
 	} {
 		if err := add(ctx, search, found); err != nil {
 			return nil, fmt.Errorf("look for problems: %w", err)

@@ -35,6 +35,12 @@ const (
 	maxSampledJobsOfClosing = 100
 )
 
+// holdMark is the LIKE pattern for the error of a job that a provider has turned away.
+const holdMark = "%" + errtext.Hold + "%"
+
+// heldBackMarks are the LIKE patterns for the errors of snoozes that no handler has asked for.
+var heldBackMarks = []string{holdMark, "%" + errtext.Codec + "%"}
+
 // addClosedAndHeldBackProblems adds a problem for each closed resource, and for each kind whose jobs are held back until a later time.
 func (v *Views) addClosedAndHeldBackProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	streams, err := v.readDB.StreamEnds(ctx, maxStreamsCounted)
@@ -70,11 +76,11 @@ func (p *streamSample) add(s db.StreamEndsRow, from time.Time) {
 }
 
 // readHeldBack looks for jobs that are held back among the first jobs of each part, at most maxJobs of each.
-func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, maxJobs int) ([]db.TurnedAwayFromRow, error) {
+func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, marks []string, maxJobs int) ([]db.TurnedAwayFromRow, error) {
 	if len(p.Routes) == 0 {
 		return nil, nil
 	}
-	p.Mark = errtext.Hold
+	p.Marks = marks
 	p.MaxRows = int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
 	return q.TurnedAwayFrom(ctx, p.TurnedAwayFromParams)
 }
@@ -176,7 +182,7 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 			}
 		}
 	}
-	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, maxSampledJobsOfClosing)
+	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{holdMark}, maxSampledJobsOfClosing)
 	for _, r := range heldBack {
 		closingOfPart[r.Part-1].Cause = refusalIn(r.Error)
 		closingOfPart[r.Part-1].Refusal = r.Error
@@ -186,12 +192,15 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 
 // addHeldBackProblems adds a problem for each kind that has held-back jobs in the sample.
 func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, found *model.Problems) error {
-	rows, err := notDue.readHeldBack(ctx, v.readDB, maxSampledJobs)
+	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackMarks, maxSampledJobs)
 	if err != nil {
 		return err
 	}
 	byKind := map[string]*heddlev1.Problem{}
 	for _, r := range rows {
+		if errtext.HasCodec(r.Error) && found.At.Sub(r.Since.Time) < firstFailureGrace {
+			continue // during a deploy, the next worker may have the key
+		}
 		route, err := v.writer.Route(ctx, notDue.Routes[r.Part-1])
 		if err != nil {
 			return err

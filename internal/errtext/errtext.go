@@ -104,6 +104,12 @@ func HasHold(text string) bool { return strings.Contains(text, Hold) }
 // IsHeldBack reports whether the error that a waiting job shows begins with HeldBack.
 func IsHeldBack(text string) bool { return strings.HasPrefix(text, HeldBack) }
 
+// Codec is in the error of an attempt that could not read or write a payload, as when its worker lacks a key.
+const Codec = "codec: "
+
+// HasCodec reports whether the error of an attempt has Codec.
+func HasCodec(text string) bool { return strings.Contains(text, Codec) }
+
 // ClosedResource returns the resource that a reason calls closed, if there is one.
 func ClosedResource(text string) (name string, found bool) {
 	name, _, found = strings.Cut(text, ClosedUntil)

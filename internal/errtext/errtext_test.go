@@ -21,6 +21,7 @@ func TestTextsOfReleasesAreRead(t *testing.T) {
 		"the mail may have been delivered: it was sent in full":       DoubtsDelivery,
 		"snoozed for 5s: mails are held back until 20:05:30 UTC: 535": func(s string) bool { return HasHold(s) && WhyTurnedAway(s) == "535" },
 		"held back: 535": IsHeldBack,
+		"codec: encryption cannot decode a payload":                           HasCodec,
 		"gpu is closed until 2030-01-01 09:00:00 UTC":                         func(s string) bool { name, _ := ClosedResource(s); return name == "gpu" },
 		"nobody decided in time":                                              IsUndecided,
 		"run r may not wait for run s":                                        func(s string) bool { return IsDeniedWait("r", s) && !IsDeniedWait("s", s) },

@@ -182,7 +182,7 @@ func noLeader(s *heddlev1.ClusterServiceStatusResponse) error {
 	case up < int(s.GetQuorum()):
 		return fmt.Errorf("no quorum: %d of %d voters answer, but %d are needed; start the others (new jobs and reads still work)", up, voters, s.GetQuorum())
 	}
-	return errors.New("no leader is handing out jobs: " + cmp.Or(why, "an election or a takeover is in progress; try again in a moment"))
+	return errors.New("no leader is handing out jobs: " + cmp.Or(why, "no engine reports a cause; an election or a takeover normally ends within seconds"))
 }
 
 // showCluster prints the cluster for people.

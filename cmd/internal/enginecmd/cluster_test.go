@@ -109,7 +109,7 @@ func TestClusterStatus(t *testing.T) {
 			s.Leader, s.Dispatching, s.Members[0].Leader, s.Members[0].State = "", false, false, ""
 		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters answer, but 2 are needed; start the others (new jobs and reads still work)"}},
 		{"an election", func(s *heddlev1.ClusterServiceStatusResponse) { s.Leader, s.Dispatching = "", false }, 1,
-			[]string{"no leader is handing out jobs: an election or a takeover is in progress; try again in a moment"}},
+			[]string{"no leader is handing out jobs: no engine reports a cause; an election or a takeover normally ends within seconds"}},
 		{"a foreign database", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Dispatching, s.Trouble = false, "the database belongs to another cluster"
 		}, 1, []string{"no leader is handing out jobs: the database belongs to another cluster"}},

@@ -7,6 +7,7 @@ const (
 	FenceSQL             = fence
 	WriteCommitRecordSQL = writeCommitRecord
 	SetIdleTimeoutSQL    = setIdleTimeout
+	WalPositionSQL       = walPosition
 
 	LeasedRowsSQL = leasedRows
 

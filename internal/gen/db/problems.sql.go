@@ -248,7 +248,7 @@ SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND strpos(a.error, $6::text) > 0
+ WHERE a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($6::text[])
 `
 
 type LastRefusalsParams struct {
@@ -257,7 +257,7 @@ type LastRefusalsParams struct {
 	Nodes []int32
 	First uid.Workflow
 	Last  uid.Workflow
-	Mark  string
+	Marks []string
 }
 
 type LastRefusalsRow struct {
@@ -273,7 +273,7 @@ func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]L
 		arg.Nodes,
 		arg.First,
 		arg.Last,
-		arg.Mark,
+		arg.Marks,
 	)
 	if err != nil {
 		return nil, err
@@ -523,7 +523,7 @@ const turnedAwayFrom = `-- name: TurnedAwayFrom :many
 SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
        (SELECT min(i.finished_at) FROM attempts i
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
-           AND (i.how = 8 OR i.how = 3 AND strpos(i.error, $1::text) > 0))::timestamptz AS since
+           AND (i.how = 8 OR i.how = 3 AND i.error LIKE ANY ($1::text[])))::timestamptz AS since
   FROM (SELECT generate_subscripts($2::int4[], 1) AS part, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS low) s
  CROSS JOIN LATERAL (
@@ -534,13 +534,13 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
              ORDER BY n.run_at LIMIT $6::int4) j
      CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.how = 8 OR a.how = 3 AND strpos(a.error, $1::text) > 0)
+     WHERE j.turn > j.attempt AND (a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($1::text[]))
      ORDER BY a.turn - a.attempt DESC, a.finished_at LIMIT 1) l
  ORDER BY l.finished_at
 `
 
 type TurnedAwayFromParams struct {
-	Mark       string
+	Marks      []string
 	Routes     []int32
 	Keys       []string
 	Priorities []int16
@@ -556,12 +556,12 @@ type TurnedAwayFromRow struct {
 	Since      pgtype.Timestamptz
 }
 
-// Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with @mark in
+// Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of @marks in
 // its error: how many, the latest such attempt, and since when the job with the most of them is turned away.
 // part counts from 1. The latest comes last.
 func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) ([]TurnedAwayFromRow, error) {
 	rows, err := q.db.Query(ctx, turnedAwayFrom,
-		arg.Mark,
+		arg.Marks,
 		arg.Routes,
 		arg.Keys,
 		arg.Priorities,

@@ -81,6 +81,41 @@ func (q *Queries) Encoding(ctx context.Context) (string, error) {
 	return column_1, err
 }
 
+const LongestWait = `-- name: LongestWait :many
+SELECT a.wait_event_type::text AS type, a.wait_event::text AS event
+  FROM pg_catalog.pg_stat_activity a
+ WHERE a.application_name = current_setting('application_name') AND a.datname = current_database() AND a.state = 'active'
+   AND a.wait_event IS NOT NULL AND a.wait_event_type <> 'Client' AND a.query_start < clock_timestamp() - interval '2 s'
+ ORDER BY a.wait_event = 'SyncRep' DESC, a.query_start LIMIT 1
+`
+
+type LongestWaitRow struct {
+	Type  string
+	Event string
+}
+
+// What the statement of an engine has been waiting for that has run the longest, if that is more than two seconds.
+// A commit that waits for a standby comes first, since the others then wait for its locks.
+func (q *Queries) LongestWait(ctx context.Context) ([]LongestWaitRow, error) {
+	rows, err := q.db.Query(ctx, LongestWait)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LongestWaitRow
+	for rows.Next() {
+		var i LongestWaitRow
+		if err := rows.Scan(&i.Type, &i.Event); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const ReadOnly = `-- name: ReadOnly :one
 SELECT current_setting('transaction_read_only')::bool AS read_only
 `

@@ -36,7 +36,7 @@ const (
 	ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS ProblemType = 4
 	// A schedule has skipped or missed its last times, at least two.
 	ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS ProblemType = 5
-	// A provider has turned away jobs of a kind, and they use no resource that could be closed.
+	// A provider has turned away jobs of a kind, and they use no resource that could be closed. Or workers cannot decode their payloads.
 	ProblemType_PROBLEM_TYPE_HELD_BACK ProblemType = 6
 	// Flows of a kind are stuck with one error.
 	ProblemType_PROBLEM_TYPE_STUCK ProblemType = 7
@@ -52,6 +52,8 @@ const (
 	ProblemType_PROBLEM_TYPE_UNREAD_FAILURE ProblemType = 12
 	// A token that is in use, or the leader's certificate, expires soon or has just expired.
 	ProblemType_PROBLEM_TYPE_EXPIRY ProblemType = 13
+	// Within the last day, a failover of Postgres has lost a commit that was acknowledged.
+	ProblemType_PROBLEM_TYPE_LOST_COMMITS ProblemType = 14
 )
 
 // Enum value maps for ProblemType.
@@ -71,6 +73,7 @@ var (
 		11: "PROBLEM_TYPE_CIRCLE",
 		12: "PROBLEM_TYPE_UNREAD_FAILURE",
 		13: "PROBLEM_TYPE_EXPIRY",
+		14: "PROBLEM_TYPE_LOST_COMMITS",
 	}
 	ProblemType_value = map[string]int32{
 		"PROBLEM_TYPE_UNSPECIFIED":    0,
@@ -87,6 +90,7 @@ var (
 		"PROBLEM_TYPE_CIRCLE":         11,
 		"PROBLEM_TYPE_UNREAD_FAILURE": 12,
 		"PROBLEM_TYPE_EXPIRY":         13,
+		"PROBLEM_TYPE_LOST_COMMITS":   14,
 	}
 )
 
@@ -1664,7 +1668,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
 	"\x06counts\x18\x02 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\x91\x03\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\xb0\x03\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1680,7 +1684,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x12\x17\n" +
 	"\x13PROBLEM_TYPE_CIRCLE\x10\v\x12\x1f\n" +
 	"\x1bPROBLEM_TYPE_UNREAD_FAILURE\x10\f\x12\x17\n" +
-	"\x13PROBLEM_TYPE_EXPIRY\x10\r2\xb5\x01\n" +
+	"\x13PROBLEM_TYPE_EXPIRY\x10\r\x12\x1d\n" +
+	"\x19PROBLEM_TYPE_LOST_COMMITS\x10\x0e2\xb5\x01\n" +
 	"\vLiveService\x12R\n" +
 	"\x05Watch\x12\".heddle.v1.LiveServiceWatchRequest\x1a#.heddle.v1.LiveServiceWatchResponse0\x01\x12R\n" +
 	"\x04Look\x12!.heddle.v1.LiveServiceLookRequest\x1a\".heddle.v1.LiveServiceLookResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"

@@ -1,0 +1,23 @@
+package pg
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/heddle-io/heddle/internal/gen/server"
+)
+
+// Waits says what the engines' connections have been waiting for inside Postgres. It returns "" if none has waited long,
+// or if Postgres does not say. It uses the pool for reads, because the others may be full of waiting commits.
+func (s *Server) Waits(ctx context.Context) string {
+	waits, err := server.New(s.Read).LongestWait(ctx)
+	switch {
+	case err != nil || len(waits) == 0:
+		return ""
+	case waits[0].Event == "SyncRep":
+		return "postgres makes commits wait for a synchronous standby; start the standby, or correct synchronous_standby_names"
+	case waits[0].Type == "Lock":
+		return "a statement is waiting for a lock in postgres; pg_blocking_pids shows which session holds it"
+	}
+	return fmt.Sprintf("a statement is waiting in postgres for the event %s of the type %s", waits[0].Event, waits[0].Type)
+}
