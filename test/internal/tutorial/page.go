@@ -7,6 +7,7 @@
 //     "…" stands for any text, and ids, times and the widths of columns may differ.
 //   - A command that ends in "# terminal 1" keeps running, until the next command for that terminal or a lower one stops
 //     it as Ctrl+C does. Any other command must end with 0, or with the code in a comment such as "# exit code 3".
+//     [Reader.SeparateTerminals] changes the first rule for pages about clusters.
 //   - Any other block is a file, and the text before it ends with the file's name, as in "`main.go`:". A "diff" block
 //     changes that file. Its old lines must be in the file exactly once.
 package tutorial

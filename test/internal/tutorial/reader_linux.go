@@ -1,12 +1,14 @@
 package tutorial
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -24,6 +26,9 @@ import (
 // patience is far beyond what a command takes on a busy machine, even one that compiles.
 const patience = 5 * time.Minute
 
+// killedExitCode is what a shell reports for a program that SIGKILL has ended.
+const killedExitCode = 128 + int(syscall.SIGKILL)
+
 // Reader has a folder, the program heddle and some terminals. Their engine has ports and a data directory of its own.
 type Reader struct {
 	t        *testing.T
@@ -32,6 +37,10 @@ type Reader struct {
 	replaced []string            // pairs of what a command says and what is run in its place
 	exports  map[string]string   // by terminal: the lines that have set its variables
 	running  map[string]*process // by terminal
+
+	repeated    []string       // the beginnings of the commands that are repeated until they print what the page shows
+	ignored     *regexp.Regexp // what may differ between the page and an output; nil if only the usual things do
+	independent bool           // see SeparateTerminals
 }
 
 // NewReader returns a reader who works in dir, and finds the program heddle in bin.
@@ -59,6 +68,18 @@ func (r *Reader) Setenv(variables ...string) { r.env = append(r.env, variables..
 
 // Replace changes a part of each later command, such as the name of a server that the reader has to fill in.
 func (r *Reader) Replace(printed, typed string) { r.replaced = append(r.replaced, printed, typed) }
+
+// Repeat makes the reader repeat the commands that begin with a prefix, until they end as the page shows.
+func (r *Reader) Repeat(prefix string) { r.repeated = append(r.repeated, prefix) }
+
+// Ignore lets the page and an output differ where both match one of the regular expressions.
+func (r *Reader) Ignore(patterns ...string) {
+	r.ignored = regexp.MustCompile(strings.Join(patterns, "|"))
+}
+
+// SeparateTerminals is for a page about a cluster. A command for a terminal then stops only what runs in that terminal,
+// and the page may kill that program with SIGKILL.
+func (r *Reader) SeparateTerminals() { r.independent = true }
 
 // Follow does what the blocks in the text of a page say, and then stops what is still running.
 func (r *Reader) Follow(page string) {
@@ -97,7 +118,10 @@ func (r *Reader) save(b block) {
 
 func (r *Reader) enter(c command) {
 	r.t.Helper()
-	if c.terminal != "" {
+	switch {
+	case r.independent:
+		r.interrupt(c.terminal)
+	case c.terminal != "":
 		r.interruptFrom(c.terminal)
 	}
 	line := strings.NewReplacer(r.replaced...).Replace(c.line)
@@ -105,16 +129,45 @@ func (r *Reader) enter(c command) {
 		r.exports[c.terminal] += line + "\n"
 		return
 	}
-	p := r.start(r.exports[c.terminal] + line)
+	script := r.exports[c.terminal] + line
+	if slices.ContainsFunc(r.repeated, func(prefix string) bool { return strings.HasPrefix(c.line, prefix) }) {
+		r.repeat(script, c)
+		return
+	}
+	p := r.start(script)
 	if c.terminal != "" {
 		r.running[c.terminal] = p
 		r.awaitOutput(p, c.output+"…")
 		return
 	}
 	r.awaitEnd(p, c.exitCode)
-	if printed := p.log.String(); !shows(c.output, printed) {
+	if printed := p.log.String(); !r.shows(c.output, printed) {
 		r.t.Errorf("%s prints:\n%s\nbut the page shows:\n%s", c.line, printed, c.output)
 	}
+}
+
+// repeat runs the script of a command until its output and its exit code are those of the page.
+func (r *Reader) repeat(script string, c command) {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
+	defer cancel()
+	r.check(await.PollEvery(ctx, 200*time.Millisecond, func() error {
+		cmd := exec.CommandContext(ctx, "sh", "-c", script)
+		cmd.Dir, cmd.Env = r.dir, r.env
+		printed, _ := cmd.CombinedOutput() // the exit code is -1 if it did not run
+		if code := cmd.ProcessState.ExitCode(); code != c.exitCode || !r.shows(c.output, string(printed)) {
+			return fmt.Errorf("%s prints, with the exit code %d:\n%s\nbut the page shows, with the exit code %d:\n%s", c.line, code, printed, c.exitCode, c.output)
+		}
+		r.t.Logf("$ %s\n%s", c.line, printed)
+		return nil
+	}))
+}
+
+func (r *Reader) shows(shown, printed string) bool {
+	if r.ignored != nil {
+		shown, printed = r.ignored.ReplaceAllString(shown, "?"), r.ignored.ReplaceAllString(printed, "?")
+	}
+	return shows(shown, printed)
 }
 
 // interruptFrom presses Ctrl+C in a terminal, and before that in the higher ones, since workers stop before their engine.
@@ -124,11 +177,25 @@ func (r *Reader) interruptFrom(lowest string) {
 		if terminal < lowest {
 			return
 		}
-		p := r.running[terminal]
-		delete(r.running, terminal)
-		r.check(p.signal(syscall.SIGINT))
-		r.awaitEnd(p, 0)
+		r.interrupt(terminal)
 	}
+}
+
+// interrupt presses Ctrl+C in a terminal, if something has been started there.
+func (r *Reader) interrupt(terminal string) {
+	r.t.Helper()
+	p := r.running[terminal]
+	if p == nil {
+		return
+	}
+	delete(r.running, terminal)
+	err := p.signal(syscall.SIGINT)
+	if r.independent {
+		r.awaitEnd(p, 0, killedExitCode) // the signal fails if the page has killed the program
+		return
+	}
+	r.check(err)
+	r.awaitEnd(p, 0)
 }
 
 // process is a shell and what it has started.
@@ -179,7 +246,7 @@ func (r *Reader) keyboard(answer string) *os.File {
 func (r *Reader) awaitOutput(p *process, shown string) {
 	r.t.Helper()
 	err := await.PollFor(patience, func() error {
-		if shows(shown, p.log.String()) {
+		if r.shows(shown, p.log.String()) {
 			return nil
 		}
 		select {
@@ -194,7 +261,7 @@ func (r *Reader) awaitOutput(p *process, shown string) {
 	}
 }
 
-func (r *Reader) awaitEnd(p *process, exitCode int) {
+func (r *Reader) awaitEnd(p *process, exitCodes ...int) {
 	r.t.Helper()
 	select {
 	case <-p.ended:
@@ -202,8 +269,8 @@ func (r *Reader) awaitEnd(p *process, exitCode int) {
 		r.t.Fatalf("%s has not ended:\n%s", p.script, p.log.String())
 	}
 	r.t.Logf("$ %s\n%s", p.script, p.log.String())
-	if got := p.cmd.ProcessState.ExitCode(); got != exitCode {
-		r.t.Fatalf("the exit code is %d, but the page says %d", got, exitCode)
+	if got := p.cmd.ProcessState.ExitCode(); !slices.Contains(exitCodes, got) {
+		r.t.Fatalf("the exit code is %d, but the page says %d", got, exitCodes[0])
 	}
 }
 
