@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// WaitForParting sets how long Down waits for engines that are stopping.
+// WaitForParting sets how long Up and Down wait for engines that are stopping.
 func WaitForParting(t *testing.T, d time.Duration) {
 	before := partingWait
 	t.Cleanup(func() { partingWait = before })

@@ -87,6 +87,8 @@ func Migrations() ([]Migration, error) {
 // several nodes at once, and cheap when there is nothing to do. A database
 // that is newer gives ErrNewer and is left alone. A table that somebody else has
 // locked is waited for, a minute at most, in which engines that run go on.
+// Tables from before release 0.4.0 are not migrated while engines are connected
+// to them: the error is then ErrInUse.
 func Migrate(ctx context.Context, dsn, schema string) error {
 	_, err := Up(ctx, dsn, schema)
 	return err

@@ -66,6 +66,10 @@ func inSession(ctx context.Context, at target, work func(*session) error) error 
 func inTurn(ctx context.Context, at target, work func(*session) error) error {
 	const key = `hashtextextended('heddle migrate ' || $1, 0)`
 	return inSession(ctx, at, func(s *session) error {
+		// Under the name of an engine, a session that waits for the turn would look like a running engine to the holder.
+		if _, err := s.conn.Exec(ctx, `SELECT set_config('application_name', 'heddle migrate ' || $1, false)`, s.schema); err != nil {
+			return err
+		}
 		for {
 			var hasTurn bool
 			if err := s.conn.QueryRow(ctx, `SELECT pg_try_advisory_lock(`+key+`)`, s.schema).Scan(&hasTurn); err != nil {

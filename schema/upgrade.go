@@ -2,6 +2,7 @@ package schema
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,6 +14,9 @@ import (
 // lastInOneTransaction is the last migration that needs the others of its upgrade in the same transaction.
 // Running engines can work on the tables after each later one. TestNoMigrationReadsHistoryUnderLock tests those.
 const lastInOneTransaction = 33
+
+// oldestBesideEngines is the version of release 0.4.0, the oldest whose engines may run beside this one. See ability.Oldest.
+const oldestBesideEngines = 33
 
 const (
 	// stepLockWait is how long such a later migration waits for a table. It is well below the default deadlock_timeout
@@ -35,6 +39,9 @@ func (s *session) upgrade(ctx context.Context) ([]Migration, error) {
 		applied = max(version, lastInOneTransaction)
 		if version == 0 {
 			applied = len(s.steps)
+		}
+		if err := s.refuseOldEngines(ctx, tx, version); err != nil {
+			return err
 		}
 		if err := asOwner(ctx, tx); err != nil {
 			return err
@@ -71,6 +78,21 @@ func (s *session) upgrade(ctx context.Context) ([]Migration, error) {
 		return nil, err
 	}
 	return s.steps[before:], nil
+}
+
+// refuseOldEngines returns ErrInUse if engines are connected to tables from before release 0.4.0. This release accepts
+// work, such as flows, that those engines would get wrong as leaders. They do not start on the migrated tables, so only
+// those that are running now could do that.
+func (s *session) refuseOldEngines(ctx context.Context, tx pgx.Tx, version int) error {
+	if version == 0 || version >= oldestBesideEngines {
+		return nil
+	}
+	err := unused(ctx, tx, s.schema)
+	if errors.Is(err, ErrInUse) {
+		return fmt.Errorf("schema %q is at version %d, so its engines are older than 0.4.0 and cannot run beside this release: %w; "+
+			"stop them all before you upgrade, or first upgrade them all to 0.4.0", s.schema, version, err)
+	}
+	return err
 }
 
 // applyBesideEngines applies what is missing of one migration. The transactions of those up to begun have committed earlier.

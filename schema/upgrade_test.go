@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/internal/test/await"
-	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -36,14 +35,11 @@ func exec(t *testing.T, conn *pgx.Conn, statements ...string) {
 // oldDatabase returns a database with the last schema whose upgrade may stop the work, and all migrations.
 func oldDatabase(t *testing.T) (dsn string, all []schema.Migration) {
 	t.Helper()
-	dsn = pgtest.DSN(t)
-	all, err := schema.Up(t.Context(), dsn, "")
+	all, err := schema.Migrations()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := schema.Down(t.Context(), dsn, "", len(all)-schema.LastInOneTransaction); err != nil {
-		t.Fatal(err)
-	}
+	dsn = databaseAt(t, schema.LastInOneTransaction)
 	exec(t, connect(t, dsn, "heddle"), twoDays)
 	return dsn, all
 }
