@@ -155,8 +155,8 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	r.file.Page = r.adminPageURL()
 	r.file.KeepOrigin(inputs)
 	if r.replace {
-		found, err := r.correctWithoutKey(ctx)
-		if found || err != nil && !(r.isDryRun && dial.NoAnswer(err)) {
+		found, err := r.correctWithoutKey(ctx, lacksKey)
+		if found || err != nil && (lacksKey || !r.isDryRun || !dial.NoAnswer(err)) {
 			return err
 		}
 	}

@@ -16,13 +16,13 @@ import (
 
 // correctWithoutKey handles --replace for a file whose key leads to no run, but from which open runs are sending: the later
 // file of a chain, a file with a schedule, or one with "once: false". Submitting it would send its lists a second time.
-// It reports whether there are such runs.
-func (r *fileRun) correctWithoutKey(ctx context.Context) (found bool, err error) {
+// It reports whether there are such runs. A token that may not search for them can still submit a file that has a key.
+func (r *fileRun) correctWithoutKey(ctx context.Context, lacksKey bool) (found bool, err error) {
 	if holder, err := r.findKeyHolder(ctx); err != nil || holder != "" || r.file.OnlyReadsSeries() {
 		return false, err
 	}
 	runs, err := r.runsSendingFromFile(ctx)
-	if isDenied(err) {
+	if isDenied(err) && !lacksKey {
 		return false, nil
 	}
 	if err != nil {

@@ -223,7 +223,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 		case flushed[i].Err != nil:
 			// Nothing of this end was written, so its lease stays valid.
 		case finishes[i].Ending == model.EndStored:
-			// The round goes on under its lease.
+			c.leased.resetLosses(group[i].lease) // the round goes on under its lease
 		case group[i].lease.ID != 0:
 			ended = append(ended, group[i].lease)
 		case !flushed[i].Stale:

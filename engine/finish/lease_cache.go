@@ -145,6 +145,15 @@ func (c *leaseCache) sweep(currentLease func(uid.Job) (lease uint64, ok bool)) {
 	}
 }
 
+// resetLosses repeats in the cache what a write in the middle of a flow's round does to its row.
+func (c *leaseCache) resetLosses(lease fsm.Lease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j := c.jobs.Find(lease.Job); j != nil && j.leaseID == lease.ID {
+		j.losses = 0
+	}
+}
+
 // RaiseMaxAttempts raises the limit of attempts in the cached row of a lease. A job that stores a step gets all its attempts
 // again, and its losses are reset (T2).
 func (c *Completer) RaiseMaxAttempts(lease fsm.Lease, maxAttempts int16) {

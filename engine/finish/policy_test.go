@@ -172,3 +172,15 @@ func TestStoredStepResetsTheCachedLosses(t *testing.T) {
 		t.Errorf("%+v", jobs[0])
 	}
 }
+
+func TestAWriteWithinARoundResetsTheCachedLosses(t *testing.T) {
+	c, _, keeper := testCompleter(t, nil)
+	lease := fsm.Lease{Job: jobID(1), ID: 4}
+	c.leased.put(lease.Job, leasedJob{leaseID: lease.ID, losses: -3})
+	stored := &item{lease: lease, call: &reportCall{unanswered: 1, results: make([]model.Reported, 1), done: make(chan struct{})}}
+	(&flusher{c: c}).afterCommit([]*item{stored}, []model.Finish{{Ending: model.EndStored}}, make([]model.Flushed, 1), &model.Effects{}, keeper.Begin())
+	jobs := make([]leasedJob, 1)
+	if missing := c.leased.find([]fsm.Lease{lease}, jobs); len(missing) > 0 || jobs[0].losses != 0 {
+		t.Errorf("%+v", jobs[0])
+	}
+}

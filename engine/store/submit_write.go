@@ -164,7 +164,7 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 			return err
 		}
 	}
-	if err := tx.Commit(ctx); err != nil {
+	if err := s.commitWatched(ctx, tx); err != nil {
 		return err
 	}
 	for _, p := range created {
@@ -172,6 +172,18 @@ func (s *Store) writeInTx(ctx context.Context, group []*create.Plan, write func(
 	}
 	addSettleEffects(effects)
 	return nil
+}
+
+// commitWatched commits a transaction, and lets Store.Commits remember it if a sample is due.
+func (s *Store) commitWatched(ctx context.Context, tx *pg.Tx) error {
+	var batch pgx.Batch
+	committed := s.Commits.Sample(&batch)
+	if batch.Len() > 0 {
+		if err := tx.SendBatch(ctx, &batch).Close(); err != nil {
+			return err
+		}
+	}
+	return committed(tx.Commit(ctx))
 }
 
 // writeMissing does the work of writeIdempotently in a transaction. It returns the plans that it has inserted.

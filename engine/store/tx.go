@@ -57,10 +57,10 @@ type pipelinedTx struct {
 	// stopKeepAlive stops the goroutine that keeps the transaction alive. It is nil if none is running.
 	stopKeepAlive func()
 
-	// plan is set in a dry run, which describes its work there and writes nothing. It gives up at planDeadline.
 	// commits is nil if the transaction cannot be committed.
 	commits *takeover.CommitWatch
 
+	// plan is set in a dry run, which describes its work there and writes nothing. It gives up at planDeadline.
 	// See plan.go.
 	plan         *model.Plan
 	planDeadline time.Time

@@ -108,7 +108,8 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Cloc
 	bearings := Bearings{Moved: row.Moved, MovedAt: row.MovedAt.Time}
 	now := row.Now.Time
 	moved := describeMove(row, reign.Timeline)
-	reportsLoss := row.Moved == model.LostCommits && now.Sub(row.MovedAt.Time) < model.LostCommitsNotice
+	isSameDatabase := row.WasServer == row.Server && row.WasDatabase == row.Database && row.WasTables == row.Tables
+	reportsLoss := isSameDatabase && row.Moved == model.LostCommits && now.Sub(row.MovedAt.Time) < model.LostCommitsNotice
 	if moved != "" && !reportsLoss { // a switch back to the former primary must not end that problem
 		bearings.Moved = moved
 		bearings.MovedAt = now

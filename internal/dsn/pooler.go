@@ -68,6 +68,7 @@ var poolerCodes = []struct{ words, code string }{
 	{"authentication failed", "28000"},
 	{"no such user", "28000"},
 	{"Tenant or user not found", "28000"},
+	{"tenant/user", "28000"},
 	{"login rejected", "28000"},
 	{"SSL required", "28000"},
 	{"no such database", "3D000"},

@@ -25,9 +25,11 @@ SELECT current_setting('server_encoding')::text;
 
 -- name: LongestWait :many
 -- What the statement of an engine has been waiting for that has run the longest, if that is more than two seconds.
+-- Only waits for a standby, a lock or the write-ahead log count, since any slow search waits for data files.
 -- A commit that waits for a standby comes first, since the others then wait for its locks.
 SELECT a.wait_event_type::text AS type, a.wait_event::text AS event
   FROM pg_catalog.pg_stat_activity a
  WHERE a.application_name = current_setting('application_name') AND a.datname = current_database() AND a.state = 'active'
-   AND a.wait_event IS NOT NULL AND a.wait_event_type <> 'Client' AND a.query_start < clock_timestamp() - interval '2 s'
+   AND (a.wait_event = 'SyncRep' OR a.wait_event_type = 'Lock' OR a.wait_event LIKE 'WAL%' OR a.wait_event LIKE 'Wal%')
+   AND a.query_start < clock_timestamp() - interval '2 s'
  ORDER BY a.wait_event = 'SyncRep' DESC, a.query_start LIMIT 1;

@@ -119,3 +119,24 @@ func TestFullHintFindsAllStreamsAtOnce(t *testing.T) {
 		})
 	}
 }
+
+// A distant stream may wait minutes for its sweep, so these jobs must start without one.
+func TestHintedJobsOfADistantStreamNeedNoSweep(t *testing.T) {
+	for name, dueIn := range map[string]int64{"beyond the horizon": 600 * second, "backdated": -600 * second} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, Config{})
+			r.d.fault = faultNoSweeps
+			r.d.SetSweepsAreSlow(true)
+			r.ready(r.row(1, -threeDays))
+			r.wait(1, 1)
+			r.serveAll()
+			hinted := r.row(1, -dueIn)
+			r.store(hinted)
+			r.d.Hint([]LanePriority{hinted.streamID()})
+			r.serveAll()
+			r.now += max(dueIn, 0)
+			r.serveAll()
+			r.wantRows(r.take(1), []Row{hinted})
+		})
+	}
+}

@@ -117,9 +117,13 @@ func (d *Dispatcher) mergeRead(s *stream, after Cursor, result *Loaded, m Mark) 
 		s.advanceCursor(lastPos)
 		s.advanceCursor(Cursor{RunAt: result.Now})
 	case firstBeyondHorizon != nil:
+		before := firstBeyondHorizon.cursor().justBefore()
+		if s.window.len() == 0 || s.window.back().pos.Compare(before) <= 0 {
+			s.rewindCursor(before) // a search may have found the row in front of the cursor
+		}
 		s.atEnd = false
 		s.resumeReadAt = d.timeToRead(firstBeyondHorizon)
-		s.advanceCursor(firstBeyondHorizon.cursor().justBefore())
+		s.advanceCursor(before)
 	case reachedCursor:
 		s.atEnd = false
 		s.resumeReadAt = 0

@@ -286,7 +286,7 @@ func (d *Dispatcher) hintStream(id LanePriority) {
 		d.createAndLoadStream(id)
 	case !s.atEnd && s.resumeReadAt == 0 && !s.load.inFlight:
 		d.queueLoadIfNeeded(s) // the stream has unread rows anyway, and refills will get to the new ones
-	case d.sweepsAreSlow:
+	case d.sweepsAreSlow && !s.isDistant(): // a distant stream may wait minutes for its sweep
 		recent := Cursor{RunAt: min(s.cursor.RunAt, d.now-hintLookBackMicros)}
 		d.searchNow(s, recent)
 	default:

@@ -165,13 +165,14 @@ func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (f
 		if found != "" && !mayBeRenamed {
 			return "", fmt.Errorf("%s has no column %q", r.path, column)
 		}
-		var filled []string
+		var filled, addresses []string
 		for _, other := range row.All() {
 			if other != "" {
 				filled = append(filled, other)
 			}
 			for _, address := range addressesIn(other) {
 				r.mentioned[digestOf(Identity(address))] = row.Number
+				addresses = append(addresses, address)
 			}
 		}
 		cell := row.Get(column)
@@ -181,6 +182,8 @@ func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (f
 		}
 		if len(filled) == 1 && IsAddress(Identity(filled[0])) { // Somebody has appended a line with only the address.
 			r.add(filled[0], row.Number, false)
+		} else if len(addresses) == 1 && len(addressesIn(filled[0])) == 1 && columnAt(r.addressColumns, column) >= 0 { // A comment or a date follows it.
+			r.add(addresses[0], row.Number, false)
 		}
 		for _, other := range r.addressColumns { // somebody without an id may have left too
 			if address := row.Get(other); address != "" && r.column == "" {

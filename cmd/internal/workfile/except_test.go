@@ -59,6 +59,7 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{customers, "customer", "customer,email\n9,ann@example.com\n", all, "x.csv: line 2 has ann@example.com, who gets the mail"},
 		{customers, "email", "email,name\nzoe@example.com,Zoe\nx@example.com,cy@example.com\n", all, "x.csv: line 3 has cy@example.com, who gets the mail"},
 		{customers, "email", "email,name\nzoe@example.com,Zoe\n,cy@example.com\n", "Ann Bo\n", "x.csv: 2 ids, 1 in the list"},
+		{customers, "email", "name,email,date\nZoe,zoe@example.com,1\ncy@example.com # by phone\nann@example.com,,2\n", "Bo\n", "x.csv: 3 ids, 2 in the list"},
 		{customers, "email", "email\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "E-Mail address\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "# nobody yet\n", all, "x.csv: 0 ids, 0 in the list"},

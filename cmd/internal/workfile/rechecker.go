@@ -204,7 +204,7 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 	}
 	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
 		return nil, fmt.Errorf("%s: where keeps none of its %s any more; check how those cells are spelled now; "+
-			"if that is right, use heddle run --drop-rows or heddle cancel", r.each.File, Count(rows, "row"))
+			"if that is right, use heddle cancel, or heddle run --drop-rows with the file that you submitted", r.each.File, Count(rows, "row"))
 	}
 	return verdicts, nil
 }
