@@ -141,6 +141,11 @@ func TestAbsentSynchronousStandby(t *testing.T) {
 		return e.cluster.Here().GetTrouble()
 	}
 	requireStandby("absent")
+	await.Until(t, "a commit waits", func() bool { return e.pg.Waits(t.Context()) != "" })
+	// An idle leader goes on. This worker's session is an entry of its log, which it cannot commit.
+	w := heddle.NewWorker(inside(t, e), heddle.WorkerConfig{Queues: []string{"other"}, Logger: e.log})
+	heddle.NewKind[int, heddle.None]("other").Do(w, func(context.Context, int) error { return nil })
+	runUntilCleanup(t, w)
 	await.Until(t, "the engine names the standby", func() bool { return !e.isDispatching() && strings.Contains(trouble(), "synchronous standby") })
 	if hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER) {
 		t.Error("an engine that hands out no jobs reports a queue without a worker")
